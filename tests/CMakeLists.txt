@@ -83,14 +83,15 @@ endif()
 
 # tests/cluster drives real processes: test_*.c are cmocka programs on harness.c, test_*.sh use the tool as a user would.
 if(TARGET flotilla AND TARGET flotillad)
+  add_library(scene OBJECT cluster/harness.c cluster/raw.c cluster/damage.c cluster/harms.c cluster/scrape.c cluster/crowd.c)
+  target_link_libraries(scene PUBLIC cli ${CMOCKA_LIBRARY})
   file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
   foreach(program ${programs})
     get_filename_component(name ${program} NAME_WE)
     string(REGEX REPLACE "^test_" "" name ${name})
     set(target cluster_${name})
-    add_executable(${target} ${program} cluster/harness.c cluster/raw.c cluster/damage.c cluster/harms.c
-                             cluster/scrape.c cluster/crowd.c)
-    target_link_libraries(${target} PRIVATE cli ${CMOCKA_LIBRARY})
+    add_executable(${target} ${program})
+    target_link_libraries(${target} PRIVATE scene)
     # Beside flotillad, which they start.
     set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
     add_test(NAME cluster/${name} COMMAND ${target})
@@ -101,20 +102,18 @@ if(TARGET flotilla AND TARGET flotillad)
     set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
   endforeach()
   # ./run torture
-  add_executable(torture cluster/torture.c cluster/harness.c cluster/raw.c cluster/damage.c cluster/harms.c
-                         cluster/scrape.c)
-  target_link_libraries(torture PRIVATE cli ${CMOCKA_LIBRARY})
+  add_executable(torture torture/main.c torture/disks.c torture/network.c torture/operator.c)
+  target_link_libraries(torture PRIVATE scene)
   set_target_properties(torture PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture 1)
   set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-  # Preloaded below a node by cluster/disk_errors; without sanitizers, whose runtime would have to come first.
+  # Preloaded below a node by cluster/disk_errors and the torture; without sanitizers, whose runtime would have to come first.
   add_library(disk_fault MODULE cluster/disk_fault.c)
   set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
                                               COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
   target_link_libraries(disk_fault PRIVATE ${CMAKE_DL_LIBS})
-  if(TARGET cluster_disk_errors)
-    add_dependencies(cluster_disk_errors disk_fault)
-  endif()
+  add_dependencies(cluster_disk_errors disk_fault)
+  add_dependencies(torture disk_fault)
   file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
        ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
   foreach(script ${scripts})

@@ -19,7 +19,7 @@ struct broker {
     struct queue completed; /* produce requests whose callback is due */
     struct env_task complete;
     uint64_t answers_queued, answers_given; /* of produce requests, in the same order */
-    struct queue searches; /* by time: list_offset_req that wait */
+    struct queue searches;                  /* by time: list_offset_req that wait */
     unsigned searching;
     struct env_timer retention;
     struct scrub scrub;

@@ -1,5 +1,7 @@
 #include "tests/cluster/harms.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -40,24 +42,79 @@ void scene_find_files(struct scene *s, unsigned node, struct damage_files *files
     char data[DAMAGE_PATH];
     scene_data_path(s, node, "", data);
     assert_true(damage_find(data, files));
-    assert_true(files->count >= 4);
+    assert_true(files->count >= HARM_SEGMENTS);
 }
 
 /* `flotilla log verify`, as a user would. */
 void scene_verify(struct scene *s, unsigned node)
 {
-    char self[4096], data[DAMAGE_PATH], command[3 * DAMAGE_PATH];
-    ssize_t n = readlink("/proc/self/exe", self, sizeof(self) - 1);
-    self[n > 0 ? n : 0] = 0;
-    *strrchr(self, '/') = 0;
+    char tool[DAMAGE_PATH], data[DAMAGE_PATH], command[4 * DAMAGE_PATH];
+    local_program("flotilla", tool, sizeof(tool));
     scene_data_path(s, node, "", data);
-    snprintf(command, sizeof(command), "%s/flotilla log verify %s >%s.verify 2>&1", self, data, data);
+    snprintf(command, sizeof(command), "%s log verify %s >%s.verify 2>&1", tool, data, data);
     if (system(command) != 0) {
         fail_msg("node %u: see %s.verify", node, data);
     }
 }
 
-/* ---- harm ---- */
+/* ---- disks ---- */
+
+void scene_fill_disk(struct scene *s, unsigned node)
+{
+    static const char zeros[65536];
+    char path[DAMAGE_PATH];
+    scene_data_path(s, node, "ballast", path);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    assert_true(fd >= 0);
+    while (write(fd, zeros, sizeof(zeros)) > 0) {
+    }
+    assert_int_equal(errno, ENOSPC);
+    close(fd);
+}
+
+void scene_make_room(struct scene *s, unsigned node)
+{
+    char path[DAMAGE_PATH];
+    scene_data_path(s, node, "ballast", path);
+    assert_int_equal(unlink(path), 0);
+}
+
+static void trigger_path(struct scene *s, const char *suffix, char *out)
+{
+    snprintf(out, DAMAGE_PATH, "%s/fault%s", s->cluster.directory, suffix);
+}
+
+void scene_make_disks_breakable(struct scene *s)
+{
+    char library[DAMAGE_PATH], trigger[DAMAGE_PATH];
+    local_program("disk_fault.so", library, sizeof(library));
+    assert_int_equal(access(library, R_OK), 0);
+    trigger_path(s, "", trigger);
+    setenv("LD_PRELOAD", library, 1);
+    setenv("DISK_FAULT_TRIGGER", trigger, 1);
+    setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 1);
+}
+
+void scene_break_disk(struct scene *s, const char *how, const char *where)
+{
+    char trigger[DAMAGE_PATH], next[DAMAGE_PATH];
+    trigger_path(s, "", trigger);
+    trigger_path(s, ".new", next);
+    FILE *f = fopen(next, "we");
+    assert_non_null(f);
+    fprintf(f, "%s %s", how, where);
+    fclose(f);
+    assert_int_equal(rename(next, trigger), 0);
+}
+
+void scene_mend_disk(struct scene *s)
+{
+    char trigger[DAMAGE_PATH];
+    trigger_path(s, "", trigger);
+    assert_int_equal(unlink(trigger), 0);
+}
+
+/* ---- files ---- */
 
 bool harm_flip_sealed(struct damage_files *f)
 {

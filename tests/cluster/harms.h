@@ -1,4 +1,4 @@
-/* What can happen to the files of a stopped node, and scenes in which it matters: small segments, and so
+/* What can happen to a node's disk and to its files, and scenes in which it matters: small segments, and so
  * little in memory that what is read comes from the files. */
 #ifndef TESTS_CLUSTER_HARMS_H
 #define TESTS_CLUSTER_HARMS_H
@@ -13,7 +13,18 @@ void scene_find_files(struct scene *s, unsigned node, struct damage_files *files
 /* `flotilla log verify` of a stopped node finds nothing. */
 void scene_verify(struct scene *s, unsigned node);
 
-/* To one replica's files; each needs four segments. */
+/* For a node on a small file system of its own. */
+void scene_fill_disk(struct scene *s, unsigned node);
+void scene_make_room(struct scene *s, unsigned node);
+
+/* Nodes that start from here on have disk_fault.c below them, which says what `how` may be. One failure at a
+ * time, on all files whose path holds `where`. */
+void scene_make_disks_breakable(struct scene *s);
+void scene_break_disk(struct scene *s, const char *how, const char *where);
+void scene_mend_disk(struct scene *s);
+
+/* To one replica's files; each needs so many segments. */
+enum { HARM_SEGMENTS = 4 };
 bool harm_flip_sealed(struct damage_files *f);
 bool harm_flip_header_of_sealed(struct damage_files *f);
 bool harm_flip_active(struct damage_files *f);

@@ -1,11 +1,9 @@
 /* Disks that are full, that fail, and that a node may not use: clear errors, nothing acknowledged is lost,
  * and it goes on as soon as it can. */
 #include "proto/error.h"
-#include "tests/cluster/damage.h"
-#include "tests/cluster/harness.h"
+#include "tests/cluster/harms.h"
 #include "tests/cluster/raw.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <setjmp.h>
@@ -22,11 +20,6 @@
 #include <unistd.h>
 
 #include <cmocka.h>
-
-static void node_path(struct scene *s, unsigned node, const char *file, char *out)
-{
-    local_node_path(&s->cluster, node, file, out, DAMAGE_PATH);
-}
 
 /* ---- full disks ---- */
 
@@ -46,7 +39,7 @@ static void mount_small_disks(struct scene *s)
 {
     for (unsigned node = 1; node <= 3; node++) {
         char data[DAMAGE_PATH];
-        node_path(s, node, "data", data);
+        scene_data_path(s, node, "", data);
         assert_int_equal(mkdir(data, 0755), 0);
         assert_int_equal(mount("none", data, "tmpfs", 0, "size=48m"), 0);
     }
@@ -56,7 +49,7 @@ static void unmount_disks(struct scene *s)
 {
     for (unsigned node = 1; node <= 3; node++) {
         char data[DAMAGE_PATH];
-        node_path(s, node, "data", data);
+        scene_data_path(s, node, "", data);
         umount2(data, MNT_DETACH);
     }
 }
@@ -77,26 +70,6 @@ static void prepare_small_disks(struct scene *s)
 {
     mounted = s;
     mount_small_disks(s);
-}
-
-static void fill(struct scene *s, unsigned node)
-{
-    static const char zeros[4096];
-    char path[DAMAGE_PATH];
-    node_path(s, node, "data/ballast", path);
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-    assert_true(fd >= 0);
-    while (write(fd, zeros, sizeof(zeros)) > 0) {
-    }
-    assert_int_equal(errno, ENOSPC);
-    close(fd);
-}
-
-static void make_room(struct scene *s, unsigned node)
-{
-    char path[DAMAGE_PATH];
-    node_path(s, node, "data/ballast", path);
-    assert_int_equal(unlink(path), 0);
 }
 
 static void assert_running(struct scene *s, unsigned node)
@@ -174,28 +147,28 @@ static void full_disk(void **state)
 
     /* A full follower: the others go on without it. */
     long from = scene_log_size(s, follower);
-    fill(s, follower);
+    scene_fill_disk(s, follower);
     scene_wait_log(s, follower, from, "disk full");
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
     assert_running(s, follower);
     from = scene_log_size(s, follower);
-    make_room(s, follower);
+    scene_make_room(s, follower);
     scene_wait_log(s, follower, from, "disk has room again");
     scene_wait_settled(s);
 
     /* A full leader: another one takes over, until there is room. */
     struct other_leader other = {s, leader};
-    fill(s, leader);
+    scene_fill_disk(s, leader);
     wait_until(another_leads, &other, 20000, "another replica takes over");
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
     assert_running(s, leader);
-    make_room(s, leader);
+    scene_make_room(s, leader);
     scene_wait_leader(s, leader);
     scene_wait_settled(s);
 
     /* All full: nothing can be acknowledged, and nobody gives up. */
     for (unsigned node = 1; node <= 3; node++) {
-        fill(s, node);
+        scene_fill_disk(s, node);
     }
     wait_until(is_read_only, s, 20000, "the leader refuses writes as read-only");
     uint64_t stuck = s->fleet.ledger.acknowledged;
@@ -209,7 +182,7 @@ static void full_disk(void **state)
     cli_sleep_ms(1500); /* long enough for whatever a start on a full disk may stumble over */
     for (unsigned node = 1; node <= 3; node++) {
         assert_running(s, node);
-        make_room(s, node);
+        scene_make_room(s, node);
     }
     wait_until(is_writable, s, 20000, "the leader takes writes again");
     scene_wait_acknowledged(s, stuck + 1000);
@@ -225,37 +198,15 @@ static void full_disk(void **state)
 
 /* ---- a disk that fails ---- */
 
-static char trigger[DAMAGE_PATH];
-
-/* The node runs with the fault's library below it from here on. */
+/* Only this node runs with the fault's library below it. */
 static void restart_on_failing_disk(struct scene *s, unsigned node)
 {
-    char self[4096], library[4200];
-    ssize_t n = readlink("/proc/self/exe", self, sizeof(self) - 1);
-    self[n > 0 ? n : 0] = 0;
-    *strrchr(self, '/') = 0;
-    snprintf(library, sizeof(library), "%s/disk_fault.so", self);
-    node_path(s, node, "fault", trigger);
     scene_stop_node(s, node);
-    setenv("LD_PRELOAD", library, 1);
-    setenv("DISK_FAULT_TRIGGER", trigger, 1);
-    setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 1);
+    scene_make_disks_breakable(s);
     scene_start_node(s, node);
     unsetenv("LD_PRELOAD");
-    unsetenv("ASAN_OPTIONS");
     scene_wait_settled(s);
     scene_wait_leader(s, node);
-}
-
-static void break_disk(const char *call, const char *path_part)
-{
-    char next[DAMAGE_PATH + 8];
-    snprintf(next, sizeof(next), "%s.new", trigger);
-    FILE *f = fopen(next, "we");
-    assert_non_null(f);
-    fprintf(f, "%s %s", call, path_part);
-    fclose(f);
-    assert_int_equal(rename(next, trigger), 0);
 }
 
 static void failing_disk(void **state)
@@ -268,9 +219,9 @@ static void failing_disk(void **state)
     for (size_t i = 0; i < 2; i++) {
         restart_on_failing_disk(s, node);
         long from = scene_log_size(s, node);
-        break_disk(calls[i], "0011/"); /* the topic's own group */
+        scene_break_disk(s, calls[i], "0011/"); /* the topic's own group */
         scene_wait_log(s, node, from, "log failed: this replica stops");
-        assert_int_equal(unlink(trigger), 0); /* a sync that works again proves nothing */
+        scene_mend_disk(s); /* a sync that works again proves nothing */
         struct other_leader other = {s, node};
         wait_until(another_leads, &other, 10000, "another replica takes over");
         scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
@@ -297,13 +248,13 @@ static void full_when_synced(void **state)
     scene_wait_acknowledged(s, 2000);
     restart_on_failing_disk(s, node);
     long from = scene_log_size(s, node);
-    break_disk("quota", "/data/");
+    scene_break_disk(s, "quota", "/data/");
     scene_wait_log(s, node, from, "disk full, as a sync of the replica's log found");
     struct other_leader other = {s, node};
     wait_until(another_leads, &other, 10000, "another replica takes over");
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
     assert_running(s, node);
-    assert_int_equal(unlink(trigger), 0);
+    scene_mend_disk(s);
     scene_wait_settled(s);
     scene_wait_leader(s, node);
     assert_false(scene_log_has(s, node, from, "restart the node"));
@@ -322,13 +273,13 @@ static void failing_journal(void **state)
     scene_wait_acknowledged(s, 2000);
     restart_on_failing_disk(s, node);
     long from = scene_log_size(s, node);
-    break_disk("fdatasync", "/journal");
+    scene_break_disk(s, "fdatasync", "/journal");
     if (!local_wait_down(&s->cluster, node, 20000)) {
         fail_msg("%s", s->cluster.error);
     }
     assert_true(scene_log_has(s, node, from, "can't be written"));
     assert_true(scene_log_has(s, node, from, "check the disk, then start the node again"));
-    assert_int_equal(unlink(trigger), 0);
+    scene_mend_disk(s);
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
     scene_bring_back(s, node);
     scene_end_load(s);
@@ -347,12 +298,12 @@ static void failing_metadata(void **state)
     scene_wait_acknowledged(s, 2000);
     restart_on_failing_disk(s, node);
     long from = scene_log_size(s, node);
-    break_disk("fdatasync", "/groups/0000000000000000/");
+    scene_break_disk(s, "fdatasync", "/groups/0000000000000000/");
     assert_int_equal(flotilla_topic_create(s->client, "another", 3, 3, NULL, 0, 20000, error, sizeof(error)),
                      0);
     scene_wait_log(s, node, from, "metadata/0");
     scene_wait_log(s, node, from, "log failed: this replica stops");
-    assert_int_equal(unlink(trigger), 0);
+    scene_mend_disk(s);
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
     if (local_node_state(&s->cluster, node, NULL) != LOCAL_DOWN) {
         scene_stop_node(s, node);
@@ -383,11 +334,11 @@ static void failing_reads(void **state)
     scene_judge(s);
     restart_on_failing_disk(s, node);
     long from = scene_log_size(s, node);
-    break_disk("pread", ".log");
+    scene_break_disk(s, "pread", ".log");
     scene_audit(s);
     scene_wait_log(s, node, from, "log failed: this replica stops");
     assert_running(s, node);
-    assert_int_equal(unlink(trigger), 0);
+    scene_mend_disk(s);
     scene_end(s);
 }
 
@@ -417,11 +368,8 @@ static void lone_node_destroy(struct lone_node *n)
 static _Noreturn void become_lone_node(struct lone_node *n, int out,
                                        void (*restrict_self)(struct lone_node *n))
 {
-    char self[4096], program[4200], data[256];
-    ssize_t length = readlink("/proc/self/exe", self, sizeof(self) - 1);
-    self[length > 0 ? length : 0] = 0;
-    *strrchr(self, '/') = 0;
-    snprintf(program, sizeof(program), "%s/flotillad", self);
+    char program[DAMAGE_PATH], data[256];
+    local_program("flotillad", program, sizeof(program));
     snprintf(data, sizeof(data), "--data-dir=%s", n->data);
     dup2(out, STDOUT_FILENO);
     dup2(out, STDERR_FILENO);

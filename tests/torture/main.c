@@ -1,0 +1,235 @@
+/* Everything that can happen to three real nodes, up to three things at once, at random from a seed and under
+ * load; then the ledger judges what was acknowledged, committed offsets must not have gone back, and the
+ * files must be sound.
+ *
+ *     torture MINUTES [SEED]
+ *
+ * Where it may, it runs in a network and a mount namespace of its own: for slow links, and for a small disk
+ * that fills up. What the seed decides is what is done and for how long; when the kernel runs what is not
+ * repeated. */
+#include "tests/torture/torture.h"
+
+#include <inttypes.h>
+#include <sched.h>
+#include <stdlib.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+
+/* Those of a round begin in this order and end in the opposite one: what needs a sound cluster or a node's
+ * answer comes first, and nodes start again while links and disks are still bad. */
+static const struct fault *const faults[] = {
+    &fault_rolling_restart, &fault_damaged_log,  &fault_damaged_state,
+    &fault_strangers,       &fault_cut,          &fault_slow_links,
+    &fault_full_disk,       &fault_failing_disk, &fault_stop,
+    &fault_freeze,          &fault_kill,         &fault_topics};
+
+enum { FAULTS = COUNT_OF(faults), AT_ONCE = 3, RATE = 2000, BETWEEN_MS = 500, LASTS_MS = 3000 };
+
+static unsigned minutes = 1;
+static bool own_mounts;
+
+void say(struct torture *t, const char *format, ...)
+{
+    char text[200];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    print_message("[%7.1f s] %" PRIu64 " acknowledged; %s\n", (double)(cli_now_ns() - t->began_ns) / 1e9,
+                  (uint64_t)t->scene->fleet.ledger.acknowledged, text);
+    fflush(stdout);
+}
+
+/* ---- rounds ---- */
+
+/* Faults are dealt like cards, so that a short run has them all. */
+struct deck {
+    unsigned left; /* a bit for each of `faults` */
+    unsigned played[FAULTS];
+};
+
+static unsigned deal(struct torture *t, struct deck *deck)
+{
+    unsigned hand = 0;
+    for (unsigned wanted = 1 + chance(t, AT_ONCE); wanted > 0;) {
+        if (deck->left == 0) {
+            deck->left = (1u << FAULTS) - 1;
+        }
+        unsigned card = deck->left & 1u << chance(t, FAULTS);
+        deck->left &= ~card;
+        hand |= card;
+        wanted -= card != 0;
+    }
+    return hand;
+}
+
+/* How long something lasts is the point, not a wait for anything. Often it is next to no time: then one fault
+ * meets what the cluster does about another. */
+static void last(struct torture *t, unsigned most_ms)
+{
+    cli_sleep_ms(chance(t, chance(t, 3) == 0 ? most_ms / 10 : most_ms));
+}
+
+static void play_round(struct torture *t, struct deck *deck)
+{
+    unsigned hand = deal(t, deck);
+    bool begun[FAULTS] = {false};
+    for (unsigned i = 0; i < FAULTS; i++) {
+        if ((hand & 1u << i) != 0) {
+            last(t, BETWEEN_MS);
+            begun[i] = faults[i]->begin(t);
+            deck->played[i] += begun[i];
+        }
+    }
+    last(t, LASTS_MS);
+    for (unsigned i = FAULTS; i-- > 0;) {
+        if (begun[i] && faults[i]->end != NULL) {
+            faults[i]->end(t);
+        }
+        if ((hand & 1u << i) != 0) {
+            last(t, BETWEEN_MS);
+        }
+    }
+}
+
+/* ---- what must hold ---- */
+
+static const char *const groups[] = {"email", "inventory"};
+
+static void check_group(struct torture *t, unsigned reader)
+{
+    const struct flotilla_offsets *list = NULL;
+    if (flotilla_group_offsets(t->scene->client, groups[reader], t->scene->topic, 2000, &list, NULL, 0) !=
+        0) {
+        return; /* nobody can say just now */
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        const struct flotilla_group_offset *o = list->offsets[i];
+        assert_true(o->partition < PARTITIONS);
+        int64_t *seen = &t->committed[reader][o->partition];
+        if (o->offset < *seen) {
+            fail_msg("group %s, partition %u: committed offset went back from %" PRId64 " to %" PRId64
+                     "; nodes' files are in %s",
+                     groups[reader], o->partition, *seen, o->offset, t->scene->cluster.directory);
+        }
+        *seen = o->offset;
+    }
+    flotilla_result_free(list);
+}
+
+static void check_groups(struct torture *t)
+{
+    for (unsigned reader = 0; reader < 2; reader++) {
+        check_group(t, reader);
+    }
+}
+
+/* The readers have left after they had read all of it. */
+static void check_groups_at_end(struct torture *t)
+{
+    int64_t sum[2] = {0, 0};
+    check_groups(t);
+    for (unsigned reader = 0; reader < 2; reader++) {
+        for (unsigned partition = 0; partition < PARTITIONS; partition++) {
+            sum[reader] += t->committed[reader][partition];
+        }
+        print_message("group %s has committed %" PRId64 " of %" PRIu64 "\n", groups[reader], sum[reader],
+                      t->scene->fleet.count);
+        assert_true((uint64_t)sum[reader] == t->scene->fleet.count);
+    }
+}
+
+static void check_disks(struct torture *t)
+{
+    struct scene *s = t->scene;
+    local_stop(&s->cluster, false, 30000);
+    for (unsigned node = 1; node <= NODES; node++) {
+        scene_verify(s, node);
+    }
+    print_message("flotilla log verify: the files of all nodes are sound\n");
+    if (own_mounts) {
+        char data[DAMAGE_PATH];
+        scene_data_path(s, SMALL_DISK_NODE, "", data);
+        umount2(data, MNT_DETACH);
+    }
+}
+
+/* ---- the whole ---- */
+
+static void prepare_disks(struct scene *s)
+{
+    char data[DAMAGE_PATH], options[32];
+    scene_data_path(s, SMALL_DISK_NODE, "", data);
+    snprintf(options, sizeof(options), "size=%um", 192 + minutes * 96);
+    own_mounts = own_mounts && mkdir(data, 0755) == 0 && mount("none", data, "tmpfs", 0, options) == 0;
+    scene_make_disks_breakable(s);
+}
+
+static void begin(struct torture *t)
+{
+    static const char *const shapers[] = {
+        [SHAPER_NONE] = "not possible here", [SHAPER_NETEM] = "netem", [SHAPER_TBF] = "tbf"};
+    static const char *const options[] = {"--entry-memory-bytes=1MiB"};
+    char segment_bytes[24]; /* as many segments in a short run as in a long one */
+    snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
+    const char *const config[] = {"segment.bytes", segment_bytes};
+    struct scene_options o = {.topic = "torture",
+                              .partitions = PARTITIONS,
+                              .count = (uint64_t)minutes * 60 * RATE,
+                              .rate = RATE,
+                              .config = config,
+                              .config_count = 1,
+                              .node_options = options,
+                              .node_option_count = 1,
+                              .prepare = prepare_disks};
+    t->shaper = network_isolate();
+    own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
+    t->scene = scene_start_with(&o);
+    t->began_ns = cli_now_ns();
+    t->has_small_disk = own_mounts;
+    t->rotting_node = 1 + chance(t, NODES);
+    print_message("%u minutes; logs and files: %s; slow links: %s; a disk that fills up: %s\n", minutes,
+                  t->scene->cluster.directory, shapers[t->shaper], own_mounts ? "yes" : "not permitted here");
+}
+
+static void everything_at_once(void **state)
+{
+    (void)state;
+    struct torture t = {.scene = NULL};
+    struct deck deck = {.left = 0};
+    begin(&t);
+    while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
+        play_round(&t, &deck);
+        check_groups(&t);
+        if (chance(&t, 3) == 0) {
+            scene_wait_settled(t.scene);
+        }
+    }
+    say(&t, "everything is mended");
+    for (unsigned i = 0; i < FAULTS; i++) {
+        print_message("%6u x %s\n", deck.played[i], faults[i]->name);
+    }
+    scene_wait_settled(t.scene);
+    scene_judge(t.scene);
+    scene_audit(t.scene);
+    check_groups_at_end(&t);
+    disks_scrub(&t);
+    check_disks(&t);
+    scene_end(t.scene);
+}
+
+int main(int argc, char **argv)
+{
+    if (argc > 1) {
+        minutes = (unsigned)strtoul(argv[1], NULL, 10);
+    }
+    if (argc > 2) {
+        setenv("SCENE_SEED", argv[2], 1);
+    }
+    if (minutes == 0 || minutes > 10000) {
+        fprintf(stderr, "usage: torture MINUTES [SEED]\n");
+        return 2;
+    }
+    const struct CMUnitTest tests[] = {cmocka_unit_test(everything_at_once)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

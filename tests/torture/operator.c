@@ -1,0 +1,112 @@
+/* What people do: they stop, freeze and kill processes, and make and delete topics. */
+#include "tests/torture/torture.h"
+
+#include <signal.h>
+
+enum { DOWN_WITHIN_MS = 60000, FLEETING_MAX = 8, TOPIC_TIMEOUT_MS = 2000 };
+
+/* ---- processes ---- */
+
+/* Mostly one, so that the others go on and leave it behind. */
+static unsigned some_nodes(struct torture *t)
+{
+    return chance(t, 2) == 0 ? node_bit(1 + chance(t, NODES)) : 1 + chance(t, ALL_NODES);
+}
+
+/* Returns those that were there to get it. Only a node whose disk fails may have gone by itself. */
+static unsigned signal_nodes(struct torture *t, unsigned nodes, int signal, const char *name)
+{
+    unsigned reached = 0;
+    for (unsigned node = 1; node <= NODES; node++) {
+        if ((nodes & ~t->stopped & node_bit(node)) == 0) {
+            continue;
+        }
+        if (local_signal(&t->scene->cluster, node, signal)) {
+            say(t, "%s to node %u", name, node);
+            reached |= node_bit(node);
+        } else if (node != t->failing_node) {
+            fail_msg("%s", t->scene->cluster.error);
+        }
+    }
+    return reached;
+}
+
+static void start_nodes(struct torture *t, unsigned *nodes)
+{
+    for (unsigned node = 1; node <= NODES; node++) {
+        if ((*nodes & node_bit(node)) != 0) {
+            assert_true(local_wait_down(&t->scene->cluster, node, DOWN_WITHIN_MS));
+            say(t, "node %u starts", node);
+            scene_start_node(t->scene, node);
+        }
+    }
+    *nodes = 0;
+}
+
+static bool kill_some(struct torture *t)
+{
+    t->killed = signal_nodes(t, some_nodes(t), SIGKILL, "SIGKILL");
+    return t->killed != 0;
+}
+
+static void start_killed(struct torture *t)
+{
+    start_nodes(t, &t->killed);
+}
+
+static bool stop_some(struct torture *t)
+{
+    t->stopped = signal_nodes(t, some_nodes(t), SIGTERM, "SIGTERM");
+    return t->stopped != 0;
+}
+
+static void start_stopped(struct torture *t)
+{
+    start_nodes(t, &t->stopped);
+}
+
+static bool freeze_some(struct torture *t)
+{
+    t->frozen = signal_nodes(t, some_nodes(t), SIGSTOP, "SIGSTOP");
+    return t->frozen != 0;
+}
+
+static void thaw(struct torture *t)
+{
+    signal_nodes(t, t->frozen, SIGCONT, "SIGCONT");
+    t->frozen = 0;
+}
+
+static bool restart_in_turn(struct torture *t)
+{
+    scene_wait_settled(t->scene);
+    say(t, "rolling restart");
+    for (unsigned node = 1; node <= NODES; node++) {
+        scene_stop_node(t->scene, node);
+        scene_bring_back(t->scene, node);
+    }
+    return true;
+}
+
+/* ---- topics ---- */
+
+/* Either may time out while too few nodes are up; what counts is that nobody comes to harm. */
+static bool make_or_delete_topic(struct torture *t)
+{
+    struct flotilla_client *client = t->scene->client;
+    unsigned standing = t->fleeting_next - t->fleeting_oldest;
+    bool deletes = standing == FLEETING_MAX || (standing > 0 && chance(t, 2) == 0);
+    char name[32];
+    snprintf(name, sizeof(name), "fleeting-%u", deletes ? t->fleeting_oldest++ : t->fleeting_next++);
+    int status = deletes ? flotilla_topic_delete(client, name, TOPIC_TIMEOUT_MS, NULL, 0)
+                         : flotilla_topic_create(client, name, 1 + chance(t, 12), NODES, NULL, 0,
+                                                 TOPIC_TIMEOUT_MS, NULL, 0);
+    say(t, "topic %s is %s: status %d", name, deletes ? "deleted" : "created", status);
+    return true;
+}
+
+const struct fault fault_kill = {"kill -9", kill_some, start_killed};
+const struct fault fault_stop = {"planned stop", stop_some, start_stopped};
+const struct fault fault_freeze = {"freeze", freeze_some, thaw};
+const struct fault fault_rolling_restart = {"rolling restart", restart_in_turn, NULL};
+const struct fault fault_topics = {"topic comes or goes", make_or_delete_topic, NULL};

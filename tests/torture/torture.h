@@ -1,0 +1,66 @@
+/* What the torture can do to three real nodes. main.c deals these faults out, several at a time, and judges.
+ */
+#ifndef TESTS_TORTURE_TORTURE_H
+#define TESTS_TORTURE_TORTURE_H
+
+#include "tests/cluster/harms.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, ALL_NODES = (1 << NODES) - 1, PARTITIONS = 6, SMALL_DISK_NODE = 3, STRANGERS = 240 };
+
+enum link_shaper { SHAPER_NONE, SHAPER_NETEM, SHAPER_TBF };
+
+struct torture {
+    struct scene *scene;
+    uint64_t began_ns;
+    enum link_shaper shaper;
+    bool has_small_disk;
+    /* Always the same one loses what it has stored: the promise needs a majority of the disks. */
+    unsigned rotting_node;
+    /* What is wrong just now. */
+    unsigned stopped, killed, frozen; /* sets of node_bit() */
+    unsigned cut_node, failing_node;  /* 0: none */
+    int strangers[STRANGERS];
+    unsigned fleeting_next, fleeting_oldest; /* topics that come and go: "fleeting-N" */
+    int64_t committed[2][PARTITIONS];        /* per reader: the highest that was seen */
+};
+
+struct fault {
+    const char *name;
+    bool (*begin)(struct torture *t); /* false: not possible here or now */
+    void (*end)(struct torture *t);   /* NULL: the cluster gets over it by itself */
+};
+
+static inline unsigned node_bit(unsigned node)
+{
+    return 1u << (node - 1);
+}
+
+static inline unsigned chance(struct torture *t, unsigned below)
+{
+    return scene_random(t->scene, below);
+}
+
+#define COUNT_OF(array)  (sizeof(array) / sizeof((array)[0]))
+#define ONE_OF(t, array) ((array)[chance(t, COUNT_OF(array))])
+
+void say(struct torture *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* operator.c */
+extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault_kill, fault_topics;
+
+/* network.c */
+extern const struct fault fault_cut, fault_slow_links, fault_strangers;
+/* Moves this process into a network of its own, where that is permitted. Before any thread starts. */
+enum link_shaper network_isolate(void);
+
+/* disks.c */
+extern const struct fault fault_damaged_log, fault_damaged_state, fault_full_disk, fault_failing_disk;
+/* Has the rotting node read all that it stores, and waits until what it finds is repaired. */
+void disks_scrub(struct torture *t);
+
+#endif
