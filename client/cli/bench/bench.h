@@ -103,6 +103,8 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
                         const struct cli_target *target);
 /* A cluster that is somebody's is left as it was. */
 void bench_cluster_close(struct bench_cluster *b);
+/* Only the nodes of a scratch cluster; says so otherwise. */
+bool bench_may_kill(const struct bench_cluster *b);
 /* Where the scratch cluster's files are, or would be. */
 const char *bench_disk_directory(const struct bench_cluster *b);
 /* Measures that disk once more; the best of what was seen stays in b->disk. */
@@ -183,7 +185,7 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
 bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                  uint64_t bytes);
 /* Sends the signal (0: it has been) and starts the node when it is gone: how long until all is ready and in
- * sync. */
+ * sync. Says what fails. */
 bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms);
 
 /* Processor time of this process when it sends 100,000 small records/s. */
@@ -195,6 +197,8 @@ double bench_resident_mib(const struct bench_cluster *b);
 double bench_peak_resident_mib(const struct bench_cluster *b);
 /* Start-up, memory, and a topic with so many partitions. */
 bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions);
+/* So many `times` a node dies that leads `led` partitions, and follows twice as many. */
+bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times);
 
 enum bench_fault { BENCH_KILL, BENCH_PAUSE, BENCH_PLANNED, BENCH_DRAIN };
 /* `times` faults on the leader of a one-partition topic of a scratch cluster; the time until the next

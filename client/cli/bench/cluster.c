@@ -140,6 +140,16 @@ void bench_cluster_close(struct bench_cluster *b)
     free(b->topics);
 }
 
+bool bench_may_kill(const struct bench_cluster *b)
+{
+    if (!b->scratch) {
+        cli_error(
+            b->command,
+            "this measurement kills nodes, so it runs on a scratch cluster only: leave out --bootstrap");
+    }
+    return b->scratch;
+}
+
 static void note_topic(struct bench_cluster *b, const char *name)
 {
     b->topics = realloc(b->topics, (b->topic_count + 1) * sizeof(b->topics[0]));

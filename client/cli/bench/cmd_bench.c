@@ -7,13 +7,14 @@
 #include <string.h>
 
 enum { SALE_SECONDS = 10, DISTURB_RATE = 1000, SCALE_PARTITIONS = 1000 };
-#define FILL_BYTES ((int64_t)2 << 30)
+#define FILL_BYTES  ((int64_t)2 << 30)
+#define START_BYTES ((int64_t)10 << 30)
 
 /* ---- options ---- */
 
 struct bench_options {
     struct cli_target target;
-    int64_t partitions, record_size, seconds_ms, rate, kills, fill_bytes;
+    int64_t partitions, record_size, seconds_ms, rate, kills, fill_bytes, leads;
     const char *acks;
     const char *topic;
     const char *fault_name;
@@ -24,7 +25,7 @@ struct bench_options {
 #define BENCH_DEFAULTS                                                                                       \
     {                                                                                                        \
         .target = CLI_TARGET_DEFAULT, .partitions = 12, .record_size = 1024, .seconds_ms = 5000,             \
-        .kills = 30, .fill_bytes = FILL_BYTES, .acks = "all", .fault_name = "kill"                           \
+        .kills = 30, .fill_bytes = START_BYTES, .acks = "all", .fault_name = "kill"                          \
     }
 
 static bool fault_named(const char *name, enum bench_fault *fault)
@@ -44,6 +45,10 @@ static int check(const struct cli_command *self, struct bench_options *o)
 {
     if (!fault_named(o->fault_name, &o->fault)) {
         cli_error(self, "--fault takes kill, pause, planned or drain, not \"%s\"", o->fault_name);
+        return CLI_USAGE;
+    }
+    if (o->leads > 0 && o->fault != BENCH_KILL) {
+        cli_error(self, "--leads goes with --fault kill only");
         return CLI_USAGE;
     }
     struct flotilla_options *library = flotilla_options_create();
@@ -68,6 +73,8 @@ static int parse(const struct cli_command *self, struct bench_options *o, const 
          "each record has a key of its own, which says where it goes", 0, 0},
         {"kills", 'k', CLI_NUMBER, &o->kills, "N", "how many faults", 1, 10000},
         {"fault", 'f', CLI_TEXT, &o->fault_name, "KIND", "kill, pause, planned or drain", 0, 0},
+        {"leads", 'l', CLI_NUMBER, &o->leads, "N", "kill a node that leads so many partitions, not one", 1,
+         3333},
         {"fill", 'F', CLI_SIZE, &o->fill_bytes, "SIZE", "how much is produced first", 1, INT64_MAX},
         {"data", 'D', CLI_SIZE, &o->fill_bytes, "SIZE", "how much a node has whose start is timed", 1,
          INT64_MAX},
@@ -156,7 +163,8 @@ static bool failover_only(struct bench_cluster *b, const struct bench_options *o
 {
     struct bench_load load = load_of(o);
     return measure_fill(b, &load, (uint64_t)o->fill_bytes) &&
-           measure_failover(b, r, o->fault, (unsigned)o->kills);
+           (o->leads > 0 ? bench_mass_failover(b, r, (uint32_t)o->leads, (unsigned)o->kills)
+                         : measure_failover(b, r, o->fault, (unsigned)o->kills));
 }
 
 static bool disturb_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
@@ -199,11 +207,17 @@ static bool loads(struct bench_cluster *b, const struct bench_options *o, struct
            measure_read_back(b, r, &load) && measure_sustained(b, r, &small);
 }
 
+/* Of faults that take long. */
+static unsigned few_of(const struct bench_options *o)
+{
+    return (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
+}
+
 /* On a cluster that comes out of gigabytes of load. */
 static bool faults(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = load_of(o);
-    unsigned few = (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
+    unsigned few = few_of(o);
     return measure_fill(b, &load, MEASURE_READ_BYTES) && measure_failover(b, r, BENCH_DRAIN, few) &&
            measure_failover(b, r, BENCH_PLANNED, few) &&
            measure_failover(b, r, BENCH_KILL, (unsigned)o->kills) && measure_failover(b, r, BENCH_PAUSE, few);
@@ -213,6 +227,11 @@ static bool standard_scale(struct bench_cluster *b, const struct bench_options *
 {
     (void)o;
     return bench_scale(b, r, SCALE_PARTITIONS);
+}
+
+static bool mass_failover(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    return bench_mass_failover(b, r, SCALE_PARTITIONS, few_of(o));
 }
 
 static bool standard_disturb(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
@@ -227,16 +246,17 @@ static int bench_all(const struct cli_command *self, int argc, char **argv)
     struct bench_options o = BENCH_DEFAULTS;
     int status = parse(self, &o, "psdaKkD", argc, argv);
     bool scratch = o.target.bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
-    /* The two that create many files are far apart: ext4 without a journal looks for a minute at every inode
-     * that has been deleted when it needs a new one. */
+    /* The two that time the creation of many files are far apart: ext4 without a journal looks for a minute
+     * at every inode that has been deleted when it needs a new one. */
     const struct step steps[] = {
         {"latency, throughput, reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},
         {"flash sale", sale_only},
         {"a thousand partitions", standard_scale},
         {"the client, and consumer groups", groups_only},
-        {"start with much data", start_only},
-        {"catch-up, old data and a large topic beside an open loop", standard_disturb}};
+        {"catch-up, old data and a large topic beside an open loop", standard_disturb},
+        {"kill -9 of a node that leads a thousand partitions", mass_failover},
+        {"start with much data", start_only}};
     return status >= 0 ? status
                        : measure_each(self, &o, steps, scratch ? sizeof(steps) / sizeof(steps[0]) : 1);
 }
@@ -251,10 +271,10 @@ static const struct {
     {&cmd_bench_produce, produce_only, "psdaK1", 12, 0, 0},
     {&cmd_bench_consume, consume_only, "psaKt", 12, 0, 0},
     {&cmd_bench_e2e, e2e_only, "psdraK", 12, 10000, 0},
-    {&cmd_bench_failover, failover_only, "pskfF", 12, 0, 0},
+    {&cmd_bench_failover, failover_only, "pskflF", 12, 0, 0},
     {&cmd_bench_disturb, disturb_only, "psraKF", 12, DISTURB_RATE, FILL_BYTES},
     {&cmd_bench_sale, sale_only, "paK", 12, 0, 0},
-    {&cmd_bench_start, start_only, "psaKF", 12, 0, FILL_BYTES},
+    {&cmd_bench_start, start_only, "psaKF", 12, 0, START_BYTES},
     {&cmd_bench_scale, scale_only, "p", SCALE_PARTITIONS, 0, 0},
 };
 
@@ -296,10 +316,12 @@ const struct cli_command cmd_bench_sale = {"bench sale", "",
                                            "  flotilla bench sale", bench_one};
 const struct cli_command cmd_bench_start = {
     "bench start", "", "Start of a node with much data, after kill -9 and after a clean stop",
-    "  flotilla bench start --fill 10GiB", bench_one};
+    "  flotilla bench start\n  flotilla bench start --fill 1GiB", bench_one};
 const struct cli_command cmd_bench_scale = {
     "bench scale", "", "Start-up, memory, and a topic with a thousand partitions",
     "  flotilla bench scale\n  flotilla bench scale --partitions 3000 --json", bench_one};
 const struct cli_command cmd_bench_failover = {
     "bench failover", "", "Kill, freeze or stop the leader and time the next acknowledgement",
-    "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5", bench_one};
+    "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5\n"
+    "  flotilla bench failover --leads 1000 --kills 5",
+    bench_one};

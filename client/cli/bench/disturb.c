@@ -313,10 +313,7 @@ static bool measure_all(struct bench_cluster *b, struct bench_report *r, const s
 bool bench_disturbances(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                         uint64_t bytes, uint32_t partitions)
 {
-    if (!b->scratch) {
-        cli_error(b->command,
-                  "this measurement kills a node, so it runs on a scratch cluster only: leave out "
-                  "--bootstrap");
+    if (!bench_may_kill(b)) {
         return false;
     }
     return measure_all(b, r, load, bytes, partitions);

@@ -38,60 +38,79 @@ static struct flotilla_producer *open_producer(struct bench_cluster *b, _Atomic 
     return producer;
 }
 
+static bool send_to(struct flotilla_producer *producer, const char *topic, size_t partition)
+{
+    return flotilla_produce(producer, topic, (int32_t)partition, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "scale", 5,
+                            NULL, 0, NULL) == 0;
+}
+
 static bool all_accept(struct flotilla_producer *producer, const char *topic, uint32_t partitions)
 {
     bool ok = true;
     for (uint32_t i = 0; ok && i < partitions; i++) {
-        ok = flotilla_produce(producer, topic, (int32_t)i, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "scale", 5, NULL,
-                              0, NULL) == 0;
+        ok = send_to(producer, topic, i);
     }
     return ok && flotilla_producer_flush(producer, TIMEOUT_MS) == 0;
 }
 
-/* ---- leaders ---- */
-
-/* How many partitions have a leader, and in `led` how many of them each node leads. */
-static uint32_t count_leaders(struct bench_cluster *b, const char *topic, unsigned led[LOCAL_NODES_MAX + 1])
+/* False when a record has failed. */
+static bool close_producer(struct bench_cluster *b, struct flotilla_producer *producer,
+                           _Atomic unsigned *failed)
 {
-    const struct flotilla_topic_info *info = NULL;
-    uint32_t with_leader = 0;
-    for (unsigned i = 0; i <= LOCAL_NODES_MAX; i++) {
-        led[i] = 0;
+    if (producer != NULL) {
+        flotilla_producer_destroy(producer);
     }
-    if (flotilla_topic_describe(b->client, topic, TIMEOUT_MS, &info, NULL, 0) != 0) {
-        return 0;
+    if (*failed > 0) {
+        cli_error(b->command, "%u records failed", (unsigned)*failed);
     }
-    for (size_t i = 0; i < info->partition_count; i++) {
-        uint32_t leader = info->partitions[i]->leader_id;
-        with_leader += leader != 0;
-        led[leader <= LOCAL_NODES_MAX ? leader : 0]++;
-    }
-    flotilla_result_free(info);
-    return with_leader;
+    return *failed == 0;
 }
 
-static bool wait_for_leaders(struct bench_cluster *b, const char *topic, uint32_t partitions)
+/* ---- leaders ---- */
+
+/* Node 0: those without a leader. */
+static uint32_t count_led(const struct flotilla_topic_info *info, unsigned node)
 {
-    unsigned led[LOCAL_NODES_MAX + 1];
+    uint32_t led = 0;
+    for (size_t i = 0; i < info->partition_count; i++) {
+        led += info->partitions[i]->leader_id == node;
+    }
+    return led;
+}
+
+/* Until all partitions have a leader, and `node` is that of so many at least. The caller frees the result;
+ * NULL: not in time. */
+static const struct flotilla_topic_info *wait_for_leaders(struct bench_cluster *b, const char *topic,
+                                                          unsigned node, uint32_t led)
+{
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
-    while (count_leaders(b, topic, led) < partitions) {
-        if (cli_now_ns() > deadline) {
-            return false;
+    while (cli_now_ns() < deadline) {
+        const struct flotilla_topic_info *info = NULL;
+        if (flotilla_topic_describe(b->client, topic, TIMEOUT_MS, &info, NULL, 0) == 0) {
+            if (count_led(info, 0) == 0 && count_led(info, node) >= led) {
+                return info;
+            }
+            flotilla_result_free(info);
         }
         cli_sleep_ms(POLL_MS);
     }
-    return true;
+    cli_error(b->command, "the partitions of %s do not have their leaders after %d ms", topic, TIMEOUT_MS);
+    return NULL;
 }
 
 /* ---- the measurements ---- */
 
 static bool measure_topic(struct bench_cluster *b, struct bench_report *r, struct flotilla_producer *producer,
-                          uint32_t partitions, char *topic, size_t size)
+                          uint32_t partitions)
 {
+    char topic[64];
     uint64_t began = cli_now_ns();
-    if (!bench_topic(b, "scale", partitions, topic, size) || !wait_for_leaders(b, topic, partitions)) {
+    const struct flotilla_topic_info *info =
+        bench_topic(b, "scale", partitions, topic, sizeof(topic)) ? wait_for_leaders(b, topic, 0, 0) : NULL;
+    if (info == NULL) {
         return false;
     }
+    flotilla_result_free(info);
     bench_add(r, ms_since(began), "ms", "a topic with %u partitions until all have leaders", partitions);
     if (!all_accept(producer, topic, partitions)) {
         return false;
@@ -99,22 +118,48 @@ static bool measure_topic(struct bench_cluster *b, struct bench_report *r, struc
     struct bench_figure *f =
         bench_add(r, ms_since(began), "ms", "a topic with %u partitions until all have accepted", partitions);
     bench_target_at_most(f, 1000);
+    report_memory(r, bench_resident_mib(b), "with these partitions", 64);
     return true;
 }
 
-static bool measure_death(struct bench_cluster *b, struct bench_report *r, struct flotilla_producer *producer,
-                          const char *topic, uint32_t partitions)
+/* Until each partition that the node had led has acknowledged a record. */
+static bool time_death(struct bench_cluster *b, struct flotilla_producer *producer, const char *topic,
+                       unsigned node, uint32_t led, struct samples *s)
 {
-    unsigned led[LOCAL_NODES_MAX + 1], node = b->local.nodes[0].id;
-    (void)count_leaders(b, topic, led);
+    const struct flotilla_topic_info *info = wait_for_leaders(b, topic, node, led);
     uint64_t began = cli_now_ns();
-    if (!local_signal(&b->local, node, SIGKILL) || !all_accept(producer, topic, partitions)) {
-        return false;
+    bool ok = info != NULL && local_signal(&b->local, node, SIGKILL);
+    for (size_t i = 0; ok && i < info->partition_count; i++) {
+        ok = info->partitions[i]->leader_id != node || send_to(producer, topic, i);
     }
-    struct bench_figure *f = bench_add(
-        r, ms_since(began), "ms", "kill -9 of a node that leads %u partitions until all accept", led[node]);
-    bench_target_at_most(f, 1000);
-    return true;
+    ok = ok && flotilla_producer_flush(producer, TIMEOUT_MS) == 0;
+    samples_add(s, cli_now_ns() - began);
+    flotilla_result_free(info);
+    return ok;
+}
+
+bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times)
+{
+    char topic[64];
+    _Atomic unsigned failed = 0;
+    struct samples s = {NULL, 0, 0, false};
+    uint32_t partitions = led * b->local.count;
+    struct flotilla_producer *producer = bench_may_kill(b) ? open_producer(b, &failed) : NULL;
+    bool ok = producer != NULL && bench_topic(b, "failover", partitions, topic, sizeof(topic));
+    for (unsigned i = 0; ok && i < times; i++) {
+        unsigned node = b->local.nodes[0].id;
+        double start_ms;
+        ok = all_accept(producer, topic, partitions) && time_death(b, producer, topic, node, led, &s) &&
+             bench_stop_and_start(b, node, 0, &start_ms);
+    }
+    if (ok) {
+        bench_add(r, samples_ms(&s, 0.5), "ms",
+                  "kill -9 of a node that leads %u partitions until all of them accept, p50", led);
+        bench_target_at_most(bench_add(r, samples_ms(&s, 1), "ms", "the same, the slowest of %u", times),
+                             1000);
+    }
+    samples_close(&s);
+    return close_producer(b, producer, &failed) && ok;
 }
 
 /* The node as the bench's load left it, then once more after a clean stop. */
@@ -122,40 +167,25 @@ static bool measure_restarts(struct bench_cluster *b, struct bench_report *r)
 {
     unsigned node = b->local.nodes[0].id;
     double after_kill = 0, after_stop = 0;
-    if (!bench_stop_and_start(b, node, 0, &after_kill) ||
+    if (!bench_stop_and_start(b, node, SIGKILL, &after_kill) ||
         !bench_stop_and_start(b, node, SIGTERM, &after_stop)) {
-        cli_error(b->command, "%s", b->local.error);
         return false;
     }
     bench_target_at_most(
-        bench_add(r, after_kill, "ms", "start of that node after its kill -9 until all is ready"), 2000);
+        bench_add(r, after_kill, "ms", "start of a node with them after kill -9 until all is ready"), 2000);
     bench_target_at_most(bench_add(r, after_stop, "ms", "the same after a clean stop"), 500);
     return true;
 }
 
 bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions)
 {
-    char topic[64];
     _Atomic unsigned failed = 0;
-    if (!b->scratch) {
-        cli_error(b->command,
-                  "this measurement kills a node, so it runs on a scratch cluster only: leave out "
-                  "--bootstrap");
+    if (!bench_may_kill(b)) {
         return false;
     }
     bench_target_at_most(bench_add(r, b->start_ms, "ms", "three nodes from nothing until all is ready"), 500);
     report_memory(r, b->idle_mib, "idle", 12);
     struct flotilla_producer *producer = open_producer(b, &failed);
-    bool ok = producer != NULL && measure_topic(b, r, producer, partitions, topic, sizeof(topic));
-    if (ok) {
-        report_memory(r, bench_resident_mib(b), "with these partitions", 64);
-        ok = measure_death(b, r, producer, topic, partitions);
-    }
-    if (ok && failed > 0) {
-        cli_error(b->command, "%u records failed", (unsigned)failed);
-    }
-    if (producer != NULL) {
-        flotilla_producer_destroy(producer);
-    }
-    return ok && failed == 0 && measure_restarts(b, r);
+    bool ok = producer != NULL && measure_topic(b, r, producer, partitions);
+    return close_producer(b, producer, &failed) && ok && measure_restarts(b, r);
 }

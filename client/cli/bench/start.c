@@ -2,6 +2,7 @@
 #include "client/cli/bench/bench.h"
 
 #include <signal.h>
+#include <sys/statvfs.h>
 
 enum { TIMEOUT_MS = 60000, FILL_SECONDS = 1200, AFTER_KILL_MS = 2000, AFTER_STOP_MS = 500 };
 
@@ -27,14 +28,32 @@ static bool wait_in_sync(struct bench_cluster *b)
 
 bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms)
 {
-    if ((signal != 0 && !local_signal(&b->local, node, signal)) ||
-        !local_wait_down(&b->local, node, TIMEOUT_MS)) {
-        return false;
-    }
+    bool ok = (signal == 0 || local_signal(&b->local, node, signal)) &&
+              local_wait_down(&b->local, node, TIMEOUT_MS);
     uint64_t began = cli_now_ns();
-    bool ok = local_start_node(&b->local, node) && local_wait_ready(&b->local, TIMEOUT_MS) && wait_in_sync(b);
+    ok =
+        ok && local_start_node(&b->local, node) && local_wait_ready(&b->local, TIMEOUT_MS) && wait_in_sync(b);
     *ms = (double)(cli_now_ns() - began) / 1e6;
+    if (!ok) {
+        cli_error(b->command, "%s", b->local.error);
+    }
     return ok;
+}
+
+/* All nodes together take no more than half of what is free: the disk is somebody's. */
+static uint64_t what_fits(const struct bench_cluster *b, uint64_t bytes)
+{
+    struct statvfs disk;
+    if (statvfs(bench_disk_directory(b), &disk) != 0) {
+        return bytes;
+    }
+    uint64_t fits = (uint64_t)disk.f_bavail * disk.f_frsize / 2 / b->local.count;
+    if (fits >= bytes) {
+        return bytes;
+    }
+    fprintf(stderr, "%s has room for %.1f GiB per node only; TMPDIR names another place\n",
+            bench_disk_directory(b), (double)fits / (1 << 30));
+    return fits > 0 ? fits : 1; /* 0 is no bound to a load */
 }
 
 static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_t bytes)
@@ -59,20 +78,17 @@ static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_
 bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                  uint64_t bytes)
 {
-    double after_kill = 0, after_stop = 0, gib = (double)bytes / (1 << 30);
-    if (!b->scratch) {
-        cli_error(b->command,
-                  "this measurement kills a node, so it runs on a scratch cluster only: leave out "
-                  "--bootstrap");
+    if (!bench_may_kill(b)) {
         return false;
     }
+    bytes = what_fits(b, bytes);
+    double after_kill = 0, after_stop = 0, gib = (double)bytes / (1 << 30);
     unsigned node = b->local.nodes[0].id;
     if (!fill(b, load, bytes)) {
         return false;
     }
     if (!bench_stop_and_start(b, node, SIGKILL, &after_kill) ||
         !bench_stop_and_start(b, node, SIGTERM, &after_stop)) {
-        cli_error(b->command, "%s", b->local.error);
         return false;
     }
     bench_target_at_most(bench_add(r, after_stop, "ms", "start of a node with %.1f GiB of clean data", gib),
