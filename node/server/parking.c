@@ -6,10 +6,13 @@
 #include <stdlib.h>
 #include <uthash.h>
 
+enum { LINES_PER_LOOK = 64, LOOK_MAX_MS = 50 };
+
 /* Those who wait for one partition, in order of arrival. */
 struct parking_line {
     uint64_t group_id;
     struct queue waiting;
+    struct queue news; /* in parking_news, while its leader has changed and it has not been looked at */
     UT_hash_handle hh;
 };
 
@@ -25,6 +28,7 @@ static struct parking_line *add_line(struct server *s, uint64_t group_id)
     struct parking_line *line = memory_zalloc(sizeof(*line));
     line->group_id = group_id;
     queue_init(&line->waiting);
+    queue_init(&line->news);
     HASH_ADD(hh, s->parking_lines, group_id, sizeof(line->group_id), line);
     return line;
 }
@@ -81,36 +85,48 @@ static void drop_empty_lines(struct server *s)
     HASH_ITER (hh, s->parking_lines, line, next) {
         if (!queue_empty(&line->waiting))
             continue;
+        queue_remove(&line->news);
         HASH_DEL(s->parking_lines, line);
         free(line);
     }
 }
 
-/* Who is asked may end any other request: no line goes before all have been looked at. */
-static void look(struct server *s)
+/* After a node's death a thousand wait, and the loop is needed for their elections. */
+static uint64_t look_interval_ns(const struct server *s)
 {
-    for (struct parking_line *line = s->parking_lines; line != NULL; line = line->hh.next)
-        look_at_line(line);
-    drop_empty_lines(s);
+    uint64_t ms = PARKING_LOOK_MS * (1 + (uint64_t)HASH_COUNT(s->parking_lines) / LINES_PER_LOOK);
+    return (ms < LOOK_MAX_MS ? ms : LOOK_MAX_MS) * NS_PER_MS;
 }
 
+/* For what nobody tells: time that is up, a hand-over that was given up. Who is asked may end any other
+ * request: no line goes before all have been looked at. */
 static void on_timer(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, parking_timer);
-    look(s);
+    for (struct parking_line *line = s->parking_lines; line != NULL; line = line->hh.next)
+        look_at_line(line);
+    drop_empty_lines(s);
     if (s->parking_lines != NULL)
-        env_timer_start(s->env, timer, PARKING_LOOK_MS * NS_PER_MS, on_timer);
+        env_timer_start(s->env, timer, look_interval_ns(s), on_timer);
 }
 
-static void on_look_soon(struct env_task *task)
+static void on_news(struct env_task *task)
 {
-    look(container_of(task, struct server, parking_task));
+    struct server *s = container_of(task, struct server, parking_task);
+    while (!queue_empty(&s->parking_news)) {
+        struct parking_line *line = QUEUE_ENTRY(queue_first(&s->parking_news), struct parking_line, news);
+        queue_remove(&line->news);
+        look_at_line(line);
+    }
 }
 
-void parking_look_soon(struct server *s)
+void parking_look_soon(struct server *s, uint64_t group_id)
 {
-    if (s->parking_lines != NULL)
-        env_defer(s->env, &s->parking_task, on_look_soon);
+    struct parking_line *line = find_line(s, group_id);
+    if (line == NULL || !queue_empty(&line->news))
+        return;
+    queue_push(&s->parking_news, &line->news);
+    env_defer(s->env, &s->parking_task, on_news);
 }
 
 /* A produce may come back from the partition after later ones have been parked. */

@@ -11,7 +11,7 @@
 
 enum {
     PARKING_MAX_MS = 250, /* then the client hears that there is no leader */
-    PARKING_LOOK_MS = 5,
+    PARKING_LOOK_MS = 5,  /* all are asked so often, while they are few */
 };
 
 /* Embedded in what waits. */
@@ -33,8 +33,8 @@ bool parking_may_help(const struct server *s, const struct parked *p, int error,
 void parking_add(struct server *s, struct parked *p, uint64_t group_id);
 /* Only while it waits. */
 void parking_remove(struct parked *p);
-/* Something about leaders has changed: have another look at the end of this turn. */
-void parking_look_soon(struct server *s);
+/* The partition's leader has changed: who waits for it is asked at the end of this turn. */
+void parking_look_soon(struct server *s, uint64_t group_id);
 /* Nobody waits any more. */
 void parking_close(struct server *s);
 

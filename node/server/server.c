@@ -25,6 +25,7 @@ void server_init(struct server *s)
     queue_init(&s->connections);
     queue_init(&s->input_line);
     queue_init(&s->spare_requests);
+    queue_init(&s->parking_news);
     kafka_front_create(s);
     s->started_ns = env_now_ns(s->env);
     server_metrics_add(s);
@@ -159,10 +160,10 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     env_timer_start(s->env, &s->drain_timer, wait_ms * NS_PER_MS, on_drain_timeout);
 }
 
-void server_leader_changed(struct server *s)
+void server_leader_changed(struct server *s, uint64_t group_id)
 {
     s->news++;
-    parking_look_soon(s);
+    parking_look_soon(s, group_id);
 }
 
 void server_peer_changed(struct server *s)

@@ -64,6 +64,7 @@ struct server {
     uint64_t news; /* changes of leaders and of peers that are up */
     uint64_t next_sequence;
     struct parking_line *parking_lines; /* parking.c */
+    struct queue parking_news;
     struct env_timer parking_timer;
     struct env_task parking_task;
     struct server_counters counters;
@@ -109,7 +110,7 @@ bool server_may_wait(const struct server *s, size_t held_bytes);
 /* How much a fetch that asks for `wanted` bytes may read. */
 size_t server_fetch_bytes(const struct server *s, size_t wanted);
 /* Somebody else leads a partition now, or nobody does. */
-void server_leader_changed(struct server *s);
+void server_leader_changed(struct server *s, uint64_t group_id);
 /* A peer has come or gone. */
 void server_peer_changed(struct server *s);
 /* A number that grows, while this process lives, with everything that an answer about topics, their leaders

@@ -52,6 +52,7 @@ static int set_up(void **state)
     static struct fixture f;
     f = (struct fixture){.sim = sim_create(1)};
     f.server.env = sim_host_env(sim_host_create(f.sim, "node"));
+    queue_init(&f.server.parking_news);
     for (unsigned i = 0; i < WAITERS; i++) {
         struct waiter *w = &f.waiters[i];
         *w = (struct waiter){
@@ -87,7 +88,8 @@ static void leader_comes(struct fixture *f)
 {
     memset(f->asked, 0, sizeof(f->asked));
     f->has_leader = true;
-    parking_look_soon(&f->server);
+    parking_look_soon(&f->server, GROUP);
+    parking_look_soon(&f->server, OTHER_GROUP);
     sim_run_for(f->sim, UINT64_C(1000000));
     for (unsigned i = 0; i < WAITERS; i++)
         assert_true(f->waiters[i].is_served);
@@ -128,7 +130,7 @@ static void the_order_is_that_of_arrival(void **state)
     look_once(f);
     assert_string_equal(f->asked, "da");
     leader_comes(f);
-    assert_string_equal(f->asked, "dabc");
+    assert_string_equal(f->asked, "abcd");
 }
 
 static void the_next_one_takes_the_place_of_one_that_is_gone(void **state)
@@ -143,6 +145,18 @@ static void the_next_one_takes_the_place_of_one_that_is_gone(void **state)
     assert_string_equal(f->asked, "bcd");
 }
 
+static void a_new_leader_is_news_to_its_own_partition_only(void **state)
+{
+    struct fixture *f = *state;
+    park_all(f);
+    parking_look_soon(&f->server, OTHER_GROUP);
+    parking_look_soon(&f->server, OTHER_GROUP);
+    parking_look_soon(&f->server, OTHER_GROUP + 1);
+    sim_run_for(f->sim, UINT64_C(1000000));
+    assert_string_equal(f->asked, "d");
+    leader_comes(f);
+}
+
 /* Each for a partition of its own, as after the death of a node that led them all. */
 static void thousands_may_wait(void **state)
 {
@@ -151,12 +165,14 @@ static void thousands_may_wait(void **state)
     struct waiter *many = calloc(MANY, sizeof(*many));
     clock_t began = clock();
     for (unsigned i = 0; i < MANY; i++) {
-        many[i] = (struct waiter){.fixture = f, .group_id = 100 + i};
+        many[i] = (struct waiter){.fixture = f, .name = i == 0 ? 'a' : 0, .group_id = 100 + i};
         parking_arrive(&f->server, &many[i].parked, on_again);
         assert_false(parking_must_follow(&f->server, &many[i].parked, many[i].group_id));
         parking_add(&f->server, &many[i].parked, many[i].group_id);
     }
     assert_true(clock() - began < CLOCKS_PER_SEC / 4);
+    sim_run_for(f->sim, 100 * UINT64_C(1000000));
+    assert_string_equal(f->asked, "aa"); /* not twenty times */
     for (unsigned i = 0; i < MANY; i++)
         parking_remove(&many[i].parked);
     free(many);
@@ -171,6 +187,7 @@ int main(void)
         TEST(who_waits_behind_nobody_is_asked),
         TEST(the_order_is_that_of_arrival),
         TEST(the_next_one_takes_the_place_of_one_that_is_gone),
+        TEST(a_new_leader_is_news_to_its_own_partition_only),
         TEST(thousands_may_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
