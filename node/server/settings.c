@@ -127,7 +127,8 @@ static const struct setting table[] = {
     {"shutdown-timeout", SETTING_DURATION, FIELD(shutdown_timeout_ms), 0, 10 * MINUTE, "10s", NULL,
      "Longest time that a planned stop spends on handing leaderships over; 0: hand nothing over."},
     {"flush-threads", SETTING_NUMBER, FIELD(flush_threads), 1, 64, "4", NULL,
-     "Partitions whose records are written and synced at the same time."},
+     "Partitions whose records are written and synced at the same time; more, up to 12, while dozens wait "
+     "for their turn."},
 };
 
 enum { SETTING_COUNT = sizeof(table) / sizeof(table[0]) };

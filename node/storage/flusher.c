@@ -3,14 +3,19 @@
 #include "node/base/memory.h"
 #include <stdlib.h>
 
-enum { OTHERS_PER_NEWCOMER = 4 };
+enum {
+    OTHERS_PER_NEWCOMER = 4,
+    BACKLOG_PER_ROUND = 16, /* so many that wait are worth one more round at a time */
+    WIDEST = 12,            /* which leaves workers for the journal and for reads */
+};
 
 struct flusher {
     struct env *env;
-    unsigned max_parallel;
+    unsigned parallel;
     unsigned running;
     struct queue waiting;
     struct queue newcomers; /* have had no turn yet */
+    unsigned backlog;       /* in both of them */
     unsigned passed_over;   /* turns of others since the last one of a newcomer, while some wait */
     struct queue patient;   /* started one at a time */
     bool patient_runs;
@@ -18,12 +23,12 @@ struct flusher {
     struct flusher_stats stats;
 };
 
-struct flusher *flusher_create(struct env *env, unsigned max_parallel)
+struct flusher *flusher_create(struct env *env, unsigned parallel)
 {
     struct flusher *f = memory_zalloc(sizeof(*f));
 
     f->env = env;
-    f->max_parallel = max_parallel > 0 ? max_parallel : 1;
+    f->parallel = parallel > 0 ? parallel : 1;
     queue_init(&f->waiting);
     queue_init(&f->newcomers);
     queue_init(&f->patient);
@@ -32,7 +37,7 @@ struct flusher *flusher_create(struct env *env, unsigned max_parallel)
 
 void flusher_destroy(struct flusher *f)
 {
-    ASSERT(f->running == 0 && queue_empty(&f->waiting) && queue_empty(&f->newcomers));
+    ASSERT(f->running == 0 && f->backlog == 0);
     ASSERT(!f->patient_runs && queue_empty(&f->patient));
     env_task_cancel(f->env, &f->task);
     free(f);
@@ -52,19 +57,30 @@ static void flusher_start_first(struct queue *clients)
     client->start(client);
 }
 
+/* With few logs, fewer rounds at a time make each of them larger. With hundreds, as after a node's death,
+ * each has one entry whenever its turn comes, and syncs that wait together share a flush of the disk. */
+static unsigned flusher_width(const struct flusher *f)
+{
+    unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_ROUND;
+    unsigned most = f->parallel > WIDEST ? f->parallel : WIDEST;
+
+    return wanted < most ? wanted : most;
+}
+
 /* A topic of a thousand partitions that is being created must not make those wait that are written to: it
  * gets half of the turns while nobody else wants one, and one in five while they all do. */
 static struct queue *flusher_next(struct flusher *f)
 {
     bool overdue = f->passed_over >= OTHERS_PER_NEWCOMER;
+    unsigned width = flusher_width(f);
 
-    if (f->running >= f->max_parallel)
+    if (f->running >= width)
         return NULL;
     if (!queue_empty(&f->waiting) && (!overdue || queue_empty(&f->newcomers)))
         return &f->waiting;
     if (queue_empty(&f->newcomers))
         return NULL;
-    return overdue || f->running < (f->max_parallel + 1) / 2 ? &f->newcomers : NULL;
+    return overdue || f->running < (width + 1) / 2 ? &f->newcomers : NULL;
 }
 
 static void flusher_count_turn(struct flusher *f, const struct queue *whose)
@@ -78,6 +94,7 @@ static void flusher_start_rounds(struct env_task *task)
     struct queue *next;
 
     while ((next = flusher_next(f)) != NULL) {
+        f->backlog--;
         f->running++;
         flusher_count_turn(f, next);
         flusher_start_first(next);
@@ -99,6 +116,7 @@ void flusher_submit(struct flusher *f, struct flusher_client *client)
 {
     if (!queue_empty(&client->node))
         return;
+    f->backlog++;
     queue_push(client->had_a_turn ? &f->waiting : &f->newcomers, &client->node);
     env_defer(f->env, &f->task, flusher_start_rounds);
 }
@@ -118,8 +136,9 @@ void flusher_patient_finished(struct flusher *f)
         env_defer(f->env, &f->task, flusher_start_rounds);
 }
 
-void flusher_withdraw(struct flusher_client *client)
+void flusher_withdraw(struct flusher *f, struct flusher_client *client)
 {
+    f->backlog -= !queue_empty(&client->node);
     queue_remove(&client->node);
 }
 

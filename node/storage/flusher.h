@@ -21,7 +21,8 @@ void flusher_client_init(struct flusher_client *client, void (*start)(struct flu
 /* `start` is called at the end of this loop turn, or later when enough rounds are running; the first time
  * mostly after those that have had a turn before. No effect when it waits already. */
 void flusher_submit(struct flusher *f, struct flusher_client *client);
-void flusher_withdraw(struct flusher_client *client);
+/* Undoes flusher_submit, if it still waits. */
+void flusher_withdraw(struct flusher *f, struct flusher_client *client);
 /* Ends the round that `start` began; `result` NULL when it began none. */
 void flusher_finished(struct flusher *f, const struct flusher_round *result);
 

@@ -200,7 +200,7 @@ static void log_close_start(struct log *log)
     env_task_cancel(env, &log->wake_task);
     journal_wait_cancel(&log->journal_wait);
     log_forget_cursors(log);
-    flusher_withdraw(&log->flush);
+    flusher_withdraw(log->options.flusher, &log->flush);
     flusher_client_init(&log->flush, log_close_begin);
     flusher_submit_patient(log->options.flusher, &log->flush);
 }

@@ -35,8 +35,9 @@ struct flusher_stats {
 };
 
 /* Writes the dirty logs' new batches (one pwritev per file) and syncs them in parallel on worker threads.
- * While a log's job runs, what arrives for it gathers for the next round: group commit. */
-struct flusher *flusher_create(struct env *env, unsigned max_parallel);
+ * While a log's job runs, what arrives for it gathers for the next round: group commit. `parallel` rounds
+ * run at a time, and more while many logs wait. */
+struct flusher *flusher_create(struct env *env, unsigned parallel);
 void flusher_destroy(struct flusher *f); /* no log may be open */
 const struct flusher_stats *flusher_stats(const struct flusher *f);
 

@@ -202,7 +202,7 @@ void log_abandon_operations(struct log *log, int status)
 
     if (log->status == 0)
         log->status = status; /* what was submitted is not in the files: nothing may follow it */
-    flusher_withdraw(&log->flush);
+    flusher_withdraw(log->options.flusher, &log->flush);
     queue_move(&log->operations, &all);
     complete_all(&all, status);
 }

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { PARALLEL = 4, NEWCOMERS = 100, TURN_NS = 1000 };
+enum { PARALLEL = 4, WIDEST = 12, NEWCOMERS = 200, TURN_NS = 1000 };
 
 struct client {
     struct flusher_client base;
@@ -84,17 +84,17 @@ static int tear_down(void **state)
 static void test_newcomers_leave_turns_free(void **state)
 {
     (void)state;
-    assert_int_equal(newcomers_started(), PARALLEL / 2);
+    assert_int_equal(newcomers_started(), WIDEST / 2);
     submit(&old);
     turn();
-    assert_int_equal(old.started, 2); /* at once, beside a hundred that wait */
+    assert_int_equal(old.started, 2); /* at once, beside all those that wait */
 }
 
 static void test_all_get_their_turn_once(void **state)
 {
     (void)state;
     while (running > 0) {
-        assert_true(running <= PARALLEL / 2);
+        assert_true(running <= WIDEST / 2);
         finish_one();
     }
     assert_int_equal(newcomers_started(), NEWCOMERS);
@@ -112,11 +112,11 @@ static void test_who_had_a_turn_is_no_newcomer(void **state)
 /* However much there is to do, a new leader's first write has its turn. */
 static void test_newcomers_are_not_starved(void **state)
 {
-    static struct client busy[2 * PARALLEL];
+    static struct client busy[2 * WIDEST];
     (void)state;
     while (running > 0)
         finish_one();
-    for (unsigned i = 0; i < 2 * PARALLEL; i++) {
+    for (unsigned i = 0; i < 2 * WIDEST; i++) {
         busy[i] = (struct client){.started = 0};
         flusher_client_init(&busy[i].base, on_start);
         busy[i].base.had_a_turn = true;
@@ -129,13 +129,34 @@ static void test_newcomers_are_not_starved(void **state)
     turn();
     unsigned before = newcomers_started();
     for (unsigned i = 0; i < 100; i++) {
-        for (unsigned k = 0; k < 2 * PARALLEL; k++)
+        for (unsigned k = 0; k < 2 * WIDEST; k++)
             submit(&busy[k]);
         finish_one();
     }
     assert_in_range(newcomers_started() - before, 15, 25);
-    for (unsigned k = 0; k < 2 * PARALLEL; k++)
-        flusher_withdraw(&busy[k].base);
+    for (unsigned k = 0; k < 2 * WIDEST; k++)
+        flusher_withdraw(flusher, &busy[k].base);
+}
+
+static unsigned running_of(unsigned submitted)
+{
+    while (running > 0)
+        finish_one();
+    for (unsigned i = 0; i < submitted; i++)
+        submit(&fresh[i]);
+    turn();
+    return running;
+}
+
+static void test_only_a_long_backlog_gets_more_rounds_at_a_time(void **state)
+{
+    (void)state;
+    assert_int_equal(running_of(12), PARALLEL);
+    assert_in_range(running_of(60), PARALLEL + 1, WIDEST - 1);
+    assert_int_equal(running_of(NEWCOMERS), WIDEST);
+    for (unsigned i = 0; i < NEWCOMERS; i++)
+        flusher_withdraw(flusher, &fresh[i].base);
+    assert_int_equal(running_of(12), PARALLEL);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -147,6 +168,7 @@ int main(void)
         TEST(test_all_get_their_turn_once),
         TEST(test_who_had_a_turn_is_no_newcomer),
         TEST(test_newcomers_are_not_starved),
+        TEST(test_only_a_long_backlog_gets_more_rounds_at_a_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
