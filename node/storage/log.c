@@ -198,6 +198,7 @@ static void log_close_start(struct log *log)
     env_task_cancel(env, &log->reject_task);
     env_task_cancel(env, &log->abandon_task);
     env_task_cancel(env, &log->wake_task);
+    env_task_cancel(env, &log->close_task); /* a read that has just been ended has asked for another look */
     journal_wait_cancel(&log->journal_wait);
     log_forget_cursors(log);
     flusher_withdraw(log->options.flusher, &log->flush);

@@ -65,6 +65,28 @@ static int find_in_batch(struct find *f, const unsigned char *bytes, const struc
     return found || !cut;
 }
 
+static void find_note(struct find *f, int64_t timestamp_ms)
+{
+    if (timestamp_ms > f->greatest_ms)
+        f->greatest_ms = timestamp_ms;
+}
+
+/* Of a batch whose first records are deleted: its header may speak of one of these. */
+static int find_measure_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
+{
+    struct batch_reader reader;
+    struct record record;
+    int result = batch_reader_init(&reader, bytes, header->size, FIND_UNCOMPRESSED_MAX);
+
+    while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
+        if (record.offset >= f->from_offset && record.timestamp_ms <= header->max_timestamp_ms)
+            find_note(f, record.timestamp_ms);
+    if (result < 0)
+        find_note(f, header->max_timestamp_ms);
+    batch_reader_close(&reader);
+    return 0;
+}
+
 /* The records of a batch whose header was just walked past. */
 static int find_read_batch(struct find *f, const struct batch_header *header, uint64_t position)
 {
@@ -73,7 +95,7 @@ static int find_read_batch(struct find *f, const struct batch_header *header, ui
     int result = n < 0 ? (int)n : ERR_CORRUPT;
 
     if (n == (ssize_t)header->size && batch_crc_ok(bytes, header))
-        result = find_in_batch(f, bytes, header);
+        result = f->measuring ? find_measure_batch(f, bytes, header) : find_in_batch(f, bytes, header);
     free(bytes);
     return result;
 }
@@ -85,13 +107,12 @@ static int find_visit(struct find *f, const struct batch_header *header, const s
         return 1;
     if (batch_is_control(header) || after->offset <= f->from_offset)
         return 0;
-    if (f->measuring) {
-        if (header->max_timestamp_ms > f->greatest_ms && after->offset <= f->req->limit_offset)
-            f->greatest_ms = header->max_timestamp_ms;
+    if (f->measuring ? after->offset > f->req->limit_offset : header->max_timestamp_ms < f->target_ms)
+        return 0;
+    if (f->measuring && header->base_offset >= f->from_offset) {
+        find_note(f, header->max_timestamp_ms);
         return 0;
     }
-    if (header->max_timestamp_ms < f->target_ms)
-        return 0;
     return find_read_batch(f, header, after->position - header->size);
 }
 
@@ -193,8 +214,7 @@ static void find_measure(struct find *f)
             find_run(f, s, NULL);
             return;
         }
-        if (s->end.max_timestamp_ms > f->greatest_ms)
-            f->greatest_ms = s->end.max_timestamp_ms;
+        find_note(f, s->end.max_timestamp_ms);
         f->next_offset = s->end.offset;
     }
     f->measuring = false;

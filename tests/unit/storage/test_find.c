@@ -1,6 +1,7 @@
 /* Looking up offsets by time, against the model. */
 #include "tests/unit/storage/helper_log.h"
 
+#include "node/storage/flusher.h"
 #include "proto/batch_internal.h"
 
 struct find_wait {
@@ -112,8 +113,8 @@ static void an_empty_log_has_no_times(void **state)
     assert_int_equal(find(f, 0, 0, &timestamp_ms), -1);
 }
 
-/* 100 records, ten milliseconds apart. */
-static struct slice spread_batch(enum batch_codec codec)
+/* 100 records, so many milliseconds apart. */
+static struct slice spread_batch(enum batch_codec codec, int step_ms)
 {
     struct batch_options options = {
         .codec = codec, .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
@@ -123,7 +124,7 @@ static struct slice spread_batch(enum batch_codec codec)
     batch_builder_init(&builder);
     bytes_init(&out);
     for (int i = 0; i < 100; i++)
-        batch_builder_add(&builder, 5000 + 10 * i, NULL, 0, "the same value again", 20, NULL, 0);
+        batch_builder_add(&builder, 5000 + step_ms * i, NULL, 0, "the same value again", 20, NULL, 0);
     assert_int_equal(batch_builder_finish(&builder, &options, &out), 0);
     batch_stamp(out.data, 0, 1);
     struct slice batch = slice_copy(out.data, out.size);
@@ -157,7 +158,7 @@ static void finds_the_record_inside_a_batch(void **state)
 
     fixture_open(f);
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
-        only_batch(f, spread_batch((enum batch_codec)codec));
+        only_batch(f, spread_batch((enum batch_codec)codec, 10));
         assert_int_equal(find(f, 5495, 100, &timestamp_ms), 50);
         assert_int_equal(timestamp_ms, 5500);
         assert_int_equal(find(f, 5495, 50, &timestamp_ms), -1);
@@ -176,7 +177,7 @@ static void finds_a_batch_without_readable_records_as_a_whole(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
-    struct slice batch = spread_batch(BATCH_ZSTD);
+    struct slice batch = spread_batch(BATCH_ZSTD, 10);
     struct batch_header header;
 
     fixture_open(f);
@@ -188,6 +189,50 @@ static void finds_a_batch_without_readable_records_as_a_whole(void **state)
     assert_int_equal(timestamp_ms, 5990);
     log_truncate_prefix(f->log, 70, UINT64_MAX);
     assert_int_equal(find(f, 5495, 100, &timestamp_ms), 70);
+    assert_int_equal(find(f, -3, 100, &timestamp_ms), 70);
+}
+
+static void the_youngest_is_one_of_those_that_are_left_of_a_batch(void **state)
+{
+    struct fixture *f = *state;
+    int64_t timestamp_ms;
+
+    fixture_open(f);
+    only_batch(f, spread_batch(BATCH_ZSTD, -10));
+    assert_int_equal(find_from(f, -3, 60, 100, &timestamp_ms), 60);
+    assert_int_equal(timestamp_ms, 4400);
+}
+
+static void count_close(void *data)
+{
+    ++*(unsigned *)data;
+}
+
+/* The search ends from within the close, in a turn in which another log has called the flusher. */
+static void a_search_that_waits_for_room_ends_with_its_log(void **state)
+{
+    struct fixture *f = *state;
+    struct find_wait w = {0};
+    struct log_find_req req = {.data = &w};
+    struct flusher_client other;
+    unsigned closed = 0;
+
+    fixture_open_with(f, 1);
+    uint64_t rounds = flusher_stats(f->flusher)->rounds;
+    f->faults.write_error = ERR_NO_SPACE;
+    fixture_data(f, 1, 10);
+    assert_int_equal(log_find_timestamp(f->log, &req, 0, 0, INT64_MAX, on_find), 0);
+    RUN_UNTIL(f->env, flusher_stats(f->flusher)->rounds > rounds);
+    log_close(f->log, false, count_close, &closed);
+    f->log = NULL;
+    flusher_client_init(&other, NULL);
+    flusher_submit(f->flusher, &other);
+    flusher_withdraw(f->flusher, &other);
+    RUN_UNTIL(f->env, closed > 0);
+    f->faults.write_error = 0;
+    fixture_open(f);
+    assert_int_equal(w.status, ERR_CANCELED);
+    assert_int_equal(closed, 1);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
@@ -198,6 +243,8 @@ int main(void)
         TEST(finds_what_the_model_finds),
         TEST(an_empty_log_has_no_times),
         TEST(finds_the_record_inside_a_batch),
+        TEST(the_youngest_is_one_of_those_that_are_left_of_a_batch),
+        TEST(a_search_that_waits_for_room_ends_with_its_log),
         TEST(finds_a_batch_without_readable_records_as_a_whole),
     };
 
