@@ -181,6 +181,8 @@ expect 3 'no answer from 127.0.0.1:1 yet' script -qec 'flotilla topic list --boo
 expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
 expect 2 'unknown option' flotilla bench scale --kills 3
 expect 2 'is not one of: all 1 0' flotilla bench produce --acks 3
+expect 1 'scratch cluster only' flotilla bench failover --fill 1GiB
+expect 2 'with --fault kill only' flotilla bench failover --leads 5 --fault pause
 expect '[01]' 'loopback' flotilla bench e2e --duration 200ms
 # Another node than the one that deleted it may show it for a moment more.
 no_measured_topic() {

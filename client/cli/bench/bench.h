@@ -197,7 +197,7 @@ double bench_resident_mib(const struct bench_cluster *b);
 double bench_peak_resident_mib(const struct bench_cluster *b);
 /* Start-up, memory, and a topic with so many partitions. */
 bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions);
-/* So many `times` a node dies that leads `led` partitions, and follows twice as many. */
+/* So many `times` a node of a scratch cluster dies that leads `led` partitions, and follows twice as many. */
 bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times);
 
 enum bench_fault { BENCH_KILL, BENCH_PAUSE, BENCH_PLANNED, BENCH_DRAIN };

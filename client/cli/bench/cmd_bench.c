@@ -162,7 +162,7 @@ static bool e2e_only(struct bench_cluster *b, const struct bench_options *o, str
 static bool failover_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = load_of(o);
-    return measure_fill(b, &load, (uint64_t)o->fill_bytes) &&
+    return bench_may_kill(b) && measure_fill(b, &load, (uint64_t)o->fill_bytes) &&
            (o->leads > 0 ? bench_mass_failover(b, r, (uint32_t)o->leads, (unsigned)o->kills)
                          : measure_failover(b, r, o->fault, (unsigned)o->kills));
 }

@@ -182,11 +182,6 @@ bool bench_failover(struct bench_cluster *b, enum bench_fault fault, unsigned ti
 {
     char topic[64];
     struct probe p;
-    if (!b->scratch) {
-        snprintf(error, error_size,
-                 "this measurement kills nodes, so it runs on a scratch cluster only: leave out --bootstrap");
-        return false;
-    }
     if (!bench_topic(b, "failover", 1, topic, sizeof(topic)) ||
         !probe_start(&p, b, topic, error, error_size)) {
         return false;

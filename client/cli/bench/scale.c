@@ -144,7 +144,7 @@ bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32
     _Atomic unsigned failed = 0;
     struct samples s = {NULL, 0, 0, false};
     uint32_t partitions = led * b->local.count;
-    struct flotilla_producer *producer = bench_may_kill(b) ? open_producer(b, &failed) : NULL;
+    struct flotilla_producer *producer = open_producer(b, &failed);
     bool ok = producer != NULL && bench_topic(b, "failover", partitions, topic, sizeof(topic));
     for (unsigned i = 0; ok && i < times; i++) {
         unsigned node = b->local.nodes[0].id;
