@@ -184,6 +184,7 @@ expect 2 'is not one of: all 1 0' flotilla bench produce --acks 3
 expect 1 'scratch cluster only' flotilla bench failover --fill 1GiB
 expect 2 'with --fault kill only' flotilla bench failover --leads 5 --fault pause
 expect '[01]' 'loopback' flotilla bench e2e --duration 200ms
+expect '[01]' 'loopback.*"ratio":null,"against":null,"target":null,"met":null' flotilla bench e2e --duration 200ms --json
 # Another node than the one that deleted it may show it for a moment more.
 no_measured_topic() {
     local i

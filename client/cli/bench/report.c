@@ -53,18 +53,16 @@ void bench_target_at_least(struct bench_figure *f, double bound)
     compare_with_target(f, bound);
 }
 
+/* Every line has every key; null where there is nothing to say. */
 static void print_json(const struct bench_figure *f)
 {
-    json_t *figure = isnan(f->figure) ? json_null() : json_real(f->figure);
-    json_t *root = json_pack("{s:s, s:o, s:s}", "name", f->name, "figure", figure, "unit", f->unit);
-    if (f->against[0] != 0) {
-        json_object_set_new(root, "ratio", json_real(f->ratio));
-        json_object_set_new(root, "against", json_string(f->against));
-    }
-    if (f->met >= 0) {
-        json_object_set_new(root, "target", json_string(f->target));
-        json_object_set_new(root, "met", json_boolean(f->met));
-    }
+    bool is_compared = f->against[0] != 0, has_target = f->met >= 0;
+    json_t *figure = json_real(f->figure); /* NULL of NAN */
+    json_t *ratio = is_compared ? json_real(f->ratio) : NULL;
+    json_t *root =
+        json_pack("{s:s, s:o?, s:s, s:o?, s:s?, s:s?, s:o?}", "name", f->name, "figure", figure, "unit",
+                  f->unit, "ratio", ratio, "against", is_compared ? f->against : NULL, "target",
+                  has_target ? f->target : NULL, "met", has_target ? json_boolean(f->met) : NULL);
     json_dumpf(root, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
     putchar('\n');
     json_decref(root);
