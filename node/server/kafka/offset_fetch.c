@@ -136,10 +136,12 @@ static bool answer_run(struct fetch_group *g, const struct offset_commit *run, s
         return true;
     }
     struct kafka_offset_fetch_response_topic *t = &g->answer.topics.items[g->answer.topics.count++];
-    t->name = kafka_string_of(topic->name);
+    /* The topic may be deleted while the answer waits for other groups. */
+    const char *name = arena_strndup(&g->call->request->arena, topic->name, strlen(topic->name));
     t->partitions.items = KAFKA_NEW(&g->call->request->arena, offset_fetch_response_partition, n);
-    if (t->partitions.items == NULL)
+    if (name == NULL || t->partitions.items == NULL)
         return false;
+    t->name = kafka_string_of(name);
     t->partitions.count = (int32_t)n;
     for (size_t i = 0; i < n; i++)
         if (!fill_offset(g, &t->partitions.items[i], run[i].partition, &run[i]))

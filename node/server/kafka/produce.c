@@ -31,7 +31,7 @@ enum {
 
 struct produce_item {
     struct produce_call *call;
-    struct kafka_string topic;
+    struct kafka_string topic; /* in the request's frame: gone with the answer */
     int32_t index;
     struct slice batch;
     uint64_t group_id;
@@ -138,11 +138,6 @@ static void answer(struct produce_call *call)
     else
         kafka_refuse_too_large(r);
     call->request = NULL;
-}
-
-static void on_timeout(struct env_timer *timer)
-{
-    answer(container_of(timer, struct produce_call, timeout));
 }
 
 static void release(struct produce_call *call)
@@ -277,20 +272,33 @@ static unsigned count_items(const struct kafka_produce_request *m)
     return count;
 }
 
-/* The connection is gone: what waits for a leader ends; what is in a log, or on its way there, ends by
- * itself. */
-static void on_gone(struct kafka_request *r)
+/* What is in a log, or on its way there, ends by itself. The caller has a count in `pending`. */
+static void end_parked(struct produce_call *call, int16_t error)
 {
-    struct produce_call *call = *(struct produce_call **)r->state;
-    call->pending++;
     for (unsigned i = 0; i < call->count; i++) {
         struct produce_item *item = &call->items[i];
         if (!item->waiting)
             continue;
         parking_remove(&item->parked);
         item->waiting = false;
-        finish_item(item, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+        finish_item(item, error);
     }
+}
+
+static void on_gone(struct kafka_request *r)
+{
+    struct produce_call *call = *(struct produce_call **)r->state;
+    call->pending++;
+    end_parked(call, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    release(call);
+}
+
+static void on_timeout(struct env_timer *timer)
+{
+    struct produce_call *call = container_of(timer, struct produce_call, timeout);
+    call->pending++;
+    end_parked(call, KAFKA_ERR_REQUEST_TIMED_OUT);
+    answer(call);
     release(call);
 }
 

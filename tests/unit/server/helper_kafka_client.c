@@ -176,7 +176,7 @@ int32_t kafka_client_send_batch(struct kafka_client *c, int16_t version, const c
     struct kafka_produce_request request = kafka_produce_request_default;
 
     request.acks = acks;
-    request.timeout_ms = WAIT_MS;
+    request.timeout_ms = c->produce_timeout_ms != 0 ? c->produce_timeout_ms : WAIT_MS;
     SET_ITEMS(request.topic_data, &to, 1);
     return kafka_client_send(c, KAFKA_API_PRODUCE, version, &request);
 }

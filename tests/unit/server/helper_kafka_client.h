@@ -15,6 +15,7 @@ struct kafka_client {
     struct arena arena;   /* of its message */
     unsigned char *space; /* to read into */
     int32_t correlation;
+    int32_t produce_timeout_ms; /* 0: as long as a test waits */
 };
 
 void kafka_client_open(struct kafka_client *c, struct env *env, uint16_t port);

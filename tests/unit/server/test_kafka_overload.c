@@ -33,6 +33,16 @@ static int32_t send_batch(struct kafka_client *c, const char *topic, size_t valu
     return correlation;
 }
 
+static void assert_answer(struct kafka_client *c, int32_t correlation, int16_t error, int64_t offset)
+{
+    struct kafka_produce_response response;
+    kafka_client_wait(c, correlation, KAFKA_API_PRODUCE, VERSION, &response);
+    const struct kafka_produce_response_partition *p =
+        &response.responses.items[0].partition_responses.items[0];
+    assert_int_equal(p->error_code, error);
+    assert_int_equal(p->base_offset, offset);
+}
+
 /* The first batch fills the node, so that there is no room for the second. In the second round the partition
  * knows the producer. */
 static void assert_order_is_kept(struct kafka_client *c, const char *topic, int64_t producer_id,
@@ -44,14 +54,8 @@ static void assert_order_is_kept(struct kafka_client *c, const char *topic, int6
     for (int32_t i = 0; i < BATCHES; i++)
         sent[i] = i == 0 ? send_batch(c, topic, sizes[i], NO_PRODUCER, 0)
                          : send_batch(c, topic, sizes[i], producer_id, sequence++);
-    for (int32_t i = 0; i < BATCHES; i++) {
-        struct kafka_produce_response response;
-        kafka_client_wait(c, sent[i], KAFKA_API_PRODUCE, VERSION, &response);
-        const struct kafka_produce_response_partition *p =
-            &response.responses.items[0].partition_responses.items[0];
-        assert_int_equal(p->error_code, KAFKA_ERR_NONE);
-        assert_int_equal(p->base_offset, round * BATCHES + i);
-    }
+    for (int32_t i = 0; i < BATCHES; i++)
+        assert_answer(c, sent[i], KAFKA_ERR_NONE, round * BATCHES + i);
 }
 
 static void small_batches_do_not_pass_a_large_one(void **state)
@@ -71,8 +75,34 @@ static void small_batches_do_not_pass_a_large_one(void **state)
     fleet_close(&fleet);
 }
 
+/* The name of its topic has gone with the request. */
+static void a_batch_does_not_wait_beyond_its_answer(void **state)
+{
+    (void)state;
+    enum { SYNC_NS = 50 * 1000000 };
+    struct fleet fleet;
+    struct kafka_client c;
+    fleet_open_simulated(&fleet, 1, 1, leave_little_room);
+    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
+    kafka_client_need_topic(&c, "t");
+    sim_disk_latency(fleet.hosts[0], SYNC_NS, SYNC_NS);
+    int32_t first = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
+    int32_t patient = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
+    c.produce_timeout_ms = 12;
+    int32_t impatient = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
+    c.produce_timeout_ms = 0;
+    int32_t last = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
+    assert_answer(&c, first, KAFKA_ERR_NONE, 0);
+    assert_answer(&c, patient, KAFKA_ERR_NONE, 1);
+    assert_answer(&c, impatient, KAFKA_ERR_REQUEST_TIMED_OUT, -1);
+    assert_answer(&c, last, KAFKA_ERR_NONE, 2);
+    kafka_client_close(&c);
+    fleet_close(&fleet);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(small_batches_do_not_pass_a_large_one)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(small_batches_do_not_pass_a_large_one),
+                                       cmocka_unit_test(a_batch_does_not_wait_beyond_its_answer)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
