@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/server/kafka/groups.h"
 #include "node/server/native/groups.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,12 +16,19 @@ enum {
     CLASSIC_NODE_BYTES_MAX = 64 * 1024 * 1024,
 };
 
+/* Copied: the tables are freed and filled anew when the metadata replica is opened again. */
+struct topic_label {
+    char name[TOPIC_NAME_MAX + 1];
+    uint8_t id[TOPIC_ID_SIZE];
+};
+
 struct group_front {
     struct server *server;
     struct groups *groups;
     /* The view of the metadata that coordinators have, of this version; 0: none yet. */
     uint64_t version;
     struct engine_topic *topics;
+    struct topic_label *labels; /* one for each of them */
     size_t capacity;
     struct engine_topics view;
 };
@@ -30,8 +38,11 @@ struct group_front {
 static void add_topic(void *data, const struct topic_meta *topic)
 {
     struct group_front *f = data;
-    f->topics[f->view.count++] = (struct engine_topic){.name = topic->name,
-                                                       .id = topic->id,
+    struct topic_label *label = &f->labels[f->view.count];
+    snprintf(label->name, sizeof(label->name), "%s", topic->name);
+    memcpy(label->id, topic->id, sizeof(label->id));
+    f->topics[f->view.count++] = (struct engine_topic){.name = label->name,
+                                                       .id = label->id,
                                                        .partition_count = topic->partition_count,
                                                        .internal = topic->internal};
 }
@@ -42,6 +53,7 @@ static void look_at_metadata(struct group_front *f, const struct metadata *m)
     if (count > f->capacity) {
         f->capacity = count;
         f->topics = memory_realloc(f->topics, count * sizeof(f->topics[0]));
+        f->labels = memory_realloc(f->labels, count * sizeof(f->labels[0]));
     }
     f->view.count = 0;
     metadata_each_topic(m, add_topic, f);
@@ -49,8 +61,8 @@ static void look_at_metadata(struct group_front *f, const struct metadata *m)
     f->version = metadata_version(m);
 }
 
-/* Until this node knows what the cluster knows, a topic that is missing here says nothing. Later the tables
- * only move on. */
+/* Until this node knows what the cluster knows, a topic that is missing here says nothing. Later the view
+ * only moves on, also while the tables are being loaded again. */
 static const struct engine_topics *topics(void *data, uint64_t *version)
 {
     struct group_front *f = data;
@@ -58,7 +70,7 @@ static const struct engine_topics *topics(void *data, uint64_t *version)
     if (cluster == NULL || (f->version == 0 && !cluster_tables_current(cluster)))
         return NULL;
     const struct metadata *m = cluster_metadata(cluster);
-    if (f->version != metadata_version(m))
+    if (metadata_version(m) > f->version)
         look_at_metadata(f, m);
     *version = f->version;
     return &f->view;
@@ -83,7 +95,9 @@ static bool in_rack(void *data, const struct engine_topic *topic, uint32_t parti
 static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct group_front *f = data;
-    return metadata_topic_by_id(cluster_metadata(f->server->cluster), topic_id) != NULL;
+    const struct metadata *m = cluster_metadata(f->server->cluster);
+    bool is_loading_again = metadata_version(m) < f->version; /* what is missing may yet come */
+    return is_loading_again || metadata_topic_by_id(m, topic_id) != NULL;
 }
 
 /* ---- create, destroy ---- */
@@ -131,6 +145,7 @@ void group_front_destroy(struct group_front *f)
         return;
     groups_destroy(f->groups);
     free(f->topics);
+    free(f->labels);
     free(f);
 }
 

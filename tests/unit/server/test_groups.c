@@ -1,4 +1,5 @@
 /* Members of groups over the wire, at three nodes in one process. */
+#include "node/server/node_internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "tests/unit/server/helper_fleet.h"
@@ -14,6 +15,7 @@ enum { NODES = 3, PARTITIONS = 6, WAIT_MS = 15000 };
 
 static struct fleet fleet;
 static uint8_t topic_id[16];
+static struct bytes early_tables; /* from before there was that topic */
 
 static void quick(struct node_config *config)
 {
@@ -39,16 +41,29 @@ static bool coordinators_are_home(void *data)
     return home;
 }
 
+static struct metadata *tables_of(uint32_t node)
+{
+    return (struct metadata *)(uintptr_t)cluster_metadata(fleet.nodes[node - 1]->cluster);
+}
+
 static int setup(void **state)
 {
     *state = &fleet;
     fleet_open(&fleet, NODES, quick);
+    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
+    bytes_init(&early_tables);
+    metadata_snapshot(tables_of(1), &early_tables);
     struct client c;
     fleet_connect(&fleet, 0, &c);
     create_topic(&c, "orders", PARTITIONS, 3, topic_id);
     client_close(&c);
-    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
     return 0;
+}
+
+static int tear_down(void **state)
+{
+    bytes_close(&early_tables);
+    return fleet_tear_down(state);
 }
 
 /* ---- members ---- */
@@ -405,6 +420,18 @@ static void commit_for_no_topic(const char *group)
     client_close(&c);
 }
 
+static void assert_one_offset_outlasts_retention(struct member *m)
+{
+    uint64_t until_ns = env_clock_ns(fleet.env) + (uint64_t)2500 * 1000000;
+    size_t count = 0;
+    while (env_clock_ns(fleet.env) < until_ns || count != 1) {
+        assert_true(env_clock_ns(fleet.env) < until_ns + (uint64_t)WAIT_MS * 1000000);
+        assert_int_equal(heartbeat(m, false), 0);
+        count = count_offsets(&m->client, m->group);
+        assert_true(count >= 1);
+    }
+}
+
 /* A group with a member keeps its offsets, however old, but not those of topics that are gone; without, they
  * go after a while, and the group too. */
 static void test_offsets_expire(void **state)
@@ -415,14 +442,7 @@ static void test_offsets_expire(void **state)
     start(&m, "expire", "first", 0);
     settle(&m, 1);
     assert_int_equal(commit(&m, 1, 11), 0);
-    uint64_t until_ns = env_clock_ns(fleet.env) + (uint64_t)2500 * 1000000;
-    size_t count = 0;
-    while (env_clock_ns(fleet.env) < until_ns || count != 1) {
-        assert_true(env_clock_ns(fleet.env) < until_ns + (uint64_t)WAIT_MS * 1000000);
-        assert_int_equal(heartbeat(&m, false), 0);
-        count = count_offsets(&m.client, "expire");
-        assert_true(count >= 1);
-    }
+    assert_one_offset_outlasts_retention(&m);
     assert_int_equal(leave(&m.client, "expire", "first", ""), 0);
     assert_int_equal(count_offsets(&m.client, "expire"), 1);
     run_until(fleet.env, are_forgotten, &m.client, WAIT_MS);
@@ -430,6 +450,28 @@ static void test_offsets_expire(void **state)
     assert_int_equal(d->status->error, ERR_UNKNOWN_GROUP);
     flotilla__describe_group_response__free_unpacked(d, NULL);
     stop(&m);
+}
+
+/* A metadata replica that is opened again, after damage or a full disk, begins with its last snapshot. */
+static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
+{
+    (void)state;
+    struct member members[2] = {0};
+    struct bytes current;
+    start(&members[0], "reload", "first", 0);
+    settle(members, 1);
+    assert_int_equal(commit(&members[0], 1, 11), 0);
+    struct metadata *tables = tables_of(coordinator_of_group("reload", 0));
+    bytes_init(&current);
+    metadata_snapshot(tables, &current);
+    assert_int_equal(metadata_restore(tables, early_tables.data, early_tables.size), 0);
+    assert_one_offset_outlasts_retention(&members[0]);
+    assert_int_equal(metadata_restore(tables, current.data, current.size), 0);
+    bytes_close(&current);
+    start(&members[1], "reload", "second", 0);
+    settle(members, 2);
+    stop(&members[0]);
+    stop(&members[1]);
 }
 
 static void test_refusals(void **state)
@@ -522,9 +564,10 @@ int main(void)
         cmocka_unit_test(test_lost_connection_and_return),
         cmocka_unit_test(test_leave_describe_list_delete),
         cmocka_unit_test(test_offsets_expire),
+        cmocka_unit_test(test_tables_that_are_loaded_again_delete_no_topic),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_members_are_told_of_a_hand_over),
         cmocka_unit_test(test_coordinator_goes_and_nobody_notices),
     };
-    return cmocka_run_group_tests(tests, setup, fleet_tear_down);
+    return cmocka_run_group_tests(tests, setup, tear_down);
 }
