@@ -253,6 +253,7 @@ void operations_close(struct cluster *c)
     while (!queue_empty(&c->operations)) {
         finish(QUEUE_ENTRY(queue_first(&c->operations), struct operation, node), ERR_SHUTTING_DOWN, "%s",
                error_text(ERR_SHUTTING_DOWN));
+        requests_close(c); /* its callback may have begun another */
     }
 }
 

@@ -367,6 +367,26 @@ static void closing_ends_what_is_under_way(void **state)
     assert_int_equal(b.op.status, ERR_SHUTTING_DOWN);
 }
 
+static void begin_another(struct cluster_op *op)
+{
+    cluster_create_topic(op->data, op, "another", 1, 3, NULL, 0, 1000, on_done);
+}
+
+/* As a request does that names more topics than are made at a time. */
+static void closing_ends_what_is_begun_meanwhile(void **state)
+{
+    struct fixture *f = *state;
+    struct operation o = {.op.data = cluster_of(f, 3)};
+    f->world.held_node = 3;
+    cluster_create_topic(cluster_of(f, 3), &o.op, "t", 1, 3, NULL, 0, 0, begin_another);
+    RUN_UNTIL(f, topic_on(f, 1, "t") != NULL);
+    fake_world_run(&f->world, 50);
+    close_node(f, 3);
+    assert_true(o.is_done);
+    assert_int_equal(o.op.status, ERR_SHUTTING_DOWN);
+    fake_world_run(&f->world, 2000); /* no timer of it is left */
+}
+
 static void unusable_peer_lists_are_explained(void **state)
 {
     (void)state;
@@ -413,6 +433,7 @@ int main(void)
         WITH_CLUSTER(altering_configures_and_grows),
         WITH_CLUSTER(producer_ids_differ_everywhere),
         WITH_CLUSTER(closing_ends_what_is_under_way),
+        WITH_CLUSTER(closing_ends_what_is_begun_meanwhile),
         cmocka_unit_test(unusable_peer_lists_are_explained),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
