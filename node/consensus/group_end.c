@@ -8,7 +8,7 @@
 static void on_fail(struct env_task *task)
 {
     struct group *g = container_of(task, struct group, fail_task);
-    if (g->failed_told)
+    if (g->failed_told || g->closing)
         return;
     g->failed_told = true;
     catchup_abort(g, "replica failed");
@@ -91,7 +91,6 @@ void group_close(struct group *g, bool clean, void (*closed)(void *data), void *
     g->close_clean = clean;
     g->closed = closed;
     g->closed_data = data;
-    env_task_cancel(group_env(g), &g->fail_task);
     if (g->busy)
         g->close_asked = true;
     else if (!g->opening)

@@ -193,7 +193,10 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 
 static void on_log_failed(void *data, int status)
 {
-    group_fail(data, status, "the disk failed: a write or sync of the replica's log returned an error");
+    group_fail(data, status,
+               status == ERR_CORRUPT
+                   ? "a read found damage in the replica's log"
+                   : "the disk failed: a read, write or sync of the replica's log returned an error");
 }
 
 static int open_log(struct group *g)

@@ -112,6 +112,7 @@ void roll_call_close(struct consensus *c)
 {
     struct roll_call *r = &c->roll_call;
     ASSERT(queue_empty(&r->next) && queue_empty(&r->waiting));
+    r->silent = 0; /* peers that are lost from here on end nothing */
     env_timer_stop(c->options.env, &r->timer);
     env_task_cancel(c->options.env, &r->call);
     env_task_cancel(c->options.env, &r->over);

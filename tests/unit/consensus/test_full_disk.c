@@ -173,6 +173,22 @@ static void test_a_journal_without_room_is_a_full_disk(void **state)
     }
 }
 
+static bool is_down(void *node)
+{
+    return !((struct test_node *)node)->up;
+}
+
+/* As when its last sync finds the disk full. Who heard of that would close it once more, to open it again. */
+static void test_who_has_closed_it_hears_of_no_failure(void **state)
+{
+    (void)state;
+    struct test_node *node = &cluster->nodes[victim];
+    node_stop(node, true);
+    group_fail(group(), ERR_NO_SPACE, "the last sync");
+    assert_true(simulated_run_until(&simulated, 5000, is_down, node));
+    assert_false(node->groups[0].failed);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -183,6 +199,7 @@ int main(void)
         TEST(test_a_damaged_journal_is_healed_without_room),
         TEST(test_a_journal_without_room_is_a_full_disk),
         TEST(test_it_does_not_count_as_in_sync),
+        TEST(test_who_has_closed_it_hears_of_no_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

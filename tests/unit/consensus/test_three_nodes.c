@@ -291,6 +291,18 @@ static void test_read_index(void **state)
     assert_int_equal(cut.status, ERR_NOT_LEADER);
 }
 
+static void test_a_node_stops_during_a_roll_call(void **state)
+{
+    (void)state;
+    struct roll_call_req req;
+    start_all();
+    propose_acked(1, 100);
+    consensus_block_peers(cluster.nodes[1].consensus, (uint32_t[]){1}, 1);
+    consensus_roll_call(cluster.nodes[0].consensus, &req, NULL);
+    consensus_roll_call_cancel(&req);
+    stop(&cluster.nodes[0], true);
+}
+
 static void test_single_node(void **state)
 {
     (void)state;
@@ -466,6 +478,7 @@ int main(void)
         TEST(test_minority_commits_nothing),
         TEST(test_read_index),
         TEST(test_single_node),
+        TEST(test_a_node_stops_during_a_roll_call),
         TEST(test_forward),
         TEST(test_many_groups),
         TEST(test_two_processes_with_one_id),
