@@ -1,6 +1,7 @@
 /* Disks that lose what they had, are full, or fail. */
 #include "tests/torture/torture.h"
 
+#include "tests/cluster/scrape.h"
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,7 +96,13 @@ static double scrub_passes(struct torture *t)
 static bool is_scrubbed(void *data)
 {
     const struct scrubbing *until = data;
-    return scrub_passes(until->torture) >= until->passes;
+    struct torture *t = until->torture;
+    int status = 0;
+    if (scrub_passes(t) >= until->passes) {
+        /* The node itself is asked: to its leader, a replica that has just stopped is still in sync. */
+        free(scrape(t->scene->cluster.nodes[t->rotting_node - 1].http_port, "/readyz", &status));
+    }
+    return status == 200;
 }
 
 void disks_scrub(struct torture *t)
@@ -106,7 +113,7 @@ void disks_scrub(struct torture *t)
     scene_bring_back(t->scene, t->rotting_node);
     /* The pass that is under way may have begun before all replicas ran. */
     struct scrubbing until = {t, scrub_passes(t) + 2};
-    wait_until(is_scrubbed, &until, SCRUBBED_WITHIN_MS, "the node has read all that it stores");
+    wait_until(is_scrubbed, &until, SCRUBBED_WITHIN_MS, "the node has read and repaired all that it stores");
     scene_wait_settled(t->scene);
 }
 
