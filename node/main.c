@@ -24,10 +24,15 @@ enum exit_status {
     EXIT_FAILED = 3,
 };
 
+/* For closing everything, once leadership is handed over. */
+enum { CLOSE_TIMEOUT_MS = 20000 };
+
 struct daemon {
     struct env *env;
     struct node *node;
     struct slack_timer slack_timer;
+    struct env_timer stop_timer;
+    uint64_t stop_timeout_ms;
     bool stopping;
     int status;
 };
@@ -36,7 +41,17 @@ static void on_stopped(void *data)
 {
     struct daemon *d = data;
     d->node = NULL;
+    env_timer_stop(d->env, &d->stop_timer);
     env_stop(d->env);
+}
+
+/* A disk may stay full, or never answer. */
+static void on_stop_overdue(struct env_timer *timer)
+{
+    (void)timer;
+    fprintf(stderr, "flotillad: the files could not be closed in time: the disk is full or does not answer. "
+                    "Nothing acknowledged is lost; check the disk, then start the node again\n");
+    _exit(EXIT_FAILED);
 }
 
 static void stop(struct daemon *d, bool planned)
@@ -44,6 +59,7 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
+    env_timer_start(d->env, &d->stop_timer, d->stop_timeout_ms * NS_PER_MS, on_stop_overdue);
     node_stop(d->node, planned, on_stopped, d);
 }
 
@@ -135,7 +151,9 @@ static int run(struct node_config *config)
 {
     if (!share_files(config, raise_file_limit()))
         return EXIT_NOT_STARTED;
-    struct daemon d = {.env = env_uv_create(0), .status = EXIT_STOPPED};
+    struct daemon d = {.env = env_uv_create(0),
+                       .stop_timeout_ms = config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS,
+                       .status = EXIT_STOPPED};
     char message[1024];
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* survives the terminal that it was started from */

@@ -41,7 +41,7 @@ static const char help_tail[] =
     "stops at once.\n"
     "Exit status: 0 stopped as asked; 1 could not start (the message says why);\n"
     "             2 bad configuration; 3 stopped because the disk failed under the\n"
-    "             node's journal.\n";
+    "             node's journal, or kept it from closing its files.\n";
 
 static const char table_head[] =
     "# Configuration of flotillad\n"

@@ -141,6 +141,7 @@ static void log_round_start(struct flusher_client *client)
     const struct operation *op = QUEUE_ENTRY(queue_first(&log->operations), struct operation, node);
     log->journal_waits = true;
     journal_wait(log->options.journal, &log->journal_wait, op->journal_sequence, log_journal_reached);
+    log_close_progress(log); /* a journal without room is not waited for */
 }
 
 void log_round_init(struct log *log)

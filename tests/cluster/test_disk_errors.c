@@ -264,6 +264,33 @@ static void full_when_synced(void **state)
     scene_end(s);
 }
 
+/* A new replica waits for room for its first entry, and whoever stops the node would wait with it. */
+static void stop_without_room(void **state)
+{
+    static const char *const at_once[] = {"--shutdown-timeout=0ms"};
+    (void)state;
+    struct scene_options options = {.topic = "stopping",
+                                    .partitions = 1,
+                                    .count = 1000,
+                                    .rate = 5000,
+                                    .node_options = at_once,
+                                    .node_option_count = 1};
+    struct scene *s = scene_start_with(&options);
+    unsigned node = scene_leader(s, 0);
+    scene_judge(s);
+    restart_on_failing_disk(s, node);
+    long from = scene_log_size(s, node);
+    scene_break_disk(s, "full", "0012/");                                  /* the next topic's group */
+    flotilla_topic_create(s->client, "new", 1, 3, NULL, 0, 2000, NULL, 0); /* its leader may be late */
+    scene_wait_log(s, node, from, "disk full");
+    scene_stop_node(s, node);
+    assert_true(scene_log_has(s, node, from, "could not be closed"));
+    scene_mend_disk(s);
+    scene_bring_back(s, node);
+    scene_audit(s);
+    scene_end(s);
+}
+
 /* Votes cannot be kept any more: the whole node is out, with the reason, and comes back on a better disk. */
 static void failing_journal(void **state)
 {
@@ -498,6 +525,7 @@ int main(void)
         cmocka_unit_test_teardown(full_disk, unmount_leftovers),
         cmocka_unit_test(failing_disk),
         cmocka_unit_test(full_when_synced),
+        cmocka_unit_test(stop_without_room),
         cmocka_unit_test(failing_journal),
         cmocka_unit_test(failing_metadata),
         cmocka_unit_test(failing_reads),

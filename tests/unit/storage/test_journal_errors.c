@@ -1,4 +1,5 @@
 /* The journal on a disk that is full or fails, and the logs that wait for it. */
+#include "node/storage/flusher.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
 
@@ -217,6 +218,39 @@ static void a_log_that_waits_for_a_full_journal_can_be_closed(void **state)
     fixture_open(f);
 }
 
+static void keep_the_turn(struct flusher_client *client)
+{
+    (void)client;
+}
+
+static void note_closed(void *data)
+{
+    *(bool *)data = true;
+}
+
+static void also_when_it_has_waited_for_its_turn_first(void **state)
+{
+    enum { OTHERS = 2 }; /* all turns that there are for logs that have had none */
+    struct fixture *f = *state;
+    struct flusher_client others[OTHERS];
+    bool closed = false;
+
+    fixture_open_with(f, 20);
+    fixture_reopen(f, true);
+    f->faults.write_error = ERR_NO_SPACE;
+    for (unsigned i = 0; i < OTHERS; i++) {
+        flusher_client_init(&others[i], keep_the_turn);
+        flusher_submit(f->flusher, &others[i]);
+    }
+    fixture_truncate(f, log_last_index(f->log) - 3);
+    log_close(f->log, true, note_closed, &closed);
+    f->log = NULL;
+    helper_turn(f->env);
+    for (unsigned i = 0; i < OTHERS; i++)
+        flusher_finished(f->flusher, NULL);
+    RUN_UNTIL(f->env, closed);
+}
+
 /* Shutting down in the same moment does not cancel it. */
 static void closing_waits_for_a_cut_that_waits_for_the_journal(void **state)
 {
@@ -245,6 +279,7 @@ int main(void)
         TEST(a_journal_whose_sync_finds_no_room_heals),
         TEST(a_failed_journal_stops_a_log_that_waits_for_it),
         TEST(a_log_that_waits_for_a_full_journal_can_be_closed),
+        TEST(also_when_it_has_waited_for_its_turn_first),
         TEST(closing_waits_for_a_cut_that_waits_for_the_journal),
     };
 
