@@ -16,6 +16,25 @@ static const uint64_t reopen_pause_ns = UINT64_C(500) * 1000 * 1000;
 
 /* ---- the state machine ---- */
 
+/* A replica that is opened again begins with its last snapshot, while the node goes on serving. Tables that
+ * went back with it would lose topics and give names to deleted ones: the node keeps those that it has until
+ * the log has been applied as far. Only a controller has to decide by its own log, however short. */
+static void take_reloaded_when_due(struct group0 *g)
+{
+    if (g->reloaded == NULL ||
+        (metadata_version(g->reloaded) < metadata_version(g->metadata) && !g->is_ready)) {
+        return;
+    }
+    metadata_swap(g->metadata, g->reloaded);
+    metadata_destroy(g->reloaded);
+    g->reloaded = NULL;
+}
+
+static struct metadata *applied_tables(const struct group0 *g)
+{
+    return g->reloaded != NULL ? g->reloaded : g->metadata;
+}
+
 /* The proposal of this node that made this entry, if it was one. Another leader's entry can take the index of
  * a proposal that was lost with its term. */
 static struct group0_proposal *proposal_at(struct group0 *g, uint64_t index, int32_t leader_epoch)
@@ -33,7 +52,7 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
                           const struct record *record)
 {
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
-    int result = metadata_apply(g->metadata, record->value, record->value_size);
+    int result = metadata_apply(applied_tables(g), record->value, record->value_size);
     if (result == ERR_CORRUPT || result == ERR_UNSUPPORTED) {
         LOG(g->options.logger, LOG_WARN,
             "metadata command not understood: is a newer version in the cluster?",
@@ -78,6 +97,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
         apply_command(g, index, header, &record);
     }
     batch_reader_close(&reader);
+    take_reloaded_when_due(g);
     g->options.changed(g->options.data);
 }
 
@@ -86,6 +106,7 @@ static void on_role_changed(void *data, enum group_role role, uint64_t term, boo
     struct group0 *g = data;
     bool was_ready = g->is_ready;
     g->is_ready = role == GROUP_LEADER && ready;
+    take_reloaded_when_due(g);
     if (g->is_ready != was_ready) {
         LOG(g->options.logger, LOG_INFO, g->is_ready ? "became controller" : "no longer controller",
             "term=%" PRIu64, term);
@@ -96,14 +117,18 @@ static void on_role_changed(void *data, enum group_role role, uint64_t term, boo
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct group0 *g = data;
-    metadata_snapshot(g->metadata, out);
+    metadata_snapshot(applied_tables(g), out);
 }
 
 static int on_restore(void *data, const void *state, size_t size, int64_t next_offset)
 {
     (void)next_offset;
     struct group0 *g = data;
-    int rc = metadata_restore(g->metadata, state, size);
+    if (g->reloaded == NULL) {
+        g->reloaded = metadata_create();
+    }
+    int rc = metadata_restore(g->reloaded, state, size);
+    take_reloaded_when_due(g);
     g->options.changed(g->options.data);
     return rc;
 }
@@ -222,7 +247,8 @@ void group0_release(struct group0 *g)
 {
     ASSERT(g->group == NULL);
     metadata_destroy(g->metadata);
-    g->metadata = NULL;
+    metadata_destroy(g->reloaded);
+    g->metadata = g->reloaded = NULL;
 }
 
 /* ---- opening again ---- */

@@ -29,8 +29,9 @@ enum group0_reopening { GROUP0_STAYS, GROUP0_FAILED, GROUP0_CLOSES, GROUP0_PAUSE
 struct group0 {
     struct group *group; /* NULL while closed, also between two openings */
     struct metadata *metadata;
-    bool is_ready;          /* read-only: this node leads and has applied everything before its term */
-    struct queue proposals; /* private from here */
+    bool is_ready;             /* read-only: this node leads and has applied everything before its term */
+    struct queue proposals;    /* private from here */
+    struct metadata *reloaded; /* what the log has been applied to while that is behind `metadata`; or NULL */
     bool has_failed;
     bool is_joined; /* when it was open last */
     struct group0_options options;

@@ -76,6 +76,8 @@ void metadata_destroy(struct metadata *m);
 int metadata_apply(struct metadata *m, const void *command, size_t size);
 void metadata_snapshot(const struct metadata *m, struct bytes *out);
 int metadata_restore(struct metadata *m, const void *data, size_t size);
+/* Exchanges all that they hold. */
+void metadata_swap(struct metadata *a, struct metadata *b);
 
 /* Counts up with every change: cheap test for "anything new". */
 uint64_t metadata_version(const struct metadata *m);

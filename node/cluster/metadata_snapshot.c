@@ -147,6 +147,13 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     return 0;
 }
 
+void metadata_swap(struct metadata *a, struct metadata *b)
+{
+    struct metadata former = *a;
+    *a = *b;
+    *b = former;
+}
+
 int metadata_restore(struct metadata *m, const void *data, size_t size)
 {
     struct metadata *restored = metadata_create();
@@ -157,9 +164,7 @@ int metadata_restore(struct metadata *m, const void *data, size_t size)
         flotilla__metadata_snapshot__free_unpacked(snapshot, NULL);
     }
     if (rc == 0) {
-        tables_clear(m);
-        *m = *restored;
-        *restored = (struct metadata){0};
+        metadata_swap(m, restored);
     }
     metadata_destroy(restored);
     return rc;

@@ -39,7 +39,8 @@ static bool keeps_up(const struct group *group, bool *has_caught_up)
 
 static bool replica_failed(const struct replica *r, const struct group *group)
 {
-    return r->state == REPLICA_FAILED || (group != NULL && group_role(group) == GROUP_FAILED);
+    return r->state == REPLICA_FAILED || r->is_reopened ||
+           (group != NULL && group_role(group) == GROUP_FAILED);
 }
 
 static struct group *running_group(const struct cluster *c, const struct replica *r)
@@ -70,7 +71,7 @@ unsigned readiness_without_room(const struct cluster *c)
 
 static void count(const struct cluster *c, struct replica *r, struct tally *tally)
 {
-    if (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) {
+    if ((r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->is_reopened) {
         return;
     }
     tally->total++;

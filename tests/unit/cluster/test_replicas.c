@@ -221,6 +221,30 @@ static void a_metadata_replica_that_failed_is_opened_again(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 2);
 }
 
+static void tables_do_not_go_back_while_the_metadata_is_loaded_again(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_on(f, 3, "before", 1, 3), 0);
+    f->world.held_node = 3;
+    fake_world_reload(&f->world, 3);
+    assert_non_null(topic_on(f, 3, "before"));
+    f->world.held_node = 0;
+    fake_world_commit(&f->world);
+    assert_int_equal(create_on(f, 1, "after", 1, 3), 0);
+    RUN_UNTIL(f, everywhere(f, "after"));
+    assert_int_equal(metadata_version(cluster_metadata(cluster_of(f, 3))),
+                     metadata_version(cluster_metadata(cluster_of(f, 1))));
+}
+
+static void a_node_is_not_ready_while_a_failed_replica_closes(void **state)
+{
+    struct fixture *f = *state;
+    assert_true(is_ready(f, 3, "?"));
+    cluster_replica_failed(cluster_of(f, 3), topic_on(f, 3, OFFSETS_TOPIC)->partitions[0].group_id);
+    assert_false(is_ready(f, 3, "replicas failed"));
+    RUN_UNTIL(f, all_ready(f));
+}
+
 /* Nobody knows what is on a disk that has failed a sync. */
 static void a_metadata_replica_whose_disk_failed_stays_closed(void **state)
 {
@@ -388,6 +412,8 @@ int main(void)
         WITH_CLUSTER(what_a_replaced_disk_had_is_marked_before_it_starts),
         WITH_CLUSTER(replicas_that_keep_failing_are_opened_less_often),
         WITH_CLUSTER(a_metadata_replica_that_failed_is_opened_again),
+        WITH_CLUSTER(tables_do_not_go_back_while_the_metadata_is_loaded_again),
+        WITH_CLUSTER(a_node_is_not_ready_while_a_failed_replica_closes),
         WITH_CLUSTER(a_metadata_replica_whose_disk_failed_stays_closed),
         WITH_CLUSTER(a_node_closes_while_its_metadata_replica_is_opened_again),
         WITH_CLUSTER(a_node_starts_without_room_for_its_metadata),
