@@ -62,7 +62,7 @@ static void look_at_metadata(struct group_front *f, const struct metadata *m)
 }
 
 /* Until this node knows what the cluster knows, a topic that is missing here says nothing. Later the view
- * only moves on, also while the tables are being loaded again. */
+ * only moves on. */
 static const struct engine_topics *topics(void *data, uint64_t *version)
 {
     struct group_front *f = data;
@@ -96,8 +96,8 @@ static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct group_front *f = data;
     const struct metadata *m = cluster_metadata(f->server->cluster);
-    bool is_loading_again = metadata_version(m) < f->version; /* what is missing may yet come */
-    return is_loading_again || metadata_topic_by_id(m, topic_id) != NULL;
+    bool may_yet_come = !cluster_tables_current(f->server->cluster) || metadata_version(m) < f->version;
+    return may_yet_come || metadata_topic_by_id(m, topic_id) != NULL;
 }
 
 /* ---- create, destroy ---- */

@@ -1,4 +1,5 @@
 /* Members of groups over the wire, at three nodes in one process. */
+#include "node/consensus/group_internal.h"
 #include "node/server/node_internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -452,7 +453,7 @@ static void test_offsets_expire(void **state)
     stop(&m);
 }
 
-/* A metadata replica that is opened again, after damage or a full disk, begins with its last snapshot. */
+/* Whatever makes tables go back, such as damage to the metadata's only replica. */
 static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
 {
     (void)state;
@@ -472,6 +473,23 @@ static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
     settle(members, 2);
     stop(&members[0]);
     stop(&members[1]);
+}
+
+/* Its node hears of no new topics, and goes on coordinating. */
+static void test_without_a_metadata_replica_no_topic_is_taken_for_deleted(void **state)
+{
+    (void)state;
+    struct member m = {0};
+    uint32_t node = coordinator_of_group("blind", 0);
+    commit_for_no_topic("blind");
+    start(&m, "blind", "first", 0);
+    settle(&m, 1);
+    group_fail(consensus_group(fleet.nodes[node - 1]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    assert_one_offset_outlasts_retention(&m);
+    stop(&m);
+    fleet_stop_node(&fleet, node - 1, false);
+    fleet_start_node(&fleet, node - 1);
+    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
 }
 
 static void test_refusals(void **state)
@@ -565,6 +583,7 @@ int main(void)
         cmocka_unit_test(test_leave_describe_list_delete),
         cmocka_unit_test(test_offsets_expire),
         cmocka_unit_test(test_tables_that_are_loaded_again_delete_no_topic),
+        cmocka_unit_test(test_without_a_metadata_replica_no_topic_is_taken_for_deleted),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_members_are_told_of_a_hand_over),
         cmocka_unit_test(test_coordinator_goes_and_nobody_notices),
