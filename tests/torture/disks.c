@@ -11,8 +11,8 @@ enum {
     METADATA_GROUP = 0,
     FIRST_PARTITION_GROUP = 0x11, /* behind those of the committed offsets */
     MOVED_ON_RECORDS = 200,
-    DOWN_WITHIN_MS = 60000,
-    SCRUBBED_WITHIN_MS = 600000,
+    PATIENCE_MS = 60000,
+    SCRUBBED_WITHIN_MS = 120000,
 };
 
 /* ---- damage ---- */
@@ -75,11 +75,25 @@ static bool damage_own_file(struct torture *t)
     return is_lost ? unlink(path) == 0 : damage_flip(path, damage_used(path) * chance(t, 100) / 100);
 }
 
+static bool answers(struct torture *t, const char *probe)
+{
+    int status = 0;
+    free(scrape(t->scene->cluster.nodes[t->rotting_node - 1].http_port, probe, &status));
+    return status == 200;
+}
+
+static bool is_alive(void *torture)
+{
+    return answers(torture, "/livez");
+}
+
 static bool damage_state(struct torture *t)
 {
     take_rotting_node_down(t, chance(t, 2) == 0);
     bool done = chance(t, 2) == 0 ? damage_metadata(t) : damage_own_file(t);
     scene_start_node(t->scene, t->rotting_node);
+    /* On a disk that is full by then it could not write its identity, and would rightly not start. */
+    wait_until(is_alive, t, PATIENCE_MS, "the node has started");
     return done;
 }
 
@@ -96,13 +110,8 @@ static double scrub_passes(struct torture *t)
 static bool is_scrubbed(void *data)
 {
     const struct scrubbing *until = data;
-    struct torture *t = until->torture;
-    int status = 0;
-    if (scrub_passes(t) >= until->passes) {
-        /* The node itself is asked: to its leader, a replica that has just stopped is still in sync. */
-        free(scrape(t->scene->cluster.nodes[t->rotting_node - 1].http_port, "/readyz", &status));
-    }
-    return status == 200;
+    /* The node itself is asked: to its leader, a replica that has just stopped is still in sync. */
+    return scrub_passes(until->torture) >= until->passes && answers(until->torture, "/readyz");
 }
 
 void disks_scrub(struct torture *t)
@@ -163,7 +172,7 @@ static void mend_disk(struct torture *t)
     say(t, "the disk works again");
     if (t->failing_node != 0) {
         local_signal(&s->cluster, t->failing_node, SIGTERM); /* it may have gone by itself */
-        assert_true(local_wait_down(&s->cluster, t->failing_node, DOWN_WITHIN_MS));
+        assert_true(local_wait_down(&s->cluster, t->failing_node, PATIENCE_MS));
         scene_start_node(s, t->failing_node);
         t->failing_node = 0;
     }

@@ -96,12 +96,13 @@ static void play_round(struct torture *t, struct deck *deck)
 
 static const char *const groups[] = {"email", "inventory"};
 
-static void check_group(struct torture *t, unsigned reader)
+/* False: nobody can say just now. */
+static bool check_group(struct torture *t, unsigned reader)
 {
     const struct flotilla_offsets *list = NULL;
     if (flotilla_group_offsets(t->scene->client, groups[reader], t->scene->topic, 2000, &list, NULL, 0) !=
         0) {
-        return; /* nobody can say just now */
+        return false;
     }
     for (size_t i = 0; i < list->count; i++) {
         const struct flotilla_group_offset *o = list->offsets[i];
@@ -115,20 +116,19 @@ static void check_group(struct torture *t, unsigned reader)
         *seen = o->offset;
     }
     flotilla_result_free(list);
+    return true;
 }
 
-static void check_groups(struct torture *t)
+static bool check_groups(void *torture)
 {
-    for (unsigned reader = 0; reader < 2; reader++) {
-        check_group(t, reader);
-    }
+    return check_group(torture, 0) && check_group(torture, 1);
 }
 
 /* The readers have left after they had read all of it. */
 static void check_groups_at_end(struct torture *t)
 {
     int64_t sum[2] = {0, 0};
-    check_groups(t);
+    wait_until(check_groups, t, 60000, "the groups' offsets are told");
     for (unsigned reader = 0; reader < 2; reader++) {
         for (unsigned partition = 0; partition < PARTITIONS; partition++) {
             sum[reader] += t->committed[reader][partition];
@@ -175,7 +175,7 @@ static void begin(struct torture *t)
     const char *const config[] = {"segment.bytes", segment_bytes};
     struct scene_options o = {.topic = "torture",
                               .partitions = PARTITIONS,
-                              .count = (uint64_t)minutes * 60 * RATE,
+                              .count = (uint64_t)minutes * 60 * RATE + SCENE_ENDLESS,
                               .rate = RATE,
                               .config = config,
                               .config_count = 1,
@@ -210,6 +210,7 @@ static void everything_at_once(void **state)
         print_message("%6u x %s\n", deck.played[i], faults[i]->name);
     }
     scene_wait_settled(t.scene);
+    scene_end_load(t.scene);
     scene_judge(t.scene);
     scene_audit(t.scene);
     check_groups_at_end(&t);
