@@ -4,7 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MEMBER_ID_SIZE = 320 };
+enum {
+    MEMBER_ID_SIZE = 320,
+    PROTOCOL_TYPE_MAX = 255, /* a group keeps it beyond its members, whose bytes are what is counted */
+};
 
 struct joining {
     struct classic *classic;
@@ -242,7 +245,7 @@ static int16_t check(const struct joining *j)
     if (j->group == NULL && settings->groups_max != 0 &&
         HASH_COUNT(j->classic->groups) >= settings->groups_max)
         return KAFKA_ERR_POLICY_VIOLATION;
-    if (join->protocol_count > CLASSIC_PROTOCOLS_MAX)
+    if (join->protocol_count > CLASSIC_PROTOCOLS_MAX || strlen(join->protocol_type) > PROTOCOL_TYPE_MAX)
         return KAFKA_ERR_INVALID_REQUEST;
     if (!classic_group_accepts(j->group, join))
         return KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL;

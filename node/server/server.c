@@ -151,9 +151,11 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     s->draining = true;
     s->drained = drained;
     s->drained_data = data;
-    QUEUE_FOREACH (node, &s->connections) {
-        if (timeout_ms > 0)
-            connection_drain(QUEUE_ENTRY(node, struct connection, node));
+    struct queue *next;
+    for (struct queue *node = queue_first(&s->connections); timeout_ms > 0 && node != &s->connections;
+         node = next) {
+        next = node->next; /* it may close at once */
+        connection_drain(QUEUE_ENTRY(node, struct connection, node));
     }
     /* With nobody connected the timer only makes the callback asynchronous. */
     uint64_t wait_ms = s->connection_count == 0 ? 0 : timeout_ms;

@@ -1,6 +1,7 @@
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
+#include <uthash.h>
 
 enum { GROUPS_MAX = 10000 };
 
@@ -8,6 +9,7 @@ struct delete_item {
     struct delete_call *call;
     struct kafka_delete_groups_response_result *answer;
     struct group_forget_req forget;
+    UT_hash_handle hh; /* by name, while they are begun */
 };
 
 struct delete_call {
@@ -42,6 +44,26 @@ static void begin(struct delete_item *item, struct kafka_string group_id)
         release(item->call);
 }
 
+/* A name that is repeated gets one answer: each deletion costs a record per offset of the group. */
+static void begin_each_once(struct delete_call *call, const struct kafka_delete_groups_request *m)
+{
+    struct delete_item *begun = NULL, *item;
+    for (int32_t i = 0; i < m->groups_names.count; i++) {
+        struct kafka_string name = m->groups_names.items[i];
+        const char *key = name.size > 0 ? name.data : "";
+        HASH_FIND(hh, begun, key, (unsigned)name.size, item);
+        if (item != NULL)
+            continue;
+        item = &call->items[i];
+        item->call = call;
+        item->answer = &call->response.results.items[call->response.results.count++];
+        HASH_ADD_KEYPTR(hh, begun, key, (unsigned)name.size, item);
+        call->pending++;
+        begin(item, name);
+    }
+    HASH_CLEAR(hh, begun);
+}
+
 void kafka_delete_groups(struct kafka_request *r)
 {
     const struct kafka_delete_groups_request *m = r->message;
@@ -52,18 +74,13 @@ void kafka_delete_groups(struct kafka_request *r)
     }
     struct delete_call *call = kafka_request_state(r, sizeof(*call) + (size_t)count * sizeof(call->items[0]));
     call->request = r;
-    call->pending = (unsigned)count + 1; /* one for this function */
+    call->pending = 1; /* for this function */
     call->response = kafka_delete_groups_response_default;
     call->response.results.items = KAFKA_NEW(&r->arena, delete_groups_response_result, (size_t)count);
     if (call->response.results.items == NULL) {
         kafka_refuse_too_large(r);
         return;
     }
-    call->response.results.count = count;
-    for (int32_t i = 0; i < count; i++) {
-        call->items[i].call = call;
-        call->items[i].answer = &call->response.results.items[i];
-        begin(&call->items[i], m->groups_names.items[i]);
-    }
+    begin_each_once(call, m);
     release(call);
 }

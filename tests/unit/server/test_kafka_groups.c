@@ -137,6 +137,23 @@ static void a_group_of_one(void **state)
     assert_int_equal(forgotten.results.items[0].error_code, KAFKA_ERR_NON_EMPTY_GROUP);
 }
 
+/* The group would keep it when its members are gone, on every replica. */
+static void a_long_protocol_type_is_refused(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_join_group_request join = kafka_join_group_request_default;
+    struct kafka_join_group_request_protocol protocol = {.name = kafka_string_of("range")};
+    struct kafka_join_group_response joined;
+    char type[300];
+    snprintf(type, sizeof(type), "%0256d", 0);
+    join.group_id = kafka_string_of("wordy");
+    join.protocol_type = kafka_string_of(type);
+    join.session_timeout_ms = join.rebalance_timeout_ms = 6000;
+    SET_ITEMS(join.protocols, &protocol, 1);
+    kafka_client_call(&n->client, KAFKA_API_JOIN_GROUP, 7, &join, &joined);
+    assert_int_equal(joined.error_code, KAFKA_ERR_INVALID_REQUEST);
+}
+
 /* Its next request may remove it while the group still goes through those that wait for an answer. */
 static void a_member_may_leave_right_behind_its_sync(void **state)
 {
@@ -267,6 +284,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(commits_round_trip),
         cmocka_unit_test(a_group_of_one),
+        cmocka_unit_test(a_long_protocol_type_is_refused),
         cmocka_unit_test(a_member_may_leave_right_behind_its_sync),
         cmocka_unit_test(a_group_that_nobody_uses_is_forgotten),
         cmocka_unit_test(native_tools_see_what_a_consumer_is_given),

@@ -1,5 +1,6 @@
 /* A Kafka request with a long list costs what its reading costs, however much there is to compare it with. */
 #include "node/group/offsets.h"
+#include "proto/kafka/errors.h"
 #include "tests/unit/server/helper_kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -118,6 +119,25 @@ static void a_long_list_of_states_costs_no_more_than_its_reading(void **state)
     assert_true(cost_ms(n, KAFKA_API_LIST_GROUPS, &request) < 5 * nothing);
 }
 
+/* Each deletion is a record for every offset of the group. */
+static void a_group_is_deleted_once_however_often_it_is_named(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_string names[] = {kafka_string_of("again"), kafka_string_of("agai"),
+                                   kafka_string_of("again")};
+    struct kafka_delete_groups_request request = kafka_delete_groups_request_default;
+    struct kafka_delete_groups_response response;
+
+    kafka_client_need_topic(&n->client, "watched");
+    commit_of(n, "again");
+    SET_ITEMS(request.groups_names, names, 3);
+    kafka_client_call(&n->client, KAFKA_API_DELETE_GROUPS, 2, &request, &response);
+    assert_int_equal(response.results.count, 2);
+    assert_kafka_string(response.results.items[0].group_id, "again");
+    assert_int_equal(response.results.items[0].error_code, KAFKA_ERR_NONE);
+    assert_int_equal(response.results.items[1].error_code, KAFKA_ERR_GROUP_ID_NOT_FOUND);
+}
+
 /* The first of a thousand consumers does not wait for the offsets of all the others. */
 static void one_offset_of_many_costs_no_more_than_one_of_none(void **state)
 {
@@ -157,6 +177,7 @@ int main(void)
         cmocka_unit_test(one_request_gets_no_topic_again_and_again),
         cmocka_unit_test(a_long_list_of_partitions_costs_no_more_than_its_reading),
         cmocka_unit_test(a_long_list_of_states_costs_no_more_than_its_reading),
+        cmocka_unit_test(a_group_is_deleted_once_however_often_it_is_named),
         cmocka_unit_test(one_offset_of_many_costs_no_more_than_one_of_none),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);

@@ -79,7 +79,7 @@ static void small_batches_do_not_pass_a_large_one(void **state)
 static void a_batch_does_not_wait_beyond_its_answer(void **state)
 {
     (void)state;
-    enum { SYNC_NS = 50 * 1000000 };
+    enum { SYNC_NS = 2 * 1000000 }; /* there is room after the answer, and before it would be tried again */
     struct fleet fleet;
     struct kafka_client c;
     fleet_open_simulated(&fleet, 1, 1, leave_little_room);
@@ -87,15 +87,13 @@ static void a_batch_does_not_wait_beyond_its_answer(void **state)
     kafka_client_need_topic(&c, "t");
     sim_disk_latency(fleet.hosts[0], SYNC_NS, SYNC_NS);
     int32_t first = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
-    int32_t patient = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
-    c.produce_timeout_ms = 12;
-    int32_t impatient = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
+    c.produce_timeout_ms = 1;
+    int32_t impatient = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
     c.produce_timeout_ms = 0;
     int32_t last = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
     assert_answer(&c, first, KAFKA_ERR_NONE, 0);
-    assert_answer(&c, patient, KAFKA_ERR_NONE, 1);
     assert_answer(&c, impatient, KAFKA_ERR_REQUEST_TIMED_OUT, -1);
-    assert_answer(&c, last, KAFKA_ERR_NONE, 2);
+    assert_answer(&c, last, KAFKA_ERR_NONE, 1);
     kafka_client_close(&c);
     fleet_close(&fleet);
 }

@@ -309,6 +309,23 @@ static void a_node_stops_although_it_keeps_a_client_quiet(void **state)
     kafka_client_close(&c);
 }
 
+/* The stop lets the request in, which closes the connection while the node goes through all of them. */
+static void a_node_stops_although_a_quiet_client_has_sent_nonsense(void **state)
+{
+    (void)state;
+    static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 9, 0xff, 0xff};
+    struct kafka_client c;
+    struct kafka_produce_response response;
+    open_client(&c);
+    kafka_client_need_topic(&c, topic_name);
+    int32_t first = send_produce(&c, -1, BATCH_BYTES);
+    kafka_client_send_bytes(&c, unknown_api, sizeof(unknown_api));
+    kafka_client_wait(&c, first, KAFKA_API_PRODUCE, 9, &response);
+    fleet_stop_node(&fleet, 0, true);
+    kafka_client_wait_end(&c);
+    kafka_client_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +343,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_client_that_does_not_heed_gets_its_rate, setup, fleet_tear_down),
         cmocka_unit_test_setup_teardown(only_the_client_over_its_quota_is_kept_quiet, setup, fleet_tear_down),
         cmocka_unit_test_setup_teardown(a_node_stops_although_it_keeps_a_client_quiet, setup_small,
+                                        fleet_tear_down),
+        cmocka_unit_test_setup_teardown(a_node_stops_although_a_quiet_client_has_sent_nonsense, setup_small,
                                         fleet_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
