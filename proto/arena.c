@@ -1,6 +1,5 @@
 #include "proto/arena.h"
 #include <stdalign.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,6 +52,7 @@ void arena_reset(struct arena *a)
     }
     blocks_free(kept->next);
     kept->next = NULL;
+    a->ran_out = false;
     a->allocated_bytes = kept->size;
     a->at = block_data(kept);
     a->end = block_end(kept);
@@ -80,14 +80,20 @@ static bool arena_add_block(struct arena *a, size_t size)
     return true;
 }
 
+static void *arena_refuse(struct arena *a)
+{
+    a->ran_out = true;
+    return NULL;
+}
+
 void *arena_alloc(struct arena *a, size_t size)
 {
     if (size > SIZE_MAX - ALIGNMENT)
-        return NULL;
+        return arena_refuse(a);
     size = (size + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
     if (a->at == NULL || size > (size_t)(a->end - a->at))
         if (!arena_add_block(a, size))
-            return NULL;
+            return arena_refuse(a);
     void *p = a->at;
     a->at += size;
     return p;
@@ -95,7 +101,7 @@ void *arena_alloc(struct arena *a, size_t size)
 
 char *arena_strndup(struct arena *a, const char *text, size_t size)
 {
-    char *copy = size < SIZE_MAX ? arena_alloc(a, size + 1) : NULL;
+    char *copy = size < SIZE_MAX ? arena_alloc(a, size + 1) : arena_refuse(a);
     if (copy == NULL)
         return NULL;
     memcpy(copy, text, size);

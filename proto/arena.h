@@ -4,10 +4,9 @@
  *
  *     struct arena arena;
  *     arena_init(&arena, 1024 * 1024);
- *     Flotilla__ProduceRequest *request = flotilla__produce_request__unpack(arena_allocator(&arena), size,
- * data);
- *     ...                              request is NULL when malformed or too large; never call free_unpacked
- * on it arena_reset(&arena);             ready for the next request, the first block stays
+ *     request = flotilla__produce_request__unpack(arena_allocator(&arena), size, data);
+ *     ...                     NULL when malformed or too large; never call free_unpacked on it
+ *     arena_reset(&arena);    ready for the next request, the first block stays
  *     arena_close(&arena);
  *
  * Not thread-safe. Must not be moved while an allocator pointer of it is in use. */
@@ -15,6 +14,7 @@
 #define PROTO_ARENA_H
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 struct arena_block;
@@ -25,6 +25,7 @@ struct arena {
     unsigned char *end;           /* private */
     size_t allocated_bytes;       /* read-only: of all blocks */
     size_t limit_bytes;           /* read-only */
+    bool ran_out;                 /* read-only: an allocation has failed since the last reset */
     ProtobufCAllocator allocator; /* private */
 };
 

@@ -88,7 +88,7 @@ void kafka_describe_groups(struct kafka_request *r)
         g->group_id = m->groups.items[i];
         g->error_code = kafka_find_group(r, m->groups.items[i], &group);
         if (g->error_code == KAFKA_ERR_NONE)
-            fits = describe(r, &group, g);
+            fits = describe(r, &group, g) && !r->arena.ran_out;
     }
     if (fits)
         kafka_respond(r, &response);

@@ -57,13 +57,20 @@ static void on_committed(struct offsets_commit_req *req, int status)
            status == ERR_TOO_LARGE ? KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE : kafka_group_error(status));
 }
 
+/* Not kafka_unknown_topic: Java's consumer takes LEADER_NOT_AVAILABLE in a commit for fatal. */
+static int16_t unknown_partition(const struct server *s)
+{
+    return cluster_tables_current(s->cluster) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                              : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+}
+
 static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
                        const struct kafka_offset_commit_request_partition *asked)
 {
     struct kafka_request *r = call->request;
     if (topic == NULL || asked->partition_index < 0 ||
         (uint32_t)asked->partition_index >= topic->partition_count)
-        return kafka_unknown_topic(r->server);
+        return unknown_partition(r->server);
     if (asked->committed_offset < 0)
         return KAFKA_ERR_OFFSET_OUT_OF_RANGE;
     const char *metadata = kafka_request_text(r, asked->committed_metadata);

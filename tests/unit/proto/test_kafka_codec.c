@@ -306,6 +306,26 @@ static void test_counts_are_capped(void **state)
     assert_int_equal(decode_tags(KAFKA_REQUEST_MAX_COUNT + 1), ERR_TOO_LARGE);
 }
 
+/* FindCoordinator v3 with a key of that size. */
+static int decode_compact_text(uint32_t size)
+{
+    struct bytes body;
+
+    bytes_init(&body);
+    kafka_put_uvarint(&body, size + 1);
+    memset(bytes_extend(&body, size + 2), 0, size + 2);
+    int rv = decode_limited(KAFKA_API_FIND_COORDINATOR, 3, body.data, body.size, SIZE_MAX);
+    bytes_close(&body);
+    return rv;
+}
+
+static void test_compact_text_is_no_longer_than_any(void **state)
+{
+    (void)state;
+    assert_int_equal(decode_compact_text(INT16_MAX), 0);
+    assert_int_equal(decode_compact_text(INT16_MAX + 1), ERR_TOO_LARGE);
+}
+
 static void test_tagged_fields(void **state)
 {
     (void)state;
@@ -438,6 +458,7 @@ int main(void)
         cmocka_unit_test(test_hostile_lengths),
         cmocka_unit_test(test_hostile_counts),
         cmocka_unit_test(test_counts_are_capped),
+        cmocka_unit_test(test_compact_text_is_no_longer_than_any),
         cmocka_unit_test(test_tagged_fields),
         cmocka_unit_test(test_a_tagged_field_stays_within_its_size),
         cmocka_unit_test(test_unknown_keys_and_versions),

@@ -119,7 +119,7 @@ static void nobody_is_sent_to_a_coordinator_that_has_just_died(void **state)
     }
 }
 
-static void commit_offset(struct kafka_client *c, const char *name)
+static int16_t commit_offset(struct kafka_client *c, const char *name)
 {
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
     struct kafka_offset_commit_request_topic topic = kafka_offset_commit_request_topic_default;
@@ -131,7 +131,7 @@ static void commit_offset(struct kafka_client *c, const char *name)
     SET_ITEMS(topic.partitions, &partition, 1);
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 8, &request, &response);
-    assert_int_equal(response.topics.items[0].partitions.items[0].error_code, 0);
+    return response.topics.items[0].partitions.items[0].error_code;
 }
 
 /* The error, or 0 and the right offset. */
@@ -163,12 +163,13 @@ static void a_coordinator_that_does_not_know_a_topic_says_so(void **state)
         sim_disk_fail_syncs(fleet.hosts[second - 1], 1000000);
         kafka_client_create_topic(&c, "late", 1, NODES);
         sim_disk_fail_syncs(fleet.hosts[second - 1], 0);
-        commit_offset(&c, "late");
+        assert_int_equal(commit_offset(&c, "late"), 0);
         kafka_client_close(&c);
         fleet_kill_node(&fleet, first - 1);
         open_node(&c, second);
         for (unsigned i = 0; i < 100; i++) {
             unsure += ask_offset(&c, "late") == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+            assert_int_not_equal(commit_offset(&c, "late"), KAFKA_ERR_LEADER_NOT_AVAILABLE);
             sim_run_for(fleet.sim, 10000000);
         }
         end(&c);

@@ -137,6 +137,26 @@ static void a_group_of_one(void **state)
     assert_int_equal(forgotten.results.items[0].error_code, KAFKA_ERR_NON_EMPTY_GROUP);
 }
 
+/* An answer without the assignments for which there was no room would say that nothing is assigned. */
+static void a_description_is_whole_or_refused(void **state)
+{
+    struct kafka_node *n = *state;
+    enum { ASSIGNED_BYTES = 500000, TIMES = 40 };
+    static char assigned[ASSIGNED_BYTES];
+    struct kafka_string names[TIMES];
+    struct kafka_describe_groups_request request = kafka_describe_groups_request_default;
+    struct kafka_client greedy;
+    struct member m;
+    join_and_assign(&n->client, &m, "large", assigned, ASSIGNED_BYTES);
+    for (int i = 0; i < TIMES; i++)
+        names[i] = kafka_string_of("large");
+    SET_ITEMS(request.groups, names, TIMES);
+    kafka_client_open(&greedy, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
+    kafka_client_send(&greedy, KAFKA_API_DESCRIBE_GROUPS, 5, &request);
+    kafka_client_wait_end(&greedy);
+    kafka_client_close(&greedy);
+}
+
 /* The group would keep it when its members are gone, on every replica. */
 static void a_long_protocol_type_is_refused(void **state)
 {
@@ -284,6 +304,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(commits_round_trip),
         cmocka_unit_test(a_group_of_one),
+        cmocka_unit_test(a_description_is_whole_or_refused),
         cmocka_unit_test(a_long_protocol_type_is_refused),
         cmocka_unit_test(a_member_may_leave_right_behind_its_sync),
         cmocka_unit_test(a_group_that_nobody_uses_is_forgotten),
