@@ -198,15 +198,20 @@ static void full_disk(void **state)
 
 /* ---- a disk that fails ---- */
 
-/* Only this node runs with the fault's library below it. */
-static void restart_on_failing_disk(struct scene *s, unsigned node)
+/* Returns the leader of the first partition: only that node runs with the fault's library below it. */
+static unsigned lead_on_failing_disk(struct scene *s)
 {
+    const struct flotilla_topic_info *info = NULL;
+    assert_int_equal(flotilla_topic_describe(s->client, s->topic, 20000, &info, NULL, 0), 0);
+    unsigned node = info->partitions[0]->replicas[0]; /* leads in the end, whoever won the first election */
+    flotilla_result_free(info);
     scene_stop_node(s, node);
     scene_make_disks_breakable(s);
     scene_start_node(s, node);
     unsetenv("LD_PRELOAD");
     scene_wait_settled(s);
     scene_wait_leader(s, node);
+    return node;
 }
 
 static void failing_disk(void **state)
@@ -214,10 +219,10 @@ static void failing_disk(void **state)
     static const char *const calls[] = {"fdatasync", "pwritev"};
     (void)state;
     struct scene *s = scene_start("failing", 1, SCENE_ENDLESS, 5000);
-    unsigned node = scene_leader(s, 0);
+    unsigned node = 0;
     scene_wait_acknowledged(s, 2000);
     for (size_t i = 0; i < 2; i++) {
-        restart_on_failing_disk(s, node);
+        node = lead_on_failing_disk(s);
         long from = scene_log_size(s, node);
         scene_break_disk(s, calls[i], "0011/"); /* the topic's own group */
         scene_wait_log(s, node, from, "log failed: this replica stops");
@@ -244,9 +249,8 @@ static void full_when_synced(void **state)
 {
     (void)state;
     struct scene *s = scene_start("quota", 3, SCENE_ENDLESS, 5000);
-    unsigned node = scene_leader(s, 0);
     scene_wait_acknowledged(s, 2000);
-    restart_on_failing_disk(s, node);
+    unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "quota", "/data/");
     scene_wait_log(s, node, from, "disk full, as a sync of the replica's log found");
@@ -276,9 +280,8 @@ static void stop_without_room(void **state)
                                     .node_options = at_once,
                                     .node_option_count = 1};
     struct scene *s = scene_start_with(&options);
-    unsigned node = scene_leader(s, 0);
     scene_judge(s);
-    restart_on_failing_disk(s, node);
+    unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "full", "0012/");                                  /* the next topic's group */
     flotilla_topic_create(s->client, "new", 1, 3, NULL, 0, 2000, NULL, 0); /* its leader may be late */
@@ -296,9 +299,8 @@ static void failing_journal(void **state)
 {
     (void)state;
     struct scene *s = scene_start("failing-journal", 3, SCENE_ENDLESS, 5000);
-    unsigned node = scene_leader(s, 0);
     scene_wait_acknowledged(s, 2000);
-    restart_on_failing_disk(s, node);
+    unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "fdatasync", "/journal");
     if (!local_wait_down(&s->cluster, node, 20000)) {
@@ -320,10 +322,9 @@ static void failing_metadata(void **state)
 {
     (void)state;
     struct scene *s = scene_start("failing-metadata", 3, SCENE_ENDLESS, 5000);
-    unsigned node = scene_leader(s, 0);
     char error[256] = "";
     scene_wait_acknowledged(s, 2000);
-    restart_on_failing_disk(s, node);
+    unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "fdatasync", "/groups/0000000000000000/");
     assert_int_equal(flotilla_topic_create(s->client, "another", 3, 3, NULL, 0, 20000, error, sizeof(error)),
@@ -357,9 +358,8 @@ static void failing_reads(void **state)
                                     .node_options = caches,
                                     .node_option_count = 2};
     struct scene *s = scene_start_with(&options);
-    unsigned node = scene_leader(s, 0);
     scene_judge(s);
-    restart_on_failing_disk(s, node);
+    unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "pread", ".log");
     scene_audit(s);

@@ -1,4 +1,4 @@
-/* Members of groups over the wire, at three nodes in one process. */
+/* Members of groups over the wire, at three nodes on a simulated clock. */
 #include "node/consensus/group_internal.h"
 #include "node/server/node_internal.h"
 #include "proto/crc32c.h"
@@ -22,7 +22,6 @@ static void quick(struct node_config *config)
 {
     config->group_grace_ms = 300;
     config->group_session_timeout_ms = 5000;
-    config->election_timeout_ms = 1000; /* nobody dies of a busy machine */
     config->offsets_retention_ms = 2000;
     config->retention_check_ms = 200;
 }
@@ -50,7 +49,7 @@ static struct metadata *tables_of(uint32_t node)
 static int setup(void **state)
 {
     *state = &fleet;
-    fleet_open(&fleet, NODES, quick);
+    fleet_open_simulated(&fleet, 1, NODES, quick);
     run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
     bytes_init(&early_tables);
     metadata_snapshot(tables_of(1), &early_tables);
@@ -357,7 +356,7 @@ static void test_leave_describe_list_delete(void **state)
     assert_int_equal(d->n_members, 1);
     assert_string_equal(d->members[0]->member_id, "first");
     assert_string_equal(d->members[0]->instance_id, "worker-1");
-    assert_string_equal(d->members[0]->host, "127.0.0.1");
+    assert_string_equal(d->members[0]->host, "n2"); /* a simulated client runs beside its node */
     assert_int_equal(d->members[0]->assigned[0]->n_partitions, PARTITIONS);
     assert_int_equal(d->members[0]->target[0]->n_partitions, PARTITIONS);
     assert_string_equal(d->members[0]->topics[0], "orders");
