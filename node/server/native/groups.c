@@ -31,7 +31,6 @@ struct list_call {
     struct request *request;
     Flotilla__GroupInfo **found;
     size_t count, capacity;
-    bool too_many;
 };
 
 static bool grow(struct list_call *call)
@@ -50,10 +49,8 @@ static bool grow(struct list_call *call)
 static Flotilla__GroupInfo *add_info(struct list_call *call)
 {
     Flotilla__GroupInfo *to = request_array(call->request, 1, sizeof(*to));
-    if (to == NULL || (call->count == call->capacity && !grow(call))) {
-        call->too_many = true;
+    if (to == NULL || (call->count == call->capacity && !grow(call)))
         return NULL;
-    }
     return call->found[call->count++] = to;
 }
 
@@ -116,7 +113,7 @@ void native_list_groups(struct request *r, const ProtobufCMessage *message)
     const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), OFFSETS_TOPIC);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
         list_partition(&call, topic->partitions[i].group_id);
-    if (call.too_many) {
+    if (r->arena.ran_out) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
     }
@@ -264,7 +261,7 @@ static void respond(struct request *r, struct partition *p, Flotilla__GroupInfo 
 {
     struct offset_list offsets = {.request = r};
     (void)offsets_each(p, group->group, NULL, offset_list_add, &offsets);
-    if (offsets.too_many) {
+    if (r->arena.ran_out) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         described_members_close(members);
         return;

@@ -19,12 +19,11 @@ void native_answer_member(void *data, void *request, int status, const char *mes
  * has been dealt with. */
 struct partition *native_coordinator(struct request *r, const char *group);
 
-/* Committed offsets for an answer, in the request's arena. */
+/* Committed offsets for an answer, in the request's arena: incomplete if that ran out. */
 struct offset_list {
     struct request *request;
     Flotilla__CommitOffset **items;
     size_t count, capacity;
-    bool too_many; /* for the arena */
 };
 void offset_list_add(void *list, const struct offset_commit *commit);
 

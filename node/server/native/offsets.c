@@ -90,10 +90,8 @@ void offset_list_add(void *data, const struct offset_commit *commit)
     struct arena *arena = &list->request->arena;
     Flotilla__CommitOffset *o = request_array(list->request, 1, sizeof(*o));
     void *id = request_array(list->request, 1, TOPIC_ID_SIZE);
-    if (o == NULL || id == NULL || (list->count == list->capacity && !grow(list))) {
-        list->too_many = true;
+    if (o == NULL || id == NULL || (list->count == list->capacity && !grow(list)))
         return;
-    }
     flotilla__commit_offset__init(o);
     memcpy(id, commit->topic_id, TOPIC_ID_SIZE);
     o->topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, id};
@@ -123,7 +121,7 @@ static void answer_offsets(struct offsets_call *call, struct partition *coordina
     const uint8_t *topic_id = m->topic_id.len == 0 ? NULL : m->topic_id.data;
     struct offset_list list = {.request = call->request};
     int rv = offsets_each(coordinator, m->group, topic_id, offset_list_add, &list);
-    if (list.too_many)
+    if (call->request->arena.ran_out)
         rv = ERR_TOO_LARGE;
     if (rv != 0) {
         lookup_fail(call->request, rv, NULL, call->group_id);
