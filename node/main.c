@@ -68,7 +68,7 @@ static void on_signal(void *data, int number)
 {
     struct daemon *d = data;
     if (d->stopping)
-        _exit(EXIT_STOPPED);
+        _exit(d->status);
     LOG(node_logger(d->node), LOG_INFO, "signal received", "signal=%d", number);
     stop(d, true);
 }

@@ -237,9 +237,10 @@ static int check_ports(const struct node_config *config, char *message, size_t m
         const char *name;
         uint16_t port;
     } ports[] = {{"client-port", config->client_port},
+                 {"kafka-port", config->kafka_port},
                  {"peer-port", config->peer_port},
                  {"http-port", config->http_port}};
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < sizeof(ports) / sizeof(ports[0]); i++) {
         for (size_t k = 0; k < i; k++) {
             if (ports[i].port != 0 && ports[i].port == ports[k].port) {
                 snprintf(message, message_size, "%s and %s are both %u; each needs a port of its own",

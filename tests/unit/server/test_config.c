@@ -151,6 +151,7 @@ static const struct {
     {"--peers|1@a:1,2@a:2,3@a:3,4@a:4,5@a:5,6@a:6,7@a:7,8@a:8", "", "more than 7 peers"},
     {"--node-id|4|--peers|" PEERS, "", "node-id 4 is not in peers"},
     {"--client-port|5000|--http-port|5000", "", "client-port and http-port are both 5000"},
+    {"--client-port|9092", "", "client-port and kafka-port are both 9092"},
     {"start", "", "unexpected argument \"start\""},
     {"--", "", "unexpected argument \"--\""},
     {"", "FLOTILLA_NODE_IDD=1",
