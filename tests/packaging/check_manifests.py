@@ -31,7 +31,8 @@ for name, service in compose["services"].items():
     ids.add(variables["FLOTILLA_NODE_ID"])
     check(f'{variables["FLOTILLA_NODE_ID"]}@{name}:9292' in variables["FLOTILLA_PEERS"], f"compose.yaml: {name} is not in its peers")
     port = variables["FLOTILLA_CLIENT_PORT"]
-    check(f"{port}:{port}" in service["ports"], f"compose.yaml: {name} is not reached at the port it advertises")
+    check(f"127.0.0.1:{port}:{port}" in service["ports"], f"compose.yaml: {name} is not reached at the port it advertises")
+    check(all(p.startswith("127.0.0.1:") for p in service["ports"]), f"compose.yaml: {name} is open to other machines")
     volume = service["volumes"][0].split(":")[0]
     check(volume in compose["volumes"], f"compose.yaml: volume {volume}")
 check(ids == {1, 2, 3}, "compose.yaml: node ids")
