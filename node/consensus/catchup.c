@@ -245,6 +245,7 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     u->group->consensus->counts.catchup_bytes += bytes;
     append->req.journal_sequence = u->group->hard_sequence;
     append->req.is_bulk = governor_has_time(&u->group->consensus->governor);
+    append->req.drop_behind = true;
     log_append(u->group->log, &append->req, entries, n, on_append_durable);
 }
 

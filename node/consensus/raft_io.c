@@ -140,6 +140,7 @@ static void append_to_log(struct group *g, struct append_op *op, const struct ra
             op->bytes += converted[i].bytes.size;
         /* A term is in the journal before its entries are in the log. */
         op->req.journal_sequence = g->hard_sequence;
+        op->req.drop_behind = g->raft.state != RAFT_LEADER;
         g->consensus->unstored_bytes += op->bytes;
         log_append(g->log, &op->req, converted, n, on_durable);
     } else {

@@ -157,9 +157,9 @@ ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t p
     return file->ops->read(file, data, size, position);
 }
 
-void env_file_forget(struct env_file *file)
+void env_file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
-    file->ops->forget(file);
+    file->ops->forget(file, position, size);
 }
 
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)

@@ -114,8 +114,10 @@ struct env_iovec {
 int env_file_open(struct env *env, const char *path, int flags, struct env_file **file);
 void env_file_close(struct env *env, struct env_file *file); /* does not sync */
 ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t position);
-/* What is read next comes from the disk, as far as that has it: a wrong bit may be in memory only. */
-void env_file_forget(struct env_file *file);
+/* Takes these bytes out of the page cache, as far as the disk has them: they are read from there next. For
+ * what nobody will read, and for a wrong bit that may be in memory only. */
+enum { ENV_TO_THE_END = 0 }; /* as a size */
+void env_file_forget(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
 /* For what nobody waits for: step by step to the disk, which is left to others for most of the time. It
  * sleeps meanwhile. Nothing is durable before env_file_sync, but an error may be that of a sync. */

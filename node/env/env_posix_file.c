@@ -43,9 +43,9 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
     return (ssize_t)done;
 }
 
-static void file_forget(struct env_file *file)
+static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
-    (void)posix_fadvise(fd_of(file), 0, 0, POSIX_FADV_DONTNEED);
+    (void)posix_fadvise(fd_of(file), (off_t)position, (off_t)size, POSIX_FADV_DONTNEED);
 }
 
 /* pwritev until all of `iov` (which is used up) is written. */

@@ -51,7 +51,7 @@ int identity_read(struct env *env, const char *path, struct identity *id)
         return status;
     status = identity_read_file(file, id);
     if (status == ERR_CORRUPT) { /* or wrong in memory only */
-        env_file_forget(file);
+        env_file_forget(file, 0, ENV_TO_THE_END);
         status = identity_read_file(file, id);
     }
     env_file_close(env, file);

@@ -194,7 +194,7 @@ static int found_load(struct found *f)
     status = found_check(f);
     if (status == 0 && !f->torn)
         return 0;
-    env_file_forget(f->copy->file);
+    env_file_forget(f->copy->file, 0, ENV_TO_THE_END);
     status = found_read(f);
     if (status != 0)
         return status;

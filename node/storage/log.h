@@ -119,6 +119,7 @@ struct log_append_req {
     uint64_t
         journal_sequence; /* what must be durable in the journal before any of it is written; 0: nothing */
     bool is_bulk;         /* the disk is left to others for most of the time */
+    bool drop_behind;     /* nobody reads here: only the end of the log stays in the page cache */
     void (*cb)(struct log_append_req *req, int status); /* private from here */
     struct queue node;
     uint64_t first_index;

@@ -175,6 +175,7 @@ static void log_submit(struct log *log, struct log_append_req *req, const struct
         op = log_write_operation(log, op, n - i, &batch);
         op->journal_sequence = req->journal_sequence;
         op->is_bulk = req->is_bulk;
+        op->drop_behind = req->drop_behind;
         log_add_batch(log, op, batch);
     }
     op->req = req;

@@ -281,7 +281,7 @@ static bool candidate_doubt(struct candidate *c)
     if (c->doubted == c->segment->end.position)
         return false;
     c->doubted = c->segment->end.position;
-    env_file_forget(c->file);
+    env_file_forget(c->file, 0, ENV_TO_THE_END);
     return true;
 }
 

@@ -122,7 +122,7 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
         if (iov.size > 0) {
             status = env_file_write(file, &iov, 1, from);
         } else if (n >= 0 && doubted != from) {
-            env_file_forget(file);
+            env_file_forget(file, 0, ENV_TO_THE_END);
             doubted = from;
         } else {
             status = n < 0 ? (int)n : ERR_CORRUPT;

@@ -38,10 +38,12 @@ bool round_may_be_repeated(const struct round *r, int status)
 struct gather {
     struct round *round;
     struct segment *segment; /* written and not synced, or NULL */
+    uint64_t begin;          /* of what is not synced */
     uint64_t position;       /* of iov[0] */
     uint64_t end;
     unsigned n;
     bool is_bulk;                        /* all of iov */
+    bool drop_behind;                    /* as the last operation says */
     unsigned written;                    /* operations whose bytes are in the file, durably */
     struct env_iovec iov[ROUND_IOV_MAX]; /* the first n; many more than most rounds have */
 };
@@ -72,9 +74,12 @@ static int gather_sync(struct gather *g)
     int status = segment_file_sync(segment, g->round->directory);
     g->round->sync_ns += env_clock_ns(g->round->env) - start_ns;
     g->round->sync_failed = segment->writer.sync_failed;
-    if (status == 0)
-        g->segment = NULL;
-    return status;
+    if (status != 0)
+        return status;
+    if (g->drop_behind)
+        segment_file_drop_behind(segment, g->begin, g->end);
+    g->segment = NULL;
+    return 0;
 }
 
 /* The next rounds' space, so that they need not change the file's metadata. */
@@ -118,8 +123,7 @@ static int gather_prepare(struct gather *g, const struct operation *op, unsigned
         return status;
     if (g->segment == NULL) {
         g->segment = op->segment;
-        g->position = op->position;
-        g->end = op->position;
+        g->begin = g->position = g->end = op->position;
     }
     return 0;
 }
@@ -136,6 +140,7 @@ static int gather_add(struct gather *g, const struct operation *op, unsigned bef
     if (status == 0 && g->is_bulk != op->is_bulk)
         status = gather_write(g);
     g->is_bulk = op->is_bulk;
+    g->drop_behind = op->drop_behind;
     for (unsigned i = 0; i < op->n && status == 0; i++) {
         if (g->n == ROUND_IOV_MAX)
             status = gather_write(g);

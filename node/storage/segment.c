@@ -315,6 +315,21 @@ uint64_t segment_file_zeros(struct segment *s, uint64_t end)
     return until - end;
 }
 
+static uint64_t cached_from(uint64_t end)
+{
+    enum { KEPT_BYTES = 4 << 20, STEP_BYTES = 2 << 20 /* the largest folio: a part of one is not dropped */ };
+
+    return end > KEPT_BYTES ? (end - KEPT_BYTES) / STEP_BYTES * STEP_BYTES : 0;
+}
+
+void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end)
+{
+    uint64_t from = cached_from(begin), until = cached_from(end);
+
+    if (until > from)
+        env_file_forget(s->writer.file, from, until - from);
+}
+
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image)
 {
     char path[FORMAT_PATH_MAX];

@@ -75,6 +75,9 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit);
  * space that is only reserved changes the file's metadata as well, and the sync after it takes twice as long
  * where the file system has a journal. Behind zeros, only one small write in many pays for that. */
 uint64_t segment_file_zeros(struct segment *s, uint64_t end);
+/* After the bytes from `begin` to `end` were synced: takes about as much out of the page cache, some MiB
+ * behind it (docs/decisions/0025). */
+void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
 /* Cuts the file at `size`, writes the finished index, and syncs both. `image`: format_index_* encoded. Closes
  * the writer. */
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image);

@@ -107,6 +107,8 @@ void sim_disk_rot_reads(struct sim_host *host, unsigned per_million);
 void sim_disk_capacity(struct sim_host *host, uint64_t bytes);
 /* It takes writes beyond its size, and says so only when they are synced, as NFS and thin volumes do. */
 void sim_disk_thin(struct sim_host *host, bool is_thin);
+/* The sum of the sizes that env_file_forget was given. */
+uint64_t sim_disk_forgotten_bytes(const struct sim_host *host);
 enum sim_damage {
     SIM_FLIPPED_BIT,
     SIM_LOST_WRITE,        /* some sectors are what they were before: zeros */

@@ -494,3 +494,8 @@ void sim_disk_thin(struct sim_host *host, bool is_thin)
 {
     host->disk->is_thin = is_thin;
 }
+
+uint64_t sim_disk_forgotten_bytes(const struct sim_host *host)
+{
+    return host->disk->forgotten_bytes;
+}

@@ -51,6 +51,7 @@ struct sim_disk {
     unsigned undone_count;
     uint64_t capacity;
     bool is_thin;
+    uint64_t forgotten_bytes;
     uint64_t used; /* the live sizes of all files */
     uint64_t sync_min_ns;
     uint64_t sync_max_ns;

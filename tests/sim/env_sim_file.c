@@ -242,9 +242,14 @@ static int file_lock(struct env_file *file)
     return 0;
 }
 
-static void file_forget(struct env_file *file)
+static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
-    file_of(file)->reads_right = true;
+    struct sim_file *f = file_of(file);
+    if (f->inode == NULL)
+        return;
+    disk_of(f)->forgotten_bytes += size;
+    if (position == 0 && size == ENV_TO_THE_END)
+        f->reads_right = true;
 }
 
 static const struct env_file_ops file_ops = {

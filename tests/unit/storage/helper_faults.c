@@ -62,13 +62,13 @@ static ssize_t misread(struct fault_file *f, unsigned char *data, ssize_t n, uin
     return n;
 }
 
-static void fault_forget(struct env_file *file)
+static void fault_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct fault_file *f = fault_file(file);
 
-    if (covers_misread(f, 0, UINT64_MAX))
+    if (covers_misread(f, position, size == ENV_TO_THE_END ? UINT64_MAX - position : size))
         f->faults->misread.in_memory = false;
-    f->real->ops->forget(f->real);
+    f->real->ops->forget(f->real, position, size);
 }
 
 static ssize_t fault_read(struct env_file *file, void *data, size_t size, uint64_t position)
