@@ -97,8 +97,8 @@ static void decode_value(struct decoder *d, enum kafka_kind kind, bool nullable,
     }
     case KAFKA_KIND_STRING:
         bytes = decode_bytes(d, sizeof(int16_t), nullable);
-        if (bytes.size >
-            INT16_MAX) /* what one client says may have to be told to another, in an older version */
+        /* What one client says may have to be told to another, in an older version. */
+        if (bytes.size > INT16_MAX)
             decoder_fail(d, ERR_TOO_LARGE);
         *(struct kafka_string *)out = (struct kafka_string){(const char *)bytes.data, bytes.size};
         break;
