@@ -199,6 +199,6 @@ if(TARGET flotilla AND TARGET flotillad)
     add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
   endforeach()
   set_tests_properties(packaging/install packaging/debian packaging/image packaging/three_hosts
-                       PROPERTIES TIMEOUT 120 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+                       PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
   add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
 endif()

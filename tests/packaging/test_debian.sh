@@ -1,19 +1,13 @@
 #!/usr/bin/env bash
-# test_debian.sh BUILD_DIR: the Debian packages, installed for real with their scripts into a copy-on-write view of this system:
-# the node runs as its own user with the shipped settings, and is removed without a trace. Skipped (77) where that is not
-# permitted; the packages are built and looked at in any case.
+# test_debian.sh BUILD_DIR: the life of the Debian packages on a host with systemd, from installing to purging.
+# Skipped (77) where no host can be booted; the packages are built and looked at in any case.
 set -euo pipefail
-build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
-fail() { echo "FAILED: $*" >&2; exit 1; }
-. "$source/tests/packaging/view.sh"
+self=$(realpath "$0") build=$(realpath "$1")
+. "$(dirname "$self")/hosts.sh"
 
-if [ "${INSIDE:-}" != yes ]; then
-    command -v cpack >/dev/null || { echo "no cpack"; exit 77; }
-    work=$(mktemp -d)
-    trap 'rm -rf "$work"' EXIT
-    (cd "$work" && cpack -G DEB --config "$build/CPackConfig.cmake" -B "$work" >"$work/cpack.log" 2>&1) || { cat "$work/cpack.log"; fail cpack; }
-    rm -rf "$work/_CPack_Packages"
-    has() { dpkg-deb -c "$work"/$1_*.deb | grep -E " \./$2$" >/dev/null || fail "$1 has no $2"; }
+has() { dpkg-deb -c "$1"_*.deb | grep -E " \./$2$" >/dev/null || fail "$1 has no $2"; }
+
+packages_are_complete() {
     has flotilla-node usr/sbin/flotillad
     has flotilla-node usr/lib/systemd/system/flotilla.service
     has flotilla-node usr/share/man/man8/flotillad.8
@@ -24,60 +18,110 @@ if [ "${INSIDE:-}" != yes ]; then
     has libflotilla0 '.*/libflotilla\.so\.0 -> .*'
     has libflotilla-dev usr/include/flotilla.h
     has libflotilla-dev '.*/flotilla\.pc'
-    dpkg-deb -f "$work"/flotilla-node_*.deb Depends | grep libraft >/dev/null || fail "the node's package depends on no libraft"
-    view_permitted || exit 77
-    view_run "$0" "$build" "$work"
+    dpkg-deb -f flotilla-node_*.deb Depends | grep libraft >/dev/null || fail "the node's package depends on no libraft"
+}
+
+unit() { on host systemctl show --value --property "$1" flotilla; }
+unit_is() { [ "$(unit "$1")" = "$2" ]; }
+expect_unit() { unit_is "$1" "$2" || fail "the unit's $1 is $(unit "$1"), not $2"; }
+journal_has() { on host journalctl --unit flotilla --grep "$1"; }
+expect_record() {
+    [ "$(on host flotilla consume greetings --from beginning --exit-at-end --format %s)" = hello ] || fail "what was sent is not read"
+}
+
+installing_starts_nothing() {
+    quietly on host dpkg --install ./*.deb
+    expect_unit ActiveState inactive
+}
+
+it_serves_once_started() {
+    quietly on host timeout 60 systemctl enable --now flotilla
+    expect_unit Type notify
+    quietly on host flotilla topic create greetings --partitions 1 --replicas 1
+    quietly on host flotilla produce greetings <<<hello
+    expect_record
+}
+
+it_runs_as_its_own_user_and_confined() {
+    local process
+    process=/proc/$(unit MainPID)
+    [ "$(on host stat -c %U "$process" /var/lib/flotilla/journal | uniq)" = flotilla ] || fail "node or data are another user's"
+    quietly on host grep -E '^CapBnd:\s0+$' "$process/status"
+    ! on host touch "$process/root/etc/intruder" 2>/dev/null || fail "it can write outside of its data directory"
+}
+
+it_comes_back_after_a_crash() {
+    on host systemctl kill --signal KILL flotilla
+    wait_until "it is restarted" unit_is NRestarts 1
+    wait_until "it runs again" unit_is SubState running
+    expect_record
+}
+
+it_comes_back_after_a_reboot() {
+    host_reboot host
+    expect_unit SubState running
+    expect_record
+}
+
+an_upgrade_leaves_it_running_and_keeps_its_settings() {
+    local pid
+    pid=$(unit MainPID)
+    echo "# the operator's" >>host/root/etc/flotilla/flotilla.yaml
+    quietly on host dpkg --install ./*.deb
+    expect_unit MainPID "$pid"
+    expect_unit UnitFileState enabled
+    quietly grep "the operator's" host/root/etc/flotilla/flotilla.yaml
+}
+
+it_stops_in_order() {
+    on host systemctl stop flotilla
+    expect_unit Result success
+    wait_until "the journal tells of the stop" journal_has 'msg="stopped"'
+}
+
+a_mistake_in_the_settings_keeps_it_down() {
+    echo "no-such: setting" >>host/root/etc/flotilla/flotilla.yaml
+    ! on host timeout 60 systemctl start flotilla 2>/dev/null || fail "systemctl does not tell that it failed"
+    expect_unit SubState failed
+    wait_until "the journal names the mistake" journal_has no-such
+    sed -i /no-such/d host/root/etc/flotilla/flotilla.yaml
+    quietly on host systemctl start flotilla
+}
+
+removing_stops_it_and_keeps_the_data() {
+    quietly on host dpkg --remove flotilla-node
+    expect_unit MainPID 0
+    [ -e host/root/var/lib/flotilla/journal ] || fail "removing the package removed its data"
+    [ ! -e host/root/usr/sbin/flotillad ] || fail "the program is still there"
+}
+
+purging_leaves_nothing() {
+    local left
+    on host mount --bind /var/lib/flotilla /var/lib/flotilla # as if the data had a disk of its own
+    quietly on host dpkg --purge flotilla-node flotilla-tool libflotilla-dev libflotilla0
+    on host umount /var/lib/flotilla
+    quietly on host rmdir /var/lib/flotilla
+    left=$(find host/upper/{etc,usr,var} -name '*flotilla*' ! -type c) # a device there stands for a file that was removed
+    [ -z "$left" ] || fail "left behind: $left"
+    ! on host getent passwd flotilla || fail "the user is still there"
+}
+
+if [ -z "${WITH_HOSTS:-}" ]; then
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    cd "$work"
+    make_packages "$build"
+    packages_are_complete
+    with_hosts "$self" "$build"
     exit
 fi
 
-packages=$2 view=$2/view
-view_create "$view" || exit 77
-root=$view/root
-ip link set lo up
-mkdir "$root/packages"
-cp "$packages"/*.deb "$root/packages"
-inside() { chroot "$root" /usr/bin/env PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
-inside bash -c 'dpkg -i /packages/*.deb' >"$packages/dpkg.log" 2>&1 || { cat "$packages/dpkg.log"; fail "dpkg -i"; }
-
-# As systemd would: the unit's command as the unit's user, which is started once it has said so.
-unit=$root/usr/lib/systemd/system/flotilla.service
-command=$(sed -n 's/^ExecStart=//p' "$unit") user=$(sed -n 's/^User=//p' "$unit")
-grep -qx Type=notify "$unit" || fail "the unit does not wait for the node"
-python3 -c 'import os, socket, sys
-s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-s.bind(sys.argv[1])
-os.chmod(sys.argv[1], 0o777)
-s.settimeout(30)
-print(s.recv(100).decode())' "$root/notify" >"$packages/notified" &
-listener=$!
-until [ -w "$root/notify" ]; do sleep 0.01; done
-inside runuser -u "$user" -- env NOTIFY_SOCKET=/notify $command >"$packages/node.log" 2>&1 &
-wait $listener || { cat "$packages/node.log"; fail "the node does not tell systemd that it runs"; }
-grep -qx READY=1 "$packages/notified" || fail "it told systemd: $(cat "$packages/notified")"
-until inside flotilla cluster status >/dev/null 2>&1; do
-    [ $SECONDS -lt 30 ] || { cat "$packages/node.log"; fail "the installed node does not answer"; }
-    sleep 0.05
+host_create host
+host_boot host || skip "systemd does not boot here"
+trap '[ $? -eq 0 ] || on host journalctl --unit flotilla --lines 30' EXIT
+for stage in installing_starts_nothing it_serves_once_started it_runs_as_its_own_user_and_confined it_comes_back_after_a_crash \
+    it_comes_back_after_a_reboot an_upgrade_leaves_it_running_and_keeps_its_settings it_stops_in_order \
+    a_mistake_in_the_settings_keeps_it_down removing_stops_it_and_keeps_the_data purging_leaves_nothing; do
+    echo "${stage//_/ }"
+    $stage
 done
-inside flotilla topic create greetings --partitions 1 --replicas 1 >/dev/null
-echo hello | inside flotilla produce greetings 2>/dev/null
-[ "$(inside flotilla consume greetings --from beginning --exit-at-end --format '%s' 2>/dev/null)" = hello ] || fail "what was sent is not read"
-[ "$(inside stat -c %U /var/lib/flotilla/journal)" = "$user" ] || fail "the data is not the node's user's"
-pid=$(pgrep -xn flotillad)
-kill -TERM "$pid"
-wait || true
-grep -q 'msg="stopped"\|stopped' "$packages/node.log" || { cat "$packages/node.log"; fail "no planned stop"; }
-
-inside dpkg -r flotilla-node >/dev/null 2>&1 || fail "dpkg -r"
-[ -e "$root/var/lib/flotilla/journal" ] || fail "removing the package removed its data"
-[ ! -e "$root/usr/sbin/flotillad" ] || fail "the program is still there"
-# The data may have a disk of its own.
-mount -t tmpfs none "$root/var/lib/flotilla"
-touch "$root/var/lib/flotilla/journal"
-inside dpkg --purge flotilla-node flotilla-tool libflotilla-dev libflotilla0 >/dev/null 2>&1 || fail "dpkg --purge"
-[ ! -e "$root/var/lib/flotilla/journal" ] || fail "purging left data"
-umount "$root/var/lib/flotilla"
-rm -r "$root/var/lib/flotilla"
-left=$(inside find /etc /usr /var/lib /lib -xdev -name '*flotilla*' 2>/dev/null | grep -v /packages || true)
-[ -z "$left" ] || fail "left behind: $left"
-inside getent passwd flotilla >/dev/null && fail "the user is still there"
-echo "installed, ran as $user, removed, purged"

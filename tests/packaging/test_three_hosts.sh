@@ -1,83 +1,93 @@
 #!/usr/bin/env bash
 # test_three_hosts.sh BUILD_DIR: docker/README.md, "Three hosts", as it stands there: its settings and its commands, on three hosts
-# with names, addresses and packages of their own, and on a fourth that only has the tool. No systemd runs there: what
-# `systemctl` would start is started here. Skipped (77) where that is not permitted.
+# with names, addresses, packages and a systemd of their own, and on a fourth that only has the tool. Then the upgrade of
+# docs/operations.md, beside a producer. Skipped (77) where no host can be booted.
 set -euo pipefail
-build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
-fail() { echo "FAILED: $*" >&2; exit 1; }
-. "$source/tests/packaging/view.sh"
+self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
+. "$source/tests/packaging/hosts.sh"
 
-if [ "${INSIDE:-}" != yes ]; then
-    for tool in cpack ip apt runuser; do command -v $tool >/dev/null || { echo "no $tool"; exit 77; }; done
-    view_permitted || exit 77
+nodes=(ten eleven twelve)
+declare -A address=([ten]=10.78.0.10 [eleven]=10.78.0.11 [twelve]=10.78.0.12 [client]=10.78.0.13)
+
+# What the documents say. Commands that are not found are a failure.
+step() {
+    awk -v step="**$1." '/^##/ { on = /^## Three hosts$/ } /^\*\*/ { this = index($0, step) == 1 } on && this' \
+        "$source/docker/README.md" | grep '^    '
+}
+settings() { awk '/^```/ { on = $0 == "```yaml"; next } on' "$source/docker/README.md"; }
+upgrade() { awk '/^##/ { on = /^## Restart a node, upgrade$/ } on' "$source/docs/operations.md" | grep '^    '; }
+
+type_on() { on "$1" bash -euo pipefail -c "$(cat)" </dev/null; }
+tool() { on client flotilla "$@" --bootstrap ten:9192,eleven:9192,twelve:9192; }
+
+plug_in() {
+    local host=$1 other
+    ip link add "to-$host" type veth peer name eth0 netns "$host" || skip "no veth here"
+    ip link set "to-$host" master switch up
+    ip -netns "$host" link set eth0 up
+    ip -netns "$host" address add "${address[$host]}/24" dev eth0
+    # As Debian's installer leaves it, and the other names.
+    printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$host" >"$host/root/etc/hosts"
+    for other in "${nodes[@]}"; do
+        [ "$other" = "$host" ] || echo "${address[$other]} $other" >>"$host/root/etc/hosts"
+    done
+}
+
+set_up_node() {
+    local host=$1 id
+    step 1 | grep -vE '^ *(\./run deb|scp )' | quietly type_on "$host" || fail "step 1 on $host"
+    id=$(settings | sed -nE "s/^ *- ([0-9]+)@$host:.*/\1/p")
+    settings | sed "s/^node-id: 1/node-id: $id/" >"$host/root/etc/flotilla/flotilla.yaml"
+    step 3 | quietly type_on "$host" || fail "step 3 on $host"
+}
+
+see_that_it_works() {
+    quietly on client dpkg --install flotilla-tool_*.deb
+    step 4 | type_on client | tee seen || fail "step 4"
+    [ "$(grep -cE '^ *[123] .* up ' seen)" -eq 3 ] || fail "not three nodes up"
+    grep -q hello seen || fail "what was sent is not read"
+}
+
+count_until_upgraded() {
+    local next
+    for ((next = 0; ; next += 20)); do
+        seq $next $((next + 19))
+        [ ! -e upgraded ] || break
+        sleep 0.02
+    done
+}
+
+upgrade_under_load() {
+    local host producer before
+    quietly tool topic create numbers --partitions 6 --replicas 3
+    count_until_upgraded | tee sent | tool produce numbers &
+    producer=$!
+    for host in "${nodes[@]}"; do
+        before=$(on "$host" pgrep --exact flotillad)
+        upgrade | quietly type_on "$host" || fail "the upgrade of $host"
+        [ "$(on "$host" pgrep --exact flotillad)" != "$before" ] || fail "$host runs the old program"
+    done
+    touch upgraded
+    wait $producer || fail "the producer saw an error"
+    tool consume numbers --from beginning --exit-at-end --format '%s\n' | sort -n | cmp - sent || fail "not each record is there once"
+}
+
+if [ -z "${WITH_HOSTS:-}" ]; then
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
-    (cd "$work" && cpack -G DEB --config "$build/CPackConfig.cmake" -B "$work" >"$work/cpack.log" 2>&1) || { cat "$work/cpack.log"; fail cpack; }
-    view_run "$0" "$build" "$work"
+    cd "$work"
+    make_packages "$build"
+    with_hosts "$self" "$build"
     exit
 fi
 
-work=$2
-cd "$work"
-mount -t tmpfs none /run || exit 77
-ip link add bridge type bridge 2>/dev/null || { echo "no bridges here"; exit 77; }
-ip link set bridge up
-
-names=(ten eleven twelve thirteen)
-on() { # HOST COMMAND...
-    local host=$1
-    shift
-    ip netns exec "$host" unshare --uts bash -c 'hostname "$0"; exec chroot "$@"' "$host" "$work/$host/root" \
-        /usr/bin/env PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
-}
-for number in 10 11 12 13; do
-    host=${names[number - 10]}
-    view_create "$work/$host" || exit 77
-    ip netns add "$host"
-    ip link add "v$number" type veth peer name eth0 netns "$host" || exit 77
-    ip link set "v$number" master bridge up
-    ip netns exec "$host" ip link set lo up
-    ip netns exec "$host" ip link set eth0 up
-    ip netns exec "$host" ip address add "10.78.0.$number/24" dev eth0
-    # As Debian's installer leaves it, and the other names.
-    printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$host" >"$work/$host/root/etc/hosts"
-    for other in 10 11 12; do
-        [ $other = $number ] || echo "10.78.0.$other ${names[other - 10]}" >>"$work/$host/root/etc/hosts"
-    done
-    cat >"$work/$host/root/usr/local/bin/systemctl" <<'END'
-#!/bin/bash
-[ "$*" = "enable --now flotilla" ] || exit 0
-unit=/usr/lib/systemd/system/flotilla.service
-ulimit -n "$(sed -n 's/^LimitNOFILE=//p' $unit)" 2>/dev/null # not everywhere permitted
-exec >/var/log/flotilla 2>&1
-runuser -u "$(sed -n 's/^User=//p' $unit)" -- $(sed -n 's/^ExecStart=//p' $unit) &
-END
-    printf '#!/bin/sh\ncat /var/log/flotilla\n' >"$work/$host/root/usr/local/bin/journalctl"
-    chmod +x "$work/$host/root/usr/local/bin/"{systemctl,journalctl}
+ip link add switch up type bridge || skip "no bridges here"
+for host in "${!address[@]}"; do
+    host_create "$host"
+    plug_in "$host"
+    host_boot "$host" || skip "systemd does not boot here"
 done
-
-# step N: the commands of the section's step N.
-step() {
-    awk -v step="**$1." '/^##/ { on = /^## Three hosts$/ } /^\*\*/ { this = index($0, step) == 1 } on && this && /^    /' \
-        "$source/docker/README.md"
-}
-settings() { awk '/^```/ { on = $0 == "```yaml"; next } on' "$source/docker/README.md"; }
-for number in 1 3 4; do [ -n "$(step $number)" ] || fail "step $number has lost its commands"; done
-
-for host in ten eleven twelve; do
-    cp flotilla-node_*.deb flotilla-tool_*.deb "$host/root/root"
-    { echo "cd /root"; step 1 | grep -vE '^ *(\./run deb|scp )'; } | on $host bash -euo pipefail >$host.log 2>&1 || { cat $host.log; fail "step 1 on $host"; }
-    id=$(settings | sed -nE "s/^ *- ([0-9]+)@$host:.*/\1/p")
-    settings | sed "s/^node-id: 1/node-id: $id/" >"$host/root/etc/flotilla/flotilla.yaml"
-    grep -q "^node-id: $id" "$host/root/etc/flotilla/flotilla.yaml" || fail "no node-id in the settings"
-done
-for host in ten eleven twelve; do
-    step 3 | on $host bash -euo pipefail >$host.log 2>&1 || { cat $host.log; fail "step 3 on $host"; }
-done
-
-on thirteen bash -c 'dpkg -i "$0"' "$(ls "$work"/flotilla-tool_*.deb)" >thirteen.log 2>&1 || { cat thirteen.log; fail "the tool's package"; }
-step 4 | on thirteen bash -euo pipefail >thirteen.log 2>&1 || { cat thirteen.log; fail "step 4"; }
-[ "$(grep -cE '^ *[123] .* up ' thirteen.log)" -eq 3 ] || { cat thirteen.log; fail "not three nodes up"; }
-grep -q hello thirteen.log || { cat thirteen.log; fail "what was sent is not read"; }
-cat ./*.log
-echo "the steps hold"
+trap '[ $? -eq 0 ] || for host in "${nodes[@]}"; do on "$host" journalctl --unit flotilla --lines 20; done' EXIT
+for host in "${nodes[@]}"; do set_up_node "$host"; done
+see_that_it_works
+upgrade_under_load

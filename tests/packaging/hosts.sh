@@ -1,0 +1,96 @@
+# Sourced by tests that install packages for real. A host is a copy-on-write view of this system, booted by systemd-nspawn, with a
+# name, a network and a systemd of its own. All of them live in namespaces that vanish with the script.
+
+fail() { echo "FAILED: $*" >&2; exit 1; }
+skip() { echo "skipped: $*"; exit 77; }
+
+# quietly COMMAND...: it must succeed; what it says is shown only if it does not.
+quietly() {
+    local said
+    said=$("$@" 2>&1) || fail "$*"$'\n'"$said"
+}
+
+# wait_until WHAT COMMAND...
+wait_until() {
+    local what=$1 deadline=$((SECONDS + 60))
+    shift
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || fail "waited in vain until $what"
+        sleep 0.1
+    done
+}
+
+# make_packages BUILD_DIR: into the current directory.
+make_packages() {
+    quietly cpack -G DEB --config "$1/CPackConfig.cmake" -B "$PWD"
+    rm -rf _CPack_Packages
+}
+
+# with_hosts COMMAND...: runs it where it may boot hosts, with WITH_HOSTS set. Of the control groups it sees one alone, of
+# version 2, below the caller's own.
+with_hosts() {
+    local hierarchy cgroup status=0
+    [ "$(id -u)" -eq 0 ] || skip "only root can boot a host"
+    command -v systemd-nspawn >/dev/null || skip "no systemd-nspawn: apt-get install systemd-container"
+    unshare --mount --net --pid --cgroup --fork --mount-proc true 2>/dev/null || skip "namespaces are not permitted here"
+    hierarchy=$(findmnt --first-only --noheadings --types cgroup2 --output TARGET) &&
+        cgroup=$(mktemp -d "$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/flotilla-XXXXXX") ||
+        skip "control groups are not permitted here"
+    (
+        echo $BASHPID >"$cgroup/cgroup.procs" || skip "control groups are not permitted here"
+        WITH_HOSTS=yes exec unshare --mount --net --pid --cgroup --fork --kill-child --mount-proc sh -c '
+            mount -t tmpfs none /run && umount --recursive /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup || exit 77
+            exec "$@"' sh "$@"
+    ) || status=$?
+    wait_until "the hosts are gone" find "$cgroup" -depth -type d -delete
+    return $status
+}
+
+# host_create NAME: its files are NAME/root, with the packages of the current directory in /packages; its network namespace is NAME.
+host_create() {
+    local root=$1/root
+    mkdir "$1"
+    mount -t tmpfs none "$1"
+    mkdir "$1/upper" "$1/work" "$root"
+    mount -t overlay none "$root" -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" 2>/dev/null || skip "no overlay here"
+    # It starts none of this system's services, mounts none of its disks, and spends no seconds on an index of all manuals.
+    rm -rf "$root"/etc/{systemd/system/*,rc?.d/*,rc.local,fstab,crypttab,hostname} "$root"/var/{log/journal,lib/man-db/auto-update}
+    for unit in timers.target getty.target systemd-tmpfiles-setup.service; do ln -s /dev/null "$root/etc/systemd/system/$unit"; done
+    systemd-id128 new >"$root/etc/machine-id"
+    install -D -m 644 -t "$root/packages" ./*.deb
+    ip netns add "$1"
+    ip -netns "$1" link set lo up
+}
+
+# The process id of a host's systemd.
+host_init() { pgrep --parent "$(cat "$1/pid")" --exact systemd; }
+
+# on NAME COMMAND...: as root, in /packages.
+on() {
+    local init
+    init=$(host_init "$1") || return
+    shift
+    nsenter --target "$init" --all env --ignore-environment --chdir=/packages PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
+}
+
+host_is_up() { [[ $(on "$1" systemctl is-system-running) =~ running|degraded ]]; }
+host_is_down() { ! kill -0 "$(cat "$1/pid")" 2>/dev/null; }
+host_is_up_or_down() { host_is_up "$1" || host_is_down "$1"; }
+
+# host_boot NAME: false if it does not come up.
+host_boot() {
+    (
+        echo $BASHPID >"$(mktemp -d "/sys/fs/cgroup/$1-XXXXXX")/cgroup.procs"
+        exec systemd-nspawn --boot --machine="$1" --directory="$1/root" --network-namespace-path="/run/netns/$1" \
+            --register=no --keep-unit --link-journal=no --console=read-only -- --unit=multi-user.target
+    ) >"$1/console" 2>&1 &
+    echo $! >"$1/pid"
+    wait_until "$1 has booted" host_is_up_or_down "$1"
+    host_is_up "$1" || { tail "$1/console"; return 1; }
+}
+
+host_reboot() {
+    kill -TERM "$(cat "$1/pid")" # an orderly shutdown
+    wait_until "$1 is down" host_is_down "$1"
+    host_boot "$1" || fail "$1 does not boot again"
+}
