@@ -41,10 +41,14 @@ set_up_node() {
     step 3 | quietly type_on "$host" || fail "step 3 on $host"
 }
 
+all_is_up() {
+    tool cluster status >status && grep -q ' 0 without leader, 0 under-replicated' status && [ "$(grep -cE ' up +[a-z]+:9192' status)" -eq 3 ]
+}
+
 see_that_it_works() {
     quietly on client dpkg --install flotilla-tool_*.deb
+    wait_until "all is up" all_is_up # a script is faster than a reader: the last node has only just begun to listen
     step 4 | type_on client | tee seen || fail "step 4"
-    [ "$(grep -cE '^ *[123] .* up ' seen)" -eq 3 ] || fail "not three nodes up"
     grep -q hello seen || fail "what was sent is not read"
 }
 
@@ -63,6 +67,7 @@ upgrade_under_load() {
     count_until_upgraded | tee sent | tool produce numbers &
     producer=$!
     for host in "${nodes[@]}"; do
+        wait_until "all is up" all_is_up
         before=$(on "$host" pgrep --exact flotillad)
         upgrade | quietly type_on "$host" || fail "the upgrade of $host"
         [ "$(on "$host" pgrep --exact flotillad)" != "$before" ] || fail "$host runs the old program"
@@ -70,6 +75,7 @@ upgrade_under_load() {
     touch upgraded
     wait $producer || fail "the producer saw an error"
     tool consume numbers --from beginning --exit-at-end --format '%s\n' | sort -n | cmp - sent || fail "not each record is there once"
+    echo "$(wc -l <sent) records were sent during the upgrade, and each is there once"
 }
 
 if [ -z "${WITH_HOSTS:-}" ]; then
