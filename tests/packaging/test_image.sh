@@ -50,7 +50,7 @@ fi
 if command -v systemd-analyze >/dev/null; then
     mkdir -p "$work/units"
     sed "s|^ExecStart=flotillad|ExecStart=$programs/sbin/flotillad|; /^User=/d; /^Group=/d" "$source/docker/flotilla.service" >"$work/units/flotilla.service"
-    out=$(systemd-analyze verify "$work/units/flotilla.service" 2>&1 | grep flotilla.service || true)
+    out=$(systemd-analyze verify --man=no "$work/units/flotilla.service" 2>&1 | grep flotilla.service || true)
     [ -z "$out" ] || fail "$out"
 fi
 bash -n "$source"/docker/*.sh
