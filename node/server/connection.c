@@ -16,6 +16,12 @@ enum {
     INPUT_LITTLE_TURN_MS = 100,
     /* For one connection's frames, before the next in line has its turn. */
     INPUT_SHARE_MS = 2,
+    /* A connection trickles when so many reads in a row end within a frame and bring less than any network
+     * carries in one segment. A read costs the same whatever it brings, and everybody waits for it: so all
+     * who trickle share a few reads per millisecond, and their bytes gather in the kernel meanwhile. */
+    TRICKLE_READS = 8,
+    TRICKLE_BYTES = 512,
+    TRICKLERS_PER_MS = 4,
 };
 
 static void on_alloc(void *data, unsigned char **into, size_t *size);
@@ -214,14 +220,20 @@ static const char *speaks_another(const struct connection *c)
 }
 
 static void on_next_turn(struct env_timer *timer);
+static void on_tricklers_turn(struct env_timer *timer);
+
+static void join_line(struct connection *c, struct queue *line)
+{
+    if (!c->paused)
+        env_stream_read_stop(c->stream);
+    c->paused = true;
+    queue_push(line, &c->input_turn);
+}
 
 static void stand_in_line(struct connection *c)
 {
     struct server *s = c->server;
-    if (!c->paused)
-        env_stream_read_stop(c->stream);
-    c->paused = true;
-    queue_push(&s->input_line, &c->input_turn);
+    join_line(c, &s->input_line);
     if (!env_timer_running(&s->input_timer))
         env_timer_start(s->env, &s->input_timer, 0, on_next_turn);
 }
@@ -248,6 +260,18 @@ static void process_input(struct connection *c)
         stand_in_line(c);
 }
 
+static void slow_down_trickler(struct connection *c, size_t received)
+{
+    struct server *s = c->server;
+    if (received >= TRICKLE_BYTES || frame_input_held(&c->input) == 0) {
+        c->small_reads = 0;
+    } else if (++c->small_reads >= TRICKLE_READS && !c->paused) {
+        join_line(c, &s->trickle_line);
+        if (!env_timer_running(&s->trickle_timer))
+            env_timer_start(s->env, &s->trickle_timer, NS_PER_MS, on_tricklers_turn);
+    }
+}
+
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct connection *c = data;
@@ -272,6 +296,8 @@ static void on_read(void *data, ssize_t n)
         stand_in_line(c);
     } else {
         process_input(c);
+        if (connection_is_open(c))
+            slow_down_trickler(c, (size_t)n);
     }
 }
 
@@ -292,18 +318,31 @@ static void on_resume(struct env_task *task)
         resume(c);
 }
 
+static void resume_first(struct queue *line)
+{
+    struct connection *c = QUEUE_ENTRY(queue_first(line), struct connection, input_turn);
+    queue_remove(&c->input_turn);
+    resume(c);
+}
+
 /* First come, first served; who is not done stands at the end again. */
 static void on_next_turn(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, input_timer);
     uint64_t end_ns = env_clock_ns(s->env) + INPUT_TURN_MS * NS_PER_MS;
-    while (!queue_empty(&s->input_line) && env_clock_ns(s->env) <= end_ns) {
-        struct connection *c = QUEUE_ENTRY(queue_first(&s->input_line), struct connection, input_turn);
-        queue_remove(&c->input_turn);
-        resume(c);
-    }
+    while (!queue_empty(&s->input_line) && env_clock_ns(s->env) <= end_ns)
+        resume_first(&s->input_line);
     if (!queue_empty(&s->input_line))
         env_timer_start(s->env, timer, 0, on_next_turn);
+}
+
+static void on_tricklers_turn(struct env_timer *timer)
+{
+    struct server *s = container_of(timer, struct server, trickle_timer);
+    for (unsigned i = 0; i < TRICKLERS_PER_MS && !queue_empty(&s->trickle_line); i++)
+        resume_first(&s->trickle_line);
+    if (!queue_empty(&s->trickle_line))
+        env_timer_start(s->env, timer, NS_PER_MS, on_tricklers_turn);
 }
 
 void connection_hold(struct connection *c)

@@ -59,11 +59,12 @@ struct connection {
     /* input */
     unsigned request_count; /* unanswered */
     size_t charged_bytes;   /* of them */
+    unsigned small_reads;   /* in a row, that ended within a frame */
     bool paused;
     bool held;
     bool parsing;
     struct env_task resume;
-    struct queue input_turn; /* in the server's input_line, or alone */
+    struct queue input_turn; /* in the server's input_line or trickle_line, or alone */
 
     /* output */
     struct slice *out; /* gathered, to go out in this loop turn, or in the next ones when it is much */

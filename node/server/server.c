@@ -24,6 +24,7 @@ void server_init(struct server *s)
     read_pool_init(&s->pool);
     queue_init(&s->connections);
     queue_init(&s->input_line);
+    queue_init(&s->trickle_line);
     queue_init(&s->spare_requests);
     queue_init(&s->parking_news);
     kafka_front_create(s);
@@ -196,6 +197,7 @@ void server_close(struct server *s)
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     parking_close(s);
     env_timer_stop(s->env, &s->input_timer);
+    env_timer_stop(s->env, &s->trickle_timer);
     server_metrics_remove(s);
     request_free_spare(s);
     kafka_front_destroy(s);

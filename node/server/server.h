@@ -55,6 +55,8 @@ struct server {
     unsigned connection_count;
     struct queue input_line; /* connections whose frames wait for a turn of the loop: connection.c */
     struct env_timer input_timer;
+    struct queue trickle_line; /* those that send a few bytes at a time, and wait to be read again */
+    struct env_timer trickle_timer;
     size_t unsent_bytes;   /* of all connections */
     size_t requests_bytes; /* held by requests under way: what was read, and what it unpacked to */
     size_t fetched_bytes;  /* read for answers that are not queued yet */

@@ -4,7 +4,6 @@
 #include "tests/cluster/raw.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -107,19 +106,31 @@ void innocent_measure(struct innocent *i, unsigned count)
     free(ms);
 }
 
-uint64_t process_rss(pid_t pid)
+/* The number behind `label` in one of a process's files in /proc, or 0. */
+static uint64_t process_figure(pid_t pid, const char *file, const char *label)
 {
     char path[64], line[256];
-    uint64_t kib = 0;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
+    uint64_t figure = 0;
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, file);
     FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof(line), f) != NULL) {
-        if (sscanf(line, "VmRSS: %" SCNu64, &kib) == 1) {
-            break;
+    if (f == NULL) {
+        return 0;
+    }
+    while (fgets(line, sizeof(line), f) != NULL) {
+        if (strncmp(line, label, strlen(label)) == 0) {
+            figure = strtoull(line + strlen(label), NULL, 10);
         }
     }
-    if (f != NULL) {
-        fclose(f);
-    }
-    return kib * 1024;
+    fclose(f);
+    return figure;
+}
+
+uint64_t process_rss(pid_t pid)
+{
+    return process_figure(pid, "status", "VmRSS:") * 1024;
+}
+
+uint64_t process_reads(pid_t pid)
+{
+    return process_figure(pid, "io", "syscr:");
 }

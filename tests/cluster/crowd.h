@@ -39,5 +39,7 @@ void innocent_measure(struct innocent *i, unsigned count);
 
 /* Resident memory of a process. */
 uint64_t process_rss(pid_t pid);
+/* How often it has called read(); 0 where the kernel does not count that. */
+uint64_t process_reads(pid_t pid);
 
 #endif

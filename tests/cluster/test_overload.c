@@ -216,27 +216,33 @@ static void *trickle(void *data)
 {
     struct crowd *c = data;
     unsigned char head[FRAME_HEAD_SIZE];
-    frame_head_encode(head, FRAME_PRODUCE, 0, 1, 40, 1000);
+    frame_head_encode(head, FRAME_PRODUCE, 0, 1, 40, 15000);
     for (size_t i = 0; c->port != 0; i++) {
         crowd_send(c, i < sizeof(head) ? &head[i] : (const void *)"x", 1);
     }
     return NULL;
 }
 
+/* Every read of theirs is time that the others wait. */
 static void one_byte_at_a_time(void **state)
 {
+    enum { SENDERS = 500, READS_AT_FIRST = 20, READS_PER_SAMPLE = 20, READS_PER_MS = 10 };
     (void)state;
     struct siege *s = current;
     struct crowd crowd;
     pthread_t thread;
     before(s);
-    crowd_open(&crowd, s->innocent.port, 500);
+    crowd_open(&crowd, s->innocent.port, SENDERS);
     assert_true(crowd_hello(&crowd));
+    uint64_t began_ns = cli_now_ns(), reads_before = process_reads(s->pid);
     assert_int_equal(pthread_create(&thread, NULL, trickle, &crowd), 0);
     during(s, "one byte at a time", 16 * MIB);
+    uint64_t reads = process_reads(s->pid) - reads_before, ms = (cli_now_ns() - began_ns) / 1000000;
     crowd.port = 0;
     pthread_join(thread, NULL);
     crowd_close(&crowd);
+    print_message("%" PRIu64 " reads in %" PRIu64 " ms\n", reads, ms);
+    assert_in_range(reads, 0, SENDERS * READS_AT_FIRST + SAMPLES * READS_PER_SAMPLE + ms * READS_PER_MS);
 }
 
 /* ---- lengths ---- */

@@ -150,6 +150,7 @@ static int set_up(void **state)
     read_pool_init(&server.pool);
     queue_init(&server.connections);
     queue_init(&server.input_line);
+    queue_init(&server.trickle_line);
     return 0;
 }
 
@@ -159,6 +160,7 @@ static int tear_down(void **state)
     for (unsigned i = 0; i < client_count; i++)
         connection_close(&clients[i]->base);
     env_timer_stop(server.env, &server.input_timer);
+    env_timer_stop(server.env, &server.trickle_timer);
     read_pool_close(&server.pool);
     env_destroy(server.env);
     return 0;
@@ -232,6 +234,39 @@ static void half_a_large_frame_does_not(void **state)
     free(bytes);
 }
 
+/* Each piece in a turn of its own. Returns how often the client had to wait with those who trickle. */
+static unsigned receive_in_pieces(struct client *c, unsigned count, size_t payload, size_t piece)
+{
+    size_t size;
+    unsigned waits = 0, seen = c->seen;
+    unsigned char *bytes = frames(count, payload, &size);
+    for (size_t at = 0; at < size; at += piece) {
+        env_run_once(server.env, false);
+        receive(c, bytes + at, piece < size - at ? piece : size - at);
+        waits += !queue_empty(&server.trickle_line);
+        while (c->base.paused)
+            env_run_once(server.env, true);
+    }
+    assert_int_equal(c->seen, seen + count);
+    free(bytes);
+    return waits;
+}
+
+static void who_trickles_waits_and_is_heard(void **state)
+{
+    (void)state;
+    assert_true(receive_in_pieces(connect_client(), 2, 50, 1) > 0);
+}
+
+static void small_frames_and_small_segments_are_no_trickle(void **state)
+{
+    (void)state;
+    struct client *c = connect_client();
+    assert_int_equal(receive_in_pieces(c, 20, 0, FRAME_HEAD_SIZE), 0);
+    assert_int_equal(receive_in_pieces(c, 20, FRAME_HEAD_SIZE, FRAME_HEAD_SIZE), 0); /* head, then body */
+    assert_int_equal(receive_in_pieces(c, 2, PAYLOAD, 536), 0); /* TCP's default segment */
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -241,6 +276,8 @@ int main(void)
         TEST(who_says_little_is_heard_at_once),
         TEST(whole_frames_wait_while_memory_is_short),
         TEST(half_a_large_frame_does_not),
+        TEST(who_trickles_waits_and_is_heard),
+        TEST(small_frames_and_small_segments_are_no_trickle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
