@@ -15,6 +15,15 @@ expect() {
     [[ $rc = $status ]] || fail "$*: exit $rc instead of $status: $out"
     grep -qE -- "$pattern" <<<"$out" || fail "$*: no \"$pattern\" in: $out"
 }
+# eventually STATUS PATTERN COMMAND...: the same, of what other processes are still bringing about
+eventually() {
+    local deadline=$((SECONDS + 30))
+    while [ $SECONDS -lt $deadline ]; do
+        (expect "$@") 2>/dev/null && return
+        sleep 0.05
+    done
+    expect "$@"
+}
 
 expect 0 'running' flotilla local start --nodes 3 --dir "$directory/c"
 eval "$(flotilla local env --dir "$directory/c")"
@@ -95,16 +104,16 @@ flotilla consume orders --group pair >"$directory/a" & one=$!
 flotilla consume 'ord*' --group pair --from beginning -X group.instance.id=till-7 >"$directory/b" & two=$!
 read_all() { for ((i = 0; i < 200; i++)); do [ "$(cat "$directory/a" "$directory/b" | wc -l)" -ge 6001 ] && return; sleep 0.05; done; return 1; }
 read_all || fail "two members have not read everything"
-expect 0 'pair +stable +2 +flotilla +sticky' flotilla group list
+eventually 0 'pair +stable +2 +flotilla +sticky' flotilla group list
 expect 0 'group pair: stable, 2 members, sticky' flotilla group describe pair
-expect 0 'orders +7 .* (till-7|[0-9a-f]{8}) +127.0.0.1$' flotilla group describe pair
+eventually 0 'orders +7 .* (till-7|[0-9a-f]{8}) +127.0.0.1$' flotilla group describe pair
 [ "$(flotilla group describe pair | wc -L)" -le 100 ] || fail "group describe is too wide"
-expect 0 'till-7 +flotilla +127.0.0.1 .* orders [0-7]' flotilla group members pair
+eventually 0 'till-7 +flotilla +127.0.0.1 .* orders [0-7]' flotilla group members pair
 expect 0 '"instance":"till-7"' flotilla group members pair --json
 expect 1 'group pair has members' flotilla group reset pair --to earliest
 expect 1 'group pair: the group has members' flotilla group delete pair
 kill "$one"; wait "$one" || [ $? -eq 130 ] || fail "a member did not end in order"
-expect 0 'group pair: stable, 1 member,' flotilla group describe pair
+eventually 0 'group pair: stable, 1 member,' flotilla group describe pair
 kill "$two"; wait "$two" || true # static: its place is kept for the session's time
 expect 0 'group pair: stable, 1 member,' flotilla group describe pair
 expect 1 'group pair has no member with the instance id till-8' flotilla group remove pair till-8
