@@ -576,22 +576,28 @@ static void producers_beyond_capacity(void **state)
     assert_true(most < 256 * (uint64_t)MIB);
 }
 
+/* On nodes of its own: how much a process grows depends on what earlier attacks have left in its heap. */
+#define ALONE(name) cmocka_unit_test_setup_teardown(name, begin, end)
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(idle_connections),
-        cmocka_unit_test(silent_strangers),
-        cmocka_unit_test(half_open),
-        cmocka_unit_test(one_byte_at_a_time),
-        cmocka_unit_test(huge_lengths),
-        cmocka_unit_test(frames_without_end),
+    const struct CMUnitTest attacks[] = {
+        ALONE(idle_connections),
+        ALONE(silent_strangers),
+        ALONE(half_open),
+        ALONE(one_byte_at_a_time),
+        ALONE(huge_lengths),
+        ALONE(frames_without_end),
+        ALONE(kafka_consumers),
+        ALONE(patient_readers),
+        ALONE(invented_peers),
+        ALONE(kafka_long_lists),
+        ALONE(producers_beyond_capacity),
+    };
+    const struct CMUnitTest readers_of_one_topic[] = {
         cmocka_unit_test(slow_readers),
         cmocka_unit_test(kafka_slow_readers),
-        cmocka_unit_test(kafka_consumers),
-        cmocka_unit_test(patient_readers),
-        cmocka_unit_test(invented_peers),
-        cmocka_unit_test(kafka_long_lists),
-        cmocka_unit_test(producers_beyond_capacity),
     };
-    return cmocka_run_group_tests(tests, begin, end);
+    int failed = cmocka_run_group_tests(attacks, NULL, NULL);
+    return failed + cmocka_run_group_tests(readers_of_one_topic, begin, end);
 }
