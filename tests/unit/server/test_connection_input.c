@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-enum { MS = 1000000, FRAMES = 8, PAYLOAD = 10 * 1024, MANY = 100000 };
+enum { MS = 1000000, FRAMES = 8, PAYLOAD = 10 * 1024, MANY = 100000, CLIENTS = 10 };
 
 struct client {
     struct connection base;
@@ -22,7 +22,7 @@ struct client {
 
 static struct server server;
 static struct node_config config;
-static struct client *clients[2];
+static struct client *clients[CLIENTS];
 static unsigned client_count;
 static uint64_t frame_ms; /* what one takes */
 
@@ -258,6 +258,24 @@ static void who_trickles_waits_and_is_heard(void **state)
     assert_true(receive_in_pieces(connect_client(), 2, 50, 1) > 0);
 }
 
+static void all_who_trickle_get_their_turn(void **state)
+{
+    (void)state;
+    size_t size;
+    unsigned char *bytes = frames(1, PAYLOAD, &size);
+    config.clients_bytes = CLIENTS * MANY;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct client *c = connect_client();
+        for (size_t at = 0; at < size && !c->base.paused; at++)
+            receive(c, bytes + at, 1);
+    }
+    free(bytes);
+    while (env_timer_running(&server.trickle_timer) || env_timer_running(&server.input_timer))
+        env_run_once(server.env, false);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        assert_true(connection_is_open(&clients[i]->base) && !clients[i]->base.paused);
+}
+
 static void small_frames_and_small_segments_are_no_trickle(void **state)
 {
     (void)state;
@@ -277,6 +295,7 @@ int main(void)
         TEST(whole_frames_wait_while_memory_is_short),
         TEST(half_a_large_frame_does_not),
         TEST(who_trickles_waits_and_is_heard),
+        TEST(all_who_trickle_get_their_turn),
         TEST(small_frames_and_small_segments_are_no_trickle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
