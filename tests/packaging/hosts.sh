@@ -54,8 +54,12 @@ host_create() {
     mkdir "$1/upper" "$1/work" "$root"
     mount -t overlay none "$root" -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" 2>/dev/null || skip "no overlay here"
     # It starts none of this system's services, mounts none of its disks, and spends no seconds on an index of all manuals.
-    rm -rf "$root"/etc/{systemd/system/*,rc?.d/*,rc.local,fstab,crypttab,hostname} "$root"/var/{log/journal,lib/man-db/auto-update}
-    for unit in timers.target getty.target systemd-tmpfiles-setup.service; do ln -s /dev/null "$root/etc/systemd/system/$unit"; done
+    # From inside, so that no absolute link leads back to this system's own files.
+    chroot "$root" bash -ec '
+        rm -rf /etc/{systemd/system/*,rc?.d/*,rc.local,fstab,crypttab,hostname} /var/{log/journal,lib/man-db/auto-update}
+        for unit in timers.target getty.target systemd-tmpfiles-setup.service; do ln -s /dev/null "/etc/systemd/system/$unit"; done
+        rm -f /etc/{hosts,machine-id}
+        echo 127.0.0.1 localhost >/etc/hosts'
     systemd-id128 new >"$root/etc/machine-id"
     install -D -m 644 -t "$root/packages" ./*.deb
     ip netns add "$1"
