@@ -3,6 +3,7 @@
 #include "node/consensus/entry_memory.h"
 #include "node/consensus/group_internal.h"
 #include <limits.h>
+#include <stdio.h>
 #include <string.h>
 
 /* The snapshot that this makes possible keeps up to half of the budget as the in-memory tail. */
@@ -124,8 +125,10 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     g->applied_bytes = 0;
     entry_memory_set(g, 0);
     flotilla__snapshot_record__free_unpacked(record, NULL);
-    if (rv != 0)
+    if (rv != 0) {
+        snprintf(g->raft.errmsg, sizeof g->raft.errmsg, "the state in its snapshot can't be read");
         return RAFT_CORRUPT;
+    }
     raft_free(buf->base);
     return 0;
 }

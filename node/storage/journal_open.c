@@ -338,6 +338,10 @@ static int journal_go_on(struct journal *j, struct found *best, const struct fou
     if (other->status != 0 && !had_one_only)
         LOG(j->options.logger, LOG_WARN, "journal: a copy was damaged and is written anew from the other",
             "file=%s cause=\"%s\"", other->copy->path, other->problem);
+    else if (other->status == 0 && other->next_round < best->next_round)
+        LOG(j->options.logger, LOG_WARN,
+            "journal: a copy lacks the last round and is written anew from the other",
+            "file=%s position=%" PRIu64, other->copy->path, other->end);
     return status != 0 ? status : journal_even_out(j, best, other);
 }
 

@@ -90,28 +90,27 @@ uint64_t damage_size(const char *path)
     return stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
 }
 
-static unsigned char *read_whole(const char *path, size_t *size)
+bool damage_read(const char *path, struct bytes *content)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    *size = (size_t)damage_size(path);
-    unsigned char *bytes = malloc(*size + 1);
-    if (fd < 0 || read(fd, bytes, *size) != (ssize_t)*size) {
-        *size = 0;
+    bytes_init(content);
+    FILE *f = fopen(path, "re");
+    if (f == NULL) {
+        return false;
     }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return bytes;
+    size_t size = (size_t)damage_size(path);
+    content->size = fread(bytes_extend(content, size + 1), 1, size, f);
+    fclose(f);
+    return content->size == size;
 }
 
 uint64_t damage_used(const char *path)
 {
-    size_t size;
-    unsigned char *bytes = read_whole(path, &size);
-    while (size > 0 && bytes[size - 1] == 0) {
+    struct bytes content;
+    size_t size = damage_read(path, &content) ? content.size : 0;
+    while (size > 0 && content.data[size - 1] == 0) {
         size--;
     }
-    free(bytes);
+    bytes_close(&content);
     return size;
 }
 
@@ -152,14 +151,13 @@ static bool overwrite(const char *path, uint64_t position, const void *bytes, si
 
 bool damage_flip(const char *path, uint64_t position)
 {
-    size_t size;
-    unsigned char *bytes = read_whole(path, &size);
-    bool ok = position < size;
+    struct bytes content;
+    bool ok = damage_read(path, &content) && position < content.size;
     if (ok) {
-        bytes[position] ^= 0x10;
-        ok = overwrite(path, position, bytes + position, 1);
+        content.data[position] ^= 0x10;
+        ok = overwrite(path, position, content.data + position, 1);
     }
-    free(bytes);
+    bytes_close(&content);
     return ok;
 }
 
@@ -183,15 +181,20 @@ bool damage_swap(const char *a, const char *b)
     return rename(a, aside) == 0 && rename(b, a) == 0 && rename(aside, b) == 0;
 }
 
+bool damage_write(const char *path, const struct bytes *content)
+{
+    FILE *f = fopen(path, "we");
+    if (f == NULL) {
+        return false;
+    }
+    bool ok = fwrite(content->data, 1, content->size, f) == content->size;
+    return fclose(f) == 0 && ok;
+}
+
 bool damage_copy(const char *from, const char *to)
 {
-    size_t size;
-    unsigned char *bytes = read_whole(from, &size);
-    FILE *f = fopen(to, "we");
-    bool ok = f != NULL && fwrite(bytes, 1, size, f) == size;
-    if (f != NULL) {
-        ok = fclose(f) == 0 && ok;
-    }
-    free(bytes);
+    struct bytes content;
+    bool ok = damage_read(from, &content) && damage_write(to, &content);
+    bytes_close(&content);
     return ok;
 }

@@ -2,6 +2,7 @@
 #ifndef TESTS_CLUSTER_DAMAGE_H
 #define TESTS_CLUSTER_DAMAGE_H
 
+#include "proto/bytes.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -26,6 +27,9 @@ uint64_t damage_size(const char *path); /* 0 when there is none */
 uint64_t damage_used(const char *path);
 /* All that the replica still has: its segments without the zeros at their ends, and what was set aside. */
 uint64_t damage_kept(const struct damage_files *files);
+/* A whole file. `content` is the caller's to close, whatever the result. */
+bool damage_read(const char *path, struct bytes *content);
+bool damage_write(const char *path, const struct bytes *content);
 bool damage_flip(const char *path, uint64_t position); /* one bit */
 bool damage_zero(const char *path, uint64_t position, uint64_t size);
 bool damage_truncate(const char *path, uint64_t size);
