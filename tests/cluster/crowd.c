@@ -4,9 +4,14 @@
 #include "tests/cluster/raw.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -73,6 +78,28 @@ bool crowd_hello(struct crowd *c)
     bool ok = true;
     for (size_t i = 0; i < c->count; i++) {
         ok = raw_hello(c->sockets[i]) && ok;
+    }
+    return ok;
+}
+
+/* An acknowledgement that is still owed, by either end, would keep the two talking. */
+static bool vanish(int fd)
+{
+    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+    struct sock_fprog drop_all = {1, &drop};
+    int unacknowledged = 0, now = 1;
+    while (ioctl(fd, SIOCOUTQ, &unacknowledged) == 0 && unacknowledged > 0) {
+        cli_sleep_ms(1);
+    }
+    return setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &now, sizeof(now)) == 0 &&
+           setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &drop_all, sizeof(drop_all)) == 0;
+}
+
+bool crowd_vanish(struct crowd *c)
+{
+    bool ok = true;
+    for (size_t i = 0; ok && i < c->count; i++) {
+        ok = vanish(c->sockets[i]);
     }
     return ok;
 }

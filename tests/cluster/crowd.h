@@ -24,6 +24,9 @@ size_t crowd_left(struct crowd *c);
 void crowd_send(struct crowd *c, const void *data, size_t size);
 /* HELLO; the answers are read. */
 bool crowd_hello(struct crowd *c);
+/* As if their host had lost its power: once all they have sent has arrived, they neither get nor answer
+ * anything, not even with a reset. */
+bool crowd_vanish(struct crowd *c);
 
 /* One record after the other to one partition, acks=all, on a connection of its own: what an innocent client
  * sees. Latencies in milliseconds. */

@@ -3,12 +3,12 @@
 #include "tests/cluster/crowd.h"
 #include "tests/cluster/harness.h"
 #include "tests/cluster/raw.h"
+#include "tests/cluster/scrape.h"
 
 #include "client/cli/demo/source.h"
 #include "proto/bytes.h"
 #include "proto/kafka/codec.h"
 #include "proto/peer.pb-c.h"
-#include <arpa/inet.h>
 #include <inttypes.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -176,40 +176,48 @@ static void silent_strangers(void **state)
     crowd_close(&peers);
 }
 
-/* Whether the kernel's timer on the node's end of this connection is the one that asks after a silent peer.
- */
-static bool node_asks(void *data)
+static double connections(const struct siege *s)
 {
-    const char *wanted = data;
-    char line[512], remote[32];
-    bool asks = false;
-    unsigned timer;
-    FILE *f = fopen("/proc/net/tcp", "re");
-    while (f != NULL && !asks && fgets(line, sizeof(line), f) != NULL) {
-        asks = sscanf(line, "%*s %*s %31s %*s %*s %x:", remote, &timer) == 2 && strcmp(remote, wanted) == 0 &&
-               timer == 2;
-    }
-    if (f != NULL) {
-        fclose(f);
-    }
-    return asks;
+    double count = scrape_metric(s->cluster.nodes[s->leader - 1].http_port, "flotilla_connections");
+    assert_true(count >= 0);
+    return count;
 }
 
-/* A connection whose other end vanished is only found by asking. The timer is another one until the answer to
- * HELLO has been acknowledged. */
+static bool only_these_are_connected(void *data)
+{
+    enum { OUR_OWN = 2 };
+    const struct crowd *crowd = data;
+    return connections(current) <= (double)(crowd->count + OUR_OWN);
+}
+
+/* Hosts vanish, some in the middle of a frame. A node finds out by asking, after a minute of silence; who is
+ * as silent, but there, stays. */
 static void half_open(void **state)
 {
     (void)state;
-    char wanted[32];
-    struct crowd one;
-    crowd_open(&one, current->innocent.port, 1);
-    assert_true(crowd_hello(&one));
-    struct sockaddr_in self;
-    socklen_t size = sizeof(self);
-    assert_int_equal(getsockname(one.sockets[0], (struct sockaddr *)&self, &size), 0);
-    snprintf(wanted, sizeof(wanted), "0100007F:%04X", ntohs(self.sin_port));
-    wait_until(node_asks, wanted, 10000, "the node's end of the connection has its keep-alive timer");
-    crowd_close(&one);
+    struct siege *s = current;
+    struct crowd living, idle, sending;
+    unsigned char beginning[FRAME_HEAD_SIZE + 1000] = {0};
+    size_t each = affordable(10000) / 2 - 10;
+    frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, MIB);
+    before(s);
+    crowd_open(&living, s->innocent.port, 20);
+    assert_true(crowd_hello(&living));
+    crowd_open(&idle, s->innocent.port, each);
+    assert_true(crowd_hello(&idle) && crowd_vanish(&idle));
+    crowd_open(&sending, s->innocent.port, each);
+    assert_true(crowd_hello(&sending));
+    crowd_send(&sending, beginning, sizeof(beginning));
+    assert_true(crowd_vanish(&sending));
+    uint64_t vanished_ns = cli_now_ns();
+    assert_true(connections(s) >= (double)(2 * each));
+    during(s, "half-open connections", 2 * each * 6144 + 8 * MIB);
+    wait_until(only_these_are_connected, &living, 120000, "the node has closed the half-open connections");
+    print_message("%zu are closed after %.0f s\n", 2 * each, (double)(cli_now_ns() - vanished_ns) / 1e9);
+    assert_int_equal(crowd_left(&living), living.count);
+    crowd_close(&living);
+    crowd_close(&idle);
+    crowd_close(&sending);
 }
 
 static void *trickle(void *data)
