@@ -98,7 +98,7 @@ if(TARGET flotilla AND TARGET flotillad)
     set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
   endforeach()
   # These wait more than they work, and measure nothing: they share the machine, and begin before the short ones.
-  foreach(name kill catchup disk disk_state disk_errors replaced)
+  foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
     set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
   endforeach()
   # ./run torture
@@ -122,6 +122,7 @@ if(TARGET flotilla AND TARGET flotillad)
     add_test(NAME cluster/${name} COMMAND ${script} ${CMAKE_BINARY_DIR})
     set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
   endforeach()
+  set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600) # a bench waits up to a minute for a calm disk
 endif()
 
 # tests/fuzz/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`

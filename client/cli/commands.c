@@ -40,6 +40,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_bench_start,
     &cmd_bench_scale,
     &cmd_bench_groups,
+    &cmd_bench_instructions,
     &cmd_log_dump,
     &cmd_log_verify,
     &cmd_doctor,

@@ -188,6 +188,11 @@ bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct b
  * sync. Says what fails. */
 bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms);
 
+/* Instructions per record outside the kernel: one in flight, sustained, and sustained with small records. The
+ * scratch cluster's nodes run under valgrind from then on; without that there is no figure, and no failure.
+ */
+bool bench_instructions(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load);
+
 /* Processor time of this process when it sends 100,000 small records/s. */
 bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
 

@@ -191,6 +191,12 @@ static bool start_only(struct bench_cluster *b, const struct bench_options *o, s
     return bench_start(b, r, &load, (uint64_t)o->fill_bytes);
 }
 
+static bool instructions_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = load_of(o);
+    return bench_instructions(b, r, &load);
+}
+
 static bool scale_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     return bench_scale(b, r, (uint32_t)o->partitions);
@@ -256,7 +262,8 @@ static int bench_all(const struct cli_command *self, int argc, char **argv)
         {"the client, and consumer groups", groups_only},
         {"catch-up, old data and a large topic beside an open loop", standard_disturb},
         {"kill -9 of a node that leads a thousand partitions", mass_failover},
-        {"start with much data", start_only}};
+        {"start with much data", start_only},
+        {"instructions per record", instructions_only}};
     return status >= 0 ? status
                        : measure_each(self, &o, steps, scratch ? sizeof(steps) / sizeof(steps[0]) : 1);
 }
@@ -276,6 +283,7 @@ static const struct {
     {&cmd_bench_sale, sale_only, "paK", 12, 0, 0},
     {&cmd_bench_start, start_only, "psaKF", 12, 0, START_BYTES},
     {&cmd_bench_scale, scale_only, "p", SCALE_PARTITIONS, 0, 0},
+    {&cmd_bench_instructions, instructions_only, "psdaK", 12, 0, 0},
 };
 
 static int bench_one(const struct cli_command *self, int argc, char **argv)
@@ -320,6 +328,9 @@ const struct cli_command cmd_bench_start = {
 const struct cli_command cmd_bench_scale = {
     "bench scale", "", "Start-up, memory, and a topic with a thousand partitions",
     "  flotilla bench scale\n  flotilla bench scale --partitions 3000 --json", bench_one};
+const struct cli_command cmd_bench_instructions = {
+    "bench instructions", "", "The nodes' instructions per record, counted by valgrind, to compare builds",
+    "  flotilla bench instructions\n  flotilla bench instructions --duration 20s --json", bench_one};
 const struct cli_command cmd_bench_failover = {
     "bench failover", "", "Kill, freeze or stop the leader and time the next acknowledgement",
     "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5\n"

@@ -42,6 +42,8 @@ bool local_create(struct local_cluster *c, const char *directory, unsigned count
                   const struct cli_list *node_options);
 bool local_load(struct local_cluster *c, const char *directory);
 bool local_start_node(struct local_cluster *c, unsigned id);
+/* `wrapper`: a program that runs the node in its own process, as valgrind does, its arguments, and NULL. */
+bool local_start_node_under(struct local_cluster *c, unsigned id, const char *const *wrapper);
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid);
 /* Processor time of the nodes that run. */
 double local_cpu_seconds(const struct local_cluster *c);

@@ -207,7 +207,7 @@ static _Noreturn void become_node(char **arguments, const char *log, bool owned,
     _exit(127);
 }
 
-bool local_start_node(struct local_cluster *c, unsigned id)
+bool local_start_node_under(struct local_cluster *c, unsigned id, const char *const *wrapper)
 {
     struct local_node *n = local_find_node(c, id);
     if (n == NULL) {
@@ -223,6 +223,9 @@ bool local_start_node(struct local_cluster *c, unsigned id)
     local_node_path(c, id, "log", log, sizeof(log));
     local_node_path(c, id, "pid", pid_path, sizeof(pid_path));
     struct arguments a = {{NULL}, 0};
+    for (size_t i = 0; wrapper[i] != NULL; i++) {
+        argument(&a, "%s", wrapper[i]);
+    }
     node_arguments(c, n, &a);
     pid_t self = getpid(), pid = fork();
     if (pid == 0) {
@@ -241,6 +244,11 @@ bool local_start_node(struct local_cluster *c, unsigned id)
     fprintf(f, "%d %" PRIu64 "\n", (int)pid, process_start_time(pid));
     fclose(f);
     return true;
+}
+
+bool local_start_node(struct local_cluster *c, unsigned id)
+{
+    return local_start_node_under(c, id, (const char *const[]){NULL});
 }
 
 /* ---- stopping ---- */
