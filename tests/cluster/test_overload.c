@@ -494,6 +494,7 @@ static void kafka_slow_readers(void **state)
     struct siege *s = current;
     struct crowd crowd;
     struct bytes fetch;
+    fill_topic(s);
     before(s);
     encode_kafka_fetch(&fetch, "siege", 0, 1, 4 * MIB);
     crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 300);
@@ -601,11 +602,8 @@ int main(void)
         ALONE(invented_peers),
         ALONE(kafka_long_lists),
         ALONE(producers_beyond_capacity),
+        ALONE(slow_readers),
+        ALONE(kafka_slow_readers),
     };
-    const struct CMUnitTest readers_of_one_topic[] = {
-        cmocka_unit_test(slow_readers),
-        cmocka_unit_test(kafka_slow_readers),
-    };
-    int failed = cmocka_run_group_tests(attacks, NULL, NULL);
-    return failed + cmocka_run_group_tests(readers_of_one_topic, begin, end);
+    return cmocka_run_group_tests(attacks, NULL, NULL);
 }
