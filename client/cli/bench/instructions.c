@@ -52,8 +52,8 @@ static bool restart_under_callgrind(struct local_cluster *c)
     return ok && local_wait_ready(c, PATIENCE_MS);
 }
 
-/* NAN: it has none. */
-static double total_of_dump(const char *path)
+/* Removes the dump, which thus counts once. NAN: it has no total. */
+static double take_total(const char *path)
 {
     char line[256];
     double total = NAN;
@@ -64,6 +64,7 @@ static double total_of_dump(const char *path)
     while (fgets(line, sizeof(line), f) != NULL && sscanf(line, "totals: %lf", &total) != 1) {
     }
     fclose(f);
+    unlink(path);
     return total;
 }
 
@@ -78,7 +79,7 @@ static double take_count(struct callgrind *counter)
     for (unsigned id = 1; id <= c->count; id++) {
         files_option(c, id, "--vgdb-prefix", pipes);
         local_node_path(c, id, name, path, sizeof(path));
-        count += run_silently(dump) ? total_of_dump(path) : NAN;
+        count += run_silently(dump) ? take_total(path) : NAN;
     }
     return count;
 }
