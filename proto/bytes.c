@@ -43,7 +43,7 @@ void bytes_reserve(struct bytes *b, size_t size)
 unsigned char *bytes_extend(struct bytes *b, size_t size)
 {
     bytes_reserve(b, size);
-    unsigned char *at = b->data + b->size;
+    unsigned char *at = b->size > 0 ? b->data + b->size : b->data; /* to NULL not even 0 may be added */
     b->size += size;
     return at;
 }

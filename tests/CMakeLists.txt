@@ -146,6 +146,8 @@ fuzz_target(segment fuzz/corpus/segment 2000 storage fuzz/scratch.c)
 fuzz_target(journal fuzz/corpus/journal 20000 storage fuzz/scratch.c)
 fuzz_target(config fuzz/corpus/config 10000 server fuzz/scratch.c)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
+fuzz_target(requests fuzz/corpus/requests 500 "server;sim;${CMOCKA_LIBRARY}" fuzz/invent.c unit/server/helper_wire.c
+            unit/server/helper_client.c unit/server/helper_kafka_client.c unit/server/helper_fleet.c)
 
 # tests/bench/bench_<name>.c; the test only sees to it that it still runs.
 add_executable(bench_proto bench/bench_proto.c)

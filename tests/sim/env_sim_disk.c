@@ -6,11 +6,13 @@
 
 enum { SECTOR_SIZE = 512 };
 
+enum dirty_kind { WRITE, EXTEND, RESIZE };
+
 /* One change of a file that was not synced. */
 struct dirty {
     struct queue node;
     uint64_t number; /* disk->last_change, then */
-    enum { WRITE, EXTEND, RESIZE } kind;
+    enum dirty_kind kind;
     uint64_t position;
     uint64_t size;       /* of a write; else 0 */
     unsigned char *data; /* of a write; NULL: it stands in the file */
@@ -138,7 +140,7 @@ void sim_inode_unref(struct sim_inode *inode)
 
 /* ---- content ---- */
 
-static void dirty_add(struct sim_inode *inode, int kind, uint64_t position, uint64_t size)
+static void dirty_add(struct sim_inode *inode, enum dirty_kind kind, uint64_t position, uint64_t size)
 {
     struct dirty *d = memory_alloc(sizeof(*d));
     d->number = ++inode->disk->last_change;

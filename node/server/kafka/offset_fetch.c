@@ -152,8 +152,9 @@ static bool answer_run(struct fetch_group *g, const struct offset_commit *run, s
 static bool answer_all(struct fetch_group *g, struct partition *coordinator)
 {
     (void)offsets_each(coordinator, g->name, NULL, on_offset, g);
-    if (g->count > 0)
-        qsort(g->found, g->count, sizeof(g->found[0]), by_place);
+    if (g->count == 0)
+        return true;
+    qsort(g->found, g->count, sizeof(g->found[0]), by_place);
     const struct offset_commit *end = g->found + g->count;
     size_t topics = 0, n;
     for (const struct offset_commit *at = g->found; at < end; at += run_length(at, end))

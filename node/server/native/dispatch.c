@@ -40,6 +40,12 @@ static const struct handler *find_handler(uint16_t type)
     return type < SERVER_REQUEST_TYPES && handlers[type].handle != NULL ? &handlers[type] : NULL;
 }
 
+const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type)
+{
+    const struct handler *handler = find_handler(type);
+    return handler != NULL ? handler->request : NULL;
+}
+
 static void refuse_unknown(struct native_connection *c, const struct client_frame *frame)
 {
     char message[96];

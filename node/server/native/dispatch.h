@@ -7,6 +7,8 @@
 
 /* Takes over the frame's payload. */
 void dispatch_frame(struct native_connection *c, struct client_frame *frame);
+/* What the header of a frame of this type is unpacked as; NULL: it is no request. */
+const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type);
 
 /* Handlers. `message` is of the type's own request, unpacked in the request's arena. */
 void native_hello(struct request *r, const ProtobufCMessage *message);
