@@ -102,7 +102,7 @@ if(TARGET flotilla AND TARGET flotillad)
     set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
   endforeach()
   # ./run torture
-  add_executable(torture torture/main.c torture/disks.c torture/network.c torture/operator.c)
+  add_executable(torture torture/main.c torture/disks.c torture/hosts.c torture/network.c torture/operator.c)
   target_link_libraries(torture PRIVATE scene)
   set_target_properties(torture PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture 1)

@@ -352,7 +352,11 @@ void scene_kill(struct scene *s, unsigned node)
 
 void scene_start_node(struct scene *s, unsigned node)
 {
-    if (!local_start_node(&s->cluster, node)) {
+    const char *network = s->networks[node - 1];
+    char option[64];
+    snprintf(option, sizeof(option), "--net=%s", network != NULL ? network : "");
+    const char *const wrapper[] = {network != NULL ? "nsenter" : NULL, option, NULL};
+    if (!local_start_node_under(&s->cluster, node, wrapper)) {
         fail_msg("%s", s->cluster.error);
     }
 }
@@ -375,7 +379,7 @@ double scene_metric(struct scene *s, unsigned node, const char *series)
     double sum = 0;
     for (unsigned i = 0; i < NODES; i++) {
         if (node == 0 || node == i + 1) {
-            double value = scrape_metric(s->cluster.nodes[i].http_port, series);
+            double value = scrape_metric(&s->cluster.nodes[i], series);
             sum += value > 0 ? value : 0;
         }
     }

@@ -17,6 +17,8 @@ struct scene {
     const char *topic;
     uint64_t seed; /* printed; from SCENE_SEED, else the clock */
     bool judged;
+    /* For each node the network namespace that it runs in, as a path; NULL: ours. */
+    const char *networks[LOCAL_NODES_MAX];
 };
 
 struct scene_options {

@@ -11,10 +11,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-int raw_connect(uint16_t port)
+int raw_connect_to(const char *host, uint16_t port)
 {
     struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(host)}};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     int at_once = 1;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &at_once, sizeof(at_once));
@@ -23,6 +23,11 @@ int raw_connect(uint16_t port)
         fd = -1;
     }
     return fd;
+}
+
+int raw_connect(uint16_t port)
+{
+    return raw_connect_to("127.0.0.1", port);
 }
 
 bool raw_send(int fd, const void *data, size_t size)

@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* `host`: an IPv4 address; without one, loopback. -1: no connection. */
+int raw_connect_to(const char *host, uint16_t port);
 int raw_connect(uint16_t port);
 bool raw_send(int fd, const void *data, size_t size);
 bool raw_request(int fd, uint16_t type, const ProtobufCMessage *header, const void *payload,

@@ -40,10 +40,10 @@ static char *read_all(int fd)
     return NULL;
 }
 
-char *scrape(uint16_t http_port, const char *path, int *status)
+char *scrape(const struct local_node *node, const char *path, int *status)
 {
     char request[300];
-    int fd = raw_connect(http_port), code = 0;
+    int fd = raw_connect_to(node->host, node->http_port), code = 0;
     if (fd < 0) {
         return NULL;
     }
@@ -62,9 +62,9 @@ char *scrape(uint16_t http_port, const char *path, int *status)
     return text;
 }
 
-double scrape_metric(uint16_t http_port, const char *series)
+double scrape_metric(const struct local_node *node, const char *series)
 {
-    char *text = scrape(http_port, "/metrics", NULL), *rest = NULL;
+    char *text = scrape(node, "/metrics", NULL), *rest = NULL;
     double sum = 0;
     bool found = false;
     size_t length = strlen(series);

@@ -111,7 +111,7 @@ struct probe {
 static void probe_node(struct probe *p, unsigned node)
 {
     int status = 0;
-    char *body = scrape(p->scene->cluster.nodes[node - 1].http_port, "/readyz", &status);
+    char *body = scrape(&p->scene->cluster.nodes[node - 1], "/readyz", &status);
     if (p->restarting == node || (status != 200 && !p->ready[node - 1])) {
         p->ready[node - 1] = false;
     } else {

@@ -178,7 +178,7 @@ static void silent_strangers(void **state)
 
 static double connections(const struct siege *s)
 {
-    double count = scrape_metric(s->cluster.nodes[s->leader - 1].http_port, "flotilla_connections");
+    double count = scrape_metric(&s->cluster.nodes[s->leader - 1], "flotilla_connections");
     assert_true(count >= 0);
     return count;
 }

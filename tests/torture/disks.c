@@ -78,7 +78,7 @@ static bool damage_own_file(struct torture *t)
 static bool answers(struct torture *t, const char *probe)
 {
     int status = 0;
-    free(scrape(t->scene->cluster.nodes[t->rotting_node - 1].http_port, probe, &status));
+    free(scrape(&t->scene->cluster.nodes[t->rotting_node - 1], probe, &status));
     return status == 200;
 }
 

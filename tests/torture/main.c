@@ -4,7 +4,7 @@
  *
  *     torture MINUTES [SEED]
  *
- * Where it may, it runs in a network and a mount namespace of its own: for slow links, and for a small disk
+ * Where it may, it gives each node a network namespace (hosts.h), and one of them a small disk
  * that fills up. What the seed decides is what is done and for how long; when the kernel runs what is not
  * repeated. */
 #include "tests/torture/torture.h"
@@ -26,7 +26,7 @@ static const struct fault *const faults[] = {
 enum { FAULTS = COUNT_OF(faults), AT_ONCE = 3, RATE = 2000, BETWEEN_MS = 500, LASTS_MS = 3000 };
 
 static unsigned minutes = 1;
-static bool own_mounts;
+static bool own_mounts, own_hosts;
 
 void say(struct torture *t, const char *format, ...)
 {
@@ -156,19 +156,20 @@ static void check_disks(struct torture *t)
 
 /* ---- the whole ---- */
 
-static void prepare_disks(struct scene *s)
+static void prepare(struct scene *s)
 {
     char data[DAMAGE_PATH], options[32];
     scene_data_path(s, SMALL_DISK_NODE, "", data);
     snprintf(options, sizeof(options), "size=%um", 192 + minutes * 96);
     own_mounts = own_mounts && mkdir(data, 0755) == 0 && mount("none", data, "tmpfs", 0, options) == 0;
     scene_make_disks_breakable(s);
+    if (own_hosts) {
+        hosts_place_nodes(s);
+    }
 }
 
 static void begin(struct torture *t)
 {
-    static const char *const shapers[] = {
-        [SHAPER_NONE] = "not possible here", [SHAPER_NETEM] = "netem", [SHAPER_TBF] = "tbf"};
     static const char *const options[] = {"--entry-memory-bytes=1MiB"};
     char segment_bytes[24]; /* as many segments in a short run as in a long one */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
@@ -181,15 +182,17 @@ static void begin(struct torture *t)
                               .config_count = 1,
                               .node_options = options,
                               .node_option_count = 1,
-                              .prepare = prepare_disks};
-    t->shaper = network_isolate();
+                              .prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
+    t->has_hosts = own_hosts = own_mounts && hosts_create();
     t->scene = scene_start_with(&o);
     t->began_ns = cli_now_ns();
     t->has_small_disk = own_mounts;
     t->rotting_node = 1 + chance(t, NODES);
-    print_message("%u minutes; logs and files: %s; slow links: %s; a disk that fills up: %s\n", minutes,
-                  t->scene->cluster.directory, shapers[t->shaper], own_mounts ? "yes" : "not permitted here");
+    print_message(
+        "%u minutes; logs and files: %s; a network namespace for each node: %s; a disk that fills up: %s\n",
+        minutes, t->scene->cluster.directory, own_hosts ? "yes" : "not permitted here",
+        own_mounts ? "yes" : "not permitted here");
 }
 
 static void everything_at_once(void **state)

@@ -2,105 +2,136 @@
 #include "tests/torture/torture.h"
 
 #include "tests/cluster/raw.h"
-#include <sched.h>
-#include <stdlib.h>
 #include <unistd.h>
 
-enum { CONTROL_TIMEOUT_MS = 5000, MENDED_WITHIN_MS = 60000, BABBLE_BYTES = 512 };
+enum {
+    CONTROL_TIMEOUT_MS = 5000,
+    MENDED_WITHIN_MS = 60000,
+    /* Longer than nodes and clients wait for a sign of life. */
+    LONG_CUT_MS = 8000,
+    BABBLE_BYTES = 512,
+};
 
 /* ---- slow links ---- */
-
-__attribute__((format(printf, 1, 2))) static bool shape(const char *format, ...)
-{
-    char how[120], command[200];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(how, sizeof(how), format, arguments);
-    va_end(arguments);
-    snprintf(command, sizeof(command), "tc qdisc replace dev lo root %s >/dev/null 2>&1", how);
-    return system(command) == 0;
-}
-
-static bool delay_packets(unsigned delay_ms, unsigned loss_percent)
-{
-    return shape("netem delay %ums %ums loss %u%%", delay_ms, delay_ms / 2, loss_percent);
-}
-
-/* For kernels without netem: a link that is too narrow delays packets as well, and drops them. */
-static bool narrow(unsigned mbit_per_s, unsigned queue_ms)
-{
-    return shape("tbf rate %umbit burst 128k latency %ums", mbit_per_s, queue_ms);
-}
-
-static void widen(struct torture *t)
-{
-    (void)t;
-    assert_int_equal(system("tc qdisc del dev lo root"), 0);
-}
-
-enum link_shaper network_isolate(void)
-{
-    if (unshare(CLONE_NEWNET) != 0) {
-        return SHAPER_NONE;
-    }
-    assert_int_equal(system("ip link set lo up"), 0);
-    enum link_shaper shaper = delay_packets(1, 0) ? SHAPER_NETEM : narrow(1, 1) ? SHAPER_TBF : SHAPER_NONE;
-    if (shaper != SHAPER_NONE) {
-        widen(NULL);
-    }
-    return shaper;
-}
 
 static bool slow_down(struct torture *t)
 {
     unsigned delay_ms = 1 + chance(t, 40), loss_percent = chance(t, 4), mbit_per_s = 2 + chance(t, 20);
-    if (t->shaper == SHAPER_NETEM) {
-        say(t, "links are slow: %u ms, %u %% lost", delay_ms, loss_percent);
-        assert_true(delay_packets(delay_ms, loss_percent));
-    } else if (t->shaper == SHAPER_TBF) {
-        say(t, "links are slow: %u Mbit/s for all, a queue of %u ms", mbit_per_s, delay_ms);
-        assert_true(narrow(mbit_per_s, delay_ms));
+    char delayed[64], narrow[64];
+    if (!t->has_hosts) {
+        return false;
     }
-    return t->shaper != SHAPER_NONE;
+    snprintf(delayed, sizeof(delayed), "netem delay %ums %ums loss %u%%", delay_ms, delay_ms / 2,
+             loss_percent);
+    /* For kernels without netem: a link that is too narrow delays packets as well, and drops them. */
+    snprintf(narrow, sizeof(narrow), "tbf rate %umbit burst 128k latency %ums", mbit_per_s, delay_ms);
+    unsigned nodes = some_nodes(t);
+    for (unsigned node = 1; node <= NODES; node++) {
+        if ((nodes & node_bit(node)) == 0) {
+            continue;
+        }
+        const char *how = hosts_shape(node, delayed) ? delayed : hosts_shape(node, narrow) ? narrow : NULL;
+        if (how != NULL) {
+            say(t, "the link of node %u is slow: %s", node, how);
+            t->slow |= node_bit(node);
+        }
+    }
+    return t->slow != 0;
+}
+
+static void speed_up(struct torture *t)
+{
+    for (unsigned node = 1; node <= NODES; node++) {
+        if ((t->slow & node_bit(node)) != 0) {
+            hosts_unshape(node);
+        }
+    }
+    say(t, "all links are fast again");
+    t->slow = 0;
 }
 
 /* ---- cut links ---- */
 
-/* The node drops what comes from and goes to so many of the others. */
-static bool cut_from(struct torture *t, size_t count)
+static void each_cut_link(const struct cut *cut, void (*change)(unsigned from, unsigned to))
 {
-    unsigned node = t->cut_node;
-    uint32_t others[] = {node % NODES + 1, (node + 1) % NODES + 1};
+    for (unsigned host = 1; host <= HOSTS; host++) {
+        if ((cut->others & node_bit(host)) != 0 && cut->ways != CUT_INWARD) {
+            change(cut->node, host);
+        }
+        if ((cut->others & node_bit(host)) != 0 && cut->ways != CUT_OUTWARD) {
+            change(host, cut->node);
+        }
+    }
+}
+
+/* On loopback the node itself is asked to drop what comes from and goes to `others`. */
+static bool ask_node_to_drop(struct torture *t, unsigned others)
+{
+    const struct local_node *node = &t->scene->cluster.nodes[t->cut.node - 1];
     struct flotilla_client *client = NULL;
     char bootstrap[64];
-    snprintf(bootstrap, sizeof(bootstrap), "127.0.0.1:%u", t->scene->cluster.nodes[node - 1].client_port);
+    uint32_t peers[NODES];
+    size_t count = 0;
+    for (unsigned peer = 1; peer <= NODES; peer++) {
+        if ((others & node_bit(peer)) != 0) {
+            peers[count++] = peer;
+        }
+    }
+    snprintf(bootstrap, sizeof(bootstrap), "%s:%u", node->host, node->client_port);
     bool ok = flotilla_client_create(&client, bootstrap, NULL, NULL, 0) == 0 &&
-              flotilla_node_control(client, node, NULL, others, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
+              flotilla_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
     flotilla_client_destroy(client);
     return ok;
 }
 
-static bool is_joined(void *data)
+static bool drops_nothing(void *torture)
 {
-    return cut_from(data, 0);
+    return ask_node_to_drop(torture, 0);
 }
 
 static void join(struct torture *t)
 {
-    wait_until(is_joined, t, MENDED_WITHIN_MS, "the node that was cut off answers");
-    say(t, "node %u has its links again", t->cut_node);
-    t->cut_node = 0;
+    if (t->has_hosts) {
+        each_cut_link(&t->cut, hosts_deliver);
+    } else {
+        wait_until(drops_nothing, t, MENDED_WITHIN_MS, "the node that was cut off answers");
+    }
+    say(t, "node %u has its links again", t->cut.node);
+}
+
+static struct cut choose_cut(struct torture *t)
+{
+    unsigned hosts = t->has_hosts ? HOSTS : NODES;
+    struct cut cut = {.node = 1 + chance(t, NODES)};
+    cut.ways = t->has_hosts ? (enum cut_ways)chance(t, CUT_WAYS) : CUT_BOTH_WAYS;
+    while (cut.others == 0) {
+        cut.others = chance(t, 1u << hosts) & ~node_bit(cut.node);
+    }
+    return cut;
+}
+
+static void tell_of_cut(struct torture *t)
+{
+    static const char *const ways[CUT_WAYS] = {"to and from", "to", "from"};
+    unsigned others = t->cut.others;
+    say(t, "node %u loses all packets %s:%s%s%s%s", t->cut.node, ways[t->cut.ways],
+        (others & node_bit(1)) != 0 ? " 1" : "", (others & node_bit(2)) != 0 ? " 2" : "",
+        (others & node_bit(3)) != 0 ? " 3" : "", (others & node_bit(CLIENTS_HOST)) != 0 ? " clients" : "");
 }
 
 static bool cut(struct torture *t)
 {
-    t->cut_node = 1 + chance(t, NODES);
-    size_t count = 1 + chance(t, NODES - 1);
-    if (!cut_from(t, count)) {
+    t->cut = choose_cut(t);
+    if (t->has_hosts) {
+        each_cut_link(&t->cut, hosts_lose);
+    } else if (!ask_node_to_drop(t, t->cut.others)) {
         join(t); /* only the answer may be missing */
         return false;
     }
-    say(t, "node %u is cut off from %zu of the others", t->cut_node, count);
+    tell_of_cut(t);
+    if (chance(t, 4) == 0) {
+        cli_sleep_ms(chance(t, LONG_CUT_MS)); /* how long it lasts is the point */
+    }
     return true;
 }
 
@@ -130,7 +161,7 @@ static bool let_strangers_in(struct torture *t)
         const uint16_t ports[] = {node->client_port, node->peer_port, node->kafka_port, node->http_port};
         unsigned char bytes[BABBLE_BYTES];
         size_t size = make_up(t, bytes);
-        t->strangers[i] = raw_connect(ONE_OF(t, ports));
+        t->strangers[i] = raw_connect_to(node->host, ONE_OF(t, ports));
         if (t->strangers[i] >= 0) {
             raw_send(t->strangers[i], bytes, size); /* the node may close before all is sent */
             connected++;
@@ -149,6 +180,6 @@ static void send_strangers_away(struct torture *t)
     }
 }
 
-const struct fault fault_slow_links = {"slow links", slow_down, widen};
+const struct fault fault_slow_links = {"slow links", slow_down, speed_up};
 const struct fault fault_cut = {"cut links", cut, join};
 const struct fault fault_strangers = {"strangers", let_strangers_in, send_strangers_away};

@@ -7,12 +7,6 @@ enum { DOWN_WITHIN_MS = 60000, FLEETING_MAX = 8, TOPIC_TIMEOUT_MS = 2000 };
 
 /* ---- processes ---- */
 
-/* Mostly one, so that the others go on and leave it behind. */
-static unsigned some_nodes(struct torture *t)
-{
-    return chance(t, 2) == 0 ? node_bit(1 + chance(t, NODES)) : 1 + chance(t, ALL_NODES);
-}
-
 /* Returns those that were there to get it. Only a node whose disk fails may have gone by itself. */
 static unsigned signal_nodes(struct torture *t, unsigned nodes, int signal, const char *name)
 {

@@ -4,6 +4,7 @@
 #define TESTS_TORTURE_TORTURE_H
 
 #include "tests/cluster/harms.h"
+#include "tests/torture/hosts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,18 +13,23 @@
 
 enum { NODES = 3, ALL_NODES = (1 << NODES) - 1, PARTITIONS = 6, SMALL_DISK_NODE = 3, STRANGERS = 240 };
 
-enum link_shaper { SHAPER_NONE, SHAPER_NETEM, SHAPER_TBF };
+struct cut {
+    unsigned node;
+    unsigned others; /* hosts, as a set of node_bit() */
+    enum cut_ways { CUT_BOTH_WAYS, CUT_OUTWARD, CUT_INWARD, CUT_WAYS } ways;
+};
 
 struct torture {
     struct scene *scene;
     uint64_t began_ns;
-    enum link_shaper shaper;
+    bool has_hosts; /* else all run on loopback */
     bool has_small_disk;
     /* Always the same one loses what it has stored: the promise needs a majority of the disks. */
     unsigned rotting_node;
     /* What is wrong just now. */
-    unsigned stopped, killed, frozen; /* sets of node_bit() */
-    unsigned cut_node, failing_node;  /* 0: none */
+    unsigned stopped, killed, frozen, slow; /* sets of node_bit() */
+    unsigned failing_node;                  /* 0: none */
+    struct cut cut;
     int strangers[STRANGERS];
     unsigned fleeting_next, fleeting_oldest; /* topics that come and go: "fleeting-N" */
     int64_t committed[2][PARTITIONS];        /* per reader: the highest that was seen */
@@ -45,6 +51,12 @@ static inline unsigned chance(struct torture *t, unsigned below)
     return scene_random(t->scene, below);
 }
 
+/* Mostly one, so that the others go on and leave it behind. */
+static inline unsigned some_nodes(struct torture *t)
+{
+    return chance(t, 2) == 0 ? node_bit(1 + chance(t, NODES)) : 1 + chance(t, ALL_NODES);
+}
+
 #define COUNT_OF(array)  (sizeof(array) / sizeof((array)[0]))
 #define ONE_OF(t, array) ((array)[chance(t, COUNT_OF(array))])
 
@@ -55,8 +67,6 @@ extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault
 
 /* network.c */
 extern const struct fault fault_cut, fault_slow_links, fault_strangers;
-/* Moves this process into a network of its own, where that is permitted. Before any thread starts. */
-enum link_shaper network_isolate(void);
 
 /* disks.c */
 extern const struct fault fault_damaged_log, fault_damaged_state, fault_full_disk, fault_failing_disk;

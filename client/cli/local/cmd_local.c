@@ -233,9 +233,9 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
     printf("export FLOTILLA_BOOTSTRAP=%s\nexport KAFKA_BOOTSTRAP=", bootstrap);
     for (unsigned i = 0; i < t.cluster.count; i++) {
-        printf("%s127.0.0.1:%u", i > 0 ? "," : "", t.cluster.nodes[i].kafka_port);
+        printf("%s%s:%u", i > 0 ? "," : "", t.cluster.nodes[i].host, t.cluster.nodes[i].kafka_port);
     }
-    printf("\nexport FLOTILLA_HTTP=http://127.0.0.1:%u\n", t.cluster.nodes[0].http_port);
+    printf("\nexport FLOTILLA_HTTP=http://%s:%u\n", t.cluster.nodes[0].host, t.cluster.nodes[0].http_port);
     return CLI_OK;
 }
 

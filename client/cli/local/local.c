@@ -15,6 +15,8 @@
 
 enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10 };
 
+#define LOOPBACK "127.0.0.1"
+
 bool local_fail(struct local_cluster *c, const char *format, ...)
 {
     va_list arguments;
@@ -61,8 +63,12 @@ static void assign_ports(struct local_cluster *c, int64_t base)
 {
     for (unsigned i = 0; i < c->count; i++) {
         int64_t first = base + (int64_t)i * PORTS_PER_NODE;
-        c->nodes[i] = (struct local_node){i + 1, (uint16_t)first, (uint16_t)(first + 1),
-                                          (uint16_t)(first + 2), (uint16_t)(first + 3)};
+        c->nodes[i] = (struct local_node){.id = i + 1,
+                                          .host = LOOPBACK,
+                                          .client_port = (uint16_t)first,
+                                          .peer_port = (uint16_t)(first + 1),
+                                          .http_port = (uint16_t)(first + 2),
+                                          .kafka_port = (uint16_t)(first + 3)};
     }
 }
 
@@ -130,7 +136,8 @@ static bool port_of(json_t *node, const char *key, uint16_t *port)
 
 static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
 {
-    n->id = (unsigned)json_integer_value(json_object_get(json, "id"));
+    *n = (struct local_node){.id = (unsigned)json_integer_value(json_object_get(json, "id")),
+                             .host = LOOPBACK};
     return n->id == expected_id && port_of(json, "client_port", &n->client_port) &&
            port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
            port_of(json, "kafka_port", &n->kafka_port);
@@ -227,7 +234,7 @@ void local_bootstrap(const struct local_cluster *c, char *out, size_t size)
     size_t used = 0;
     out[0] = 0;
     for (unsigned i = 0; i < c->count && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, "%s127.0.0.1:%u", i > 0 ? "," : "",
+        used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", c->nodes[i].host,
                                  c->nodes[i].client_port);
     }
 }

@@ -17,6 +17,7 @@ enum { LOCAL_NODES_MAX = 7 };
 
 struct local_node {
     unsigned id;
+    char host[16]; /* 127.0.0.1, unless whoever starts the node gives it a network of its own; not saved */
     uint16_t client_port;
     uint16_t peer_port;
     uint16_t http_port;

@@ -156,8 +156,8 @@ static void peers_argument(const struct local_cluster *c, struct arguments *a)
     char peers[LOCAL_NODES_MAX * 40];
     size_t used = 0;
     for (unsigned i = 0; i < c->count; i++) {
-        used += (size_t)snprintf(peers + used, sizeof(peers) - used, "%s%u@127.0.0.1:%u", i > 0 ? "," : "",
-                                 c->nodes[i].id, c->nodes[i].peer_port);
+        used += (size_t)snprintf(peers + used, sizeof(peers) - used, "%s%u@%s:%u", i > 0 ? "," : "",
+                                 c->nodes[i].id, c->nodes[i].host, c->nodes[i].peer_port);
     }
     argument(a, "--peers=%s", peers);
 }
@@ -171,7 +171,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--node-id=%u", n->id);
     argument(a, "--data-dir=%s", data);
     argument(a, "--cluster-id=%s", c->cluster_id);
-    argument(a, "--listen-host=127.0.0.1");
+    argument(a, "--listen-host=%s", n->host);
     argument(a, "--client-port=%u", n->client_port);
     argument(a, "--peer-port=%u", n->peer_port);
     argument(a, "--http-port=%u", n->http_port);
