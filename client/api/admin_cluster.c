@@ -62,6 +62,7 @@ static struct flotilla_node_info **status_fill(struct flotilla_cluster_info *inf
     for (size_t i = 0; i < m->n_nodes; i++) {
         nodes[i] = client_result_alloc(info, sizeof(**nodes));
         node_fill(nodes[i], m->nodes[i]);
+        nodes[i]->answered = nodes[i]->id == m->answered_by;
     }
     qsort(nodes, m->n_nodes, sizeof(*nodes), compare_nodes);
     info->cluster_id = m->cluster_id;
@@ -89,6 +90,7 @@ static void status_add_node(struct flotilla_client *client, struct flotilla_clus
         limit = deadline_ns - now;
     if (status_ask(client, CORE_NODE, node->id, limit, info, &m, NULL, 0) != 0)
         return;
+    node->answered = true;
     info->under_replicated += m->under_replicated;
     for (size_t i = 0; i < m->n_nodes; i++)
         if (m->nodes[i]->node != NULL && m->nodes[i]->node->id == node->id)
@@ -126,7 +128,7 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
     }
     struct flotilla_node_info **nodes = status_fill(info, m);
     for (size_t i = 0; i < info->node_count; i++)
-        if (nodes[i]->id != m->answered_by)
+        if (!nodes[i]->answered)
             status_add_node(client, info, nodes[i], deadline_ns);
     *out = info;
     return 0;

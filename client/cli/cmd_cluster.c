@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* What a node led that has just died has no leader until the others notice; without a majority for good. */
 static uint32_t leaderless(const struct flotilla_cluster_info *info)
@@ -42,10 +43,11 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
     for (size_t i = 0; i < info->node_count; i++) {
         const struct flotilla_node_info *n = info->nodes[i];
         json_array_append_new(
-            nodes, json_pack("{s:I, s:s, s:I, s:b, s:b, s:I, s:I, s:I, s:I}", "id", (json_int_t)n->id, "host",
-                             n->host, "port", (json_int_t)n->port, "alive", n->alive, "draining", n->draining,
-                             "leads", (json_int_t)n->leads, "preferred", (json_int_t)n->preferred, "replicas",
-                             (json_int_t)n->replicas, "uptime_ms", (json_int_t)n->uptime_ms));
+            nodes, json_pack("{s:I, s:s, s:I, s:b, s:b, s:b, s:I, s:I, s:I, s:I}", "id", (json_int_t)n->id,
+                             "host", n->host, "port", (json_int_t)n->port, "alive", n->alive, "answered",
+                             n->answered, "draining", n->draining, "leads", (json_int_t)n->leads, "preferred",
+                             (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
+                             (json_int_t)n->uptime_ms));
     }
     json_t *root =
         json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:o}", "cluster_id", info->cluster_id, "controller",
@@ -60,10 +62,42 @@ static const char *node_state(const struct flotilla_node_info *n)
     return !n->alive ? "down" : n->draining ? "draining" : "up";
 }
 
+enum { ADDRESS_SIZE = 270 };
+
+/* As --bootstrap takes it. A node that has never joined has told no port. */
+static const char *node_address(const struct flotilla_node_info *n, char out[ADDRESS_SIZE])
+{
+    snprintf(out, ADDRESS_SIZE, strchr(n->host, ':') != NULL ? "[%s]:%u" : "%s:%u", n->host, n->port);
+    return n->port != 0 ? out : n->host;
+}
+
+static void print_warnings(const struct flotilla_cluster_info *info)
+{
+    char address[ADDRESS_SIZE];
+    for (size_t i = 0; i < info->node_count; i++) {
+        const struct flotilla_node_info *n = info->nodes[i];
+        if (n->alive && !n->answered) {
+            printf(
+                "\n%sNode %" PRIu32
+                " is up, but does not answer at %s: the partitions that it leads may be under-replicated.\n"
+                "If that lasts, open the port to clients, or set its advertise-host.%s\n",
+                cli_colour(stdout, CLI_YELLOW), n->id, node_address(n, address),
+                cli_colour(stdout, CLI_PLAIN));
+        }
+    }
+    if (2 * nodes_alive(info) <= info->node_count) {
+        printf("\n%sOnly %zu of %zu nodes are up: that is no majority, and nothing is acknowledged until one "
+               "more is back.%s\n",
+               cli_colour(stdout, CLI_RED), nodes_alive(info), info->node_count,
+               cli_colour(stdout, CLI_PLAIN));
+    }
+}
+
 static void print_cluster(const struct flotilla_cluster_info *info)
 {
     static const char *const headings[] = {"NODE", "STATE", "ADDRESS", "LEADS", "PREFERRED", "REPLICAS"};
     static const bool right[] = {true, false, false, true, true, true};
+    char address[ADDRESS_SIZE];
     printf("cluster %s, ", info->cluster_id);
     printf(controller(info) != 0 ? "controller %" PRIu32 : "no controller", controller(info));
     printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
@@ -76,20 +110,14 @@ static void print_cluster(const struct flotilla_cluster_info *info)
         const struct flotilla_node_info *n = info->nodes[i];
         cli_table_cell(table, "%" PRIu32, n->id);
         cli_table_cell(table, "%s", node_state(n));
-        /* A node that has never joined has told no port. */
-        cli_table_cell(table, n->port != 0 ? "%s:%u" : "%s", n->host, n->port);
+        cli_table_cell(table, "%s", node_address(n, address));
         cli_table_cell(table, "%" PRIu32, n->leads);
         cli_table_cell(table, "%" PRIu32, n->preferred);
         cli_table_cell(table, "%" PRIu32, n->replicas);
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
-    if (2 * nodes_alive(info) <= info->node_count) {
-        printf("\n%sOnly %zu of %zu nodes are up: that is no majority, and nothing is acknowledged until one "
-               "more is back.%s\n",
-               cli_colour(stdout, CLI_RED), nodes_alive(info), info->node_count,
-               cli_colour(stdout, CLI_PLAIN));
-    }
+    print_warnings(info);
 }
 
 static int status(const struct cli_command *self, int argc, char **argv)

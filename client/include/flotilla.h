@@ -525,11 +525,12 @@ struct flotilla_node_info {
     const char *rack;
     int alive;
     int draining;
-    uint32_t leads; /* partitions; the last five with cluster status only */
+    uint32_t leads; /* partitions; this and all that follows with cluster status only */
     uint32_t replicas;
     uint32_t preferred;
     uint64_t uptime_ms; /* 0: unknown */
     const char *software;
+    int answered; /* this client; `alive` is what the nodes see of each other */
 };
 struct flotilla_cluster_info {
     const char *cluster_id;

@@ -215,14 +215,22 @@ static bool is_wildcard(const char *host)
     return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
 
-static void complete_hosts(struct node_config *config)
+/* IPv6 only where the node is known by such an address: a firewall for IPv4 would not guard it. */
+static const char *default_listen_host(const struct node_config *config, const struct config_peer *own)
 {
-    const struct config_peer *own = own_entry(config);
     bool local = true;
     for (unsigned i = 0; i < config->peer_count; i++)
         local = local && is_loopback(config->peers[i].host);
+    if (own != NULL && strchr(own->host, ':') != NULL)
+        return local ? "::1" : "::";
+    return local ? "127.0.0.1" : "0.0.0.0";
+}
+
+static void complete_hosts(struct node_config *config)
+{
+    const struct config_peer *own = own_entry(config);
     if (config->listen_host[0] == '\0')
-        snprintf(config->listen_host, sizeof(config->listen_host), "%s", local ? "127.0.0.1" : "0.0.0.0");
+        snprintf(config->listen_host, sizeof(config->listen_host), "%s", default_listen_host(config, own));
     if (config->advertise_host[0] != '\0')
         return;
     const char *host = own != NULL                        ? own->host

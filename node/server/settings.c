@@ -29,8 +29,9 @@ static const struct setting table[] = {
     {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "", "a UUID made from the peer list",
      "Name of the cluster. Nodes, clients and data directories of another cluster are refused."},
     {"listen-host", SETTING_TEXT, FIELD(listen_host), 0, 0, "",
-     "127.0.0.1 when all peers are on this machine, otherwise 0.0.0.0",
-     "Address that all of the node's ports listen on."},
+     "127.0.0.1 when all peers are on this machine, otherwise 0.0.0.0; ::1 and :: when peers has an IPv6 "
+     "address for this node",
+     "Address that all of the node's ports listen on; :: takes IPv6 and IPv4."},
     {"client-port", SETTING_PORT, FIELD(client_port), 0, 65535, "9192", NULL,
      "Port of the native client protocol; 0: any free one."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",

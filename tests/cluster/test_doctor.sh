@@ -32,8 +32,8 @@ finds change disk 'identity is a file' -- --data-dir "$data/identity"
 flotilla local stop --dir "$directory/c" >/dev/null
 finds consider addresses "node 2 does not answer" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 finds change addresses 'advertise-host no-such-host.invalid' -- --advertise-host no-such-host.invalid
-finds change addresses 'told to connect to 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@192.0.2.7:2 --advertise-host 127.0.0.1
-finds ok addresses 'told to connect to 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@192.0.2.7:2 --advertise-host 127.0.1.1 # a host's own name on Debian
+finds change addresses 'told to connect to 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.0.1
+finds ok addresses 'told to connect to 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1 # a host's own name on Debian
 finds change addresses '192.0.2.7 is this node' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2
 finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --client-port 9192
 finds change memory 'the node may use' -- --clients-bytes 60GiB --produce-bytes 64GiB

@@ -145,10 +145,25 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
     freeaddrinfo(list);
 }
 
-static void check_own_peer(struct doctor_report *r, const struct config_peer *peer)
+static bool has_ipv4(const struct addrinfo *list)
+{
+    while (list != NULL && list->ai_family != AF_INET) {
+        list = list->ai_next;
+    }
+    return list != NULL;
+}
+
+static void check_own_peer(struct doctor_report *r, const struct config_peer *peer, const char *listen_host)
 {
     int error;
+    struct in_addr ipv4;
     struct addrinfo *list = resolve(peer->host, 0, &error);
+    if (list != NULL && !has_ipv4(list) && inet_pton(AF_INET, listen_host, &ipv4) == 1) {
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "addresses",
+                                 "%s has no IPv4 address, and the node listens on %s", peer->host,
+                                 listen_host),
+                      "set listen-host to \"::\", which takes IPv6 and IPv4");
+    }
     if (list != NULL && try_bind(list) == EADDRNOTAVAIL) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "addresses",
@@ -186,7 +201,7 @@ void doctor_addresses(struct doctor_report *r, const struct node_config *config)
     check_advertised(r, config);
     for (unsigned i = 0; i < config->peer_count; i++) {
         if (config->peers[i].id == config->node_id) {
-            check_own_peer(r, &config->peers[i]);
+            check_own_peer(r, &config->peers[i], config->listen_host);
         } else {
             check_other_peer(r, &config->peers[i]);
         }

@@ -102,6 +102,9 @@ static void test_hosts_follow_the_peers(void **state)
     load_ok(&l, "--node-id|2|--peers|1@[::1]:9292,2@[::1]:9293|--advertise-host|public", "");
     assert_string_equal(l.config.peers[0].host, "::1");
     assert_string_equal(l.config.advertise_host, "public");
+    assert_string_equal(l.config.listen_host, "::1");
+    load_ok(&l, "--node-id|2|--peers|1@[2001:db8::1]:9292,2@[2001:db8::2]:9292", "");
+    assert_string_equal(l.config.listen_host, "::");
 }
 
 static void test_cluster_id_is_the_peer_list(void **state)

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Nodes that have IPv6 addresses, and a node that tells clients an address at which it is not. Skipped (77) without IPv6.
+set -euo pipefail
+export PATH=$1:$PATH
+grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
+directory=$(mktemp -d)
+declare -A pids
+trap 'kill -9 "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$directory"' EXIT
+
+fail() { echo "FAILED: $*" >&2; tail -n 3 "$directory"/*.log >&2; exit 1; }
+wait_for() { # WHAT COMMAND...
+    local until=$((SECONDS + 30))
+    until "${@:2}"; do
+        [ $SECONDS -lt $until ] || fail "not in time: $1"
+        sleep 0.05
+    done
+}
+
+base=$((12000 + RANDOM % 7000)) # not one that a connection may have
+peers="1@[::1]:$((base + 1)),2@[::1]:$((base + 2)),3@[::1]:$((base + 3))"
+export FLOTILLA_BOOTSTRAP="[::1]:$((base + 11))"
+start() { # NODE OPTION...
+    flotillad --node-id "$1" --peers "$peers" --data-dir "$directory/$1" --client-port $((base + 10 + $1)) \
+        --http-port $((base + 20 + $1)) --kafka-port $((base + 30 + $1)) "${@:2}" >>"$directory/$1.log" 2>&1 &
+    pids[$1]=$!
+}
+restart() { kill "${pids[$1]}" && wait "${pids[$1]}" && start "$@"; }
+is_ready() { curl --silent --fail --noproxy '*' --output /dev/null "http://$2:$((base + 20 + $1))/readyz"; } # NODE HOST
+status_has() { flotilla cluster status "${@:2}" >"$directory/status" && grep -qF -- "$1" "$directory/status"; }
+
+for node in 1 2 3; do start $node; done
+for node in 1 2 3; do wait_for "node $node is ready" is_ready $node '[::1]'; done
+flotilla topic create orders --partitions 3 >/dev/null
+seq 100 | flotilla produce orders
+[ "$(flotilla consume orders --from beginning --exit-at-end | wc -l)" -eq 100 ] || fail "records are missing"
+wait_for "an address that can be given to --bootstrap" status_has "[::1]:$((base + 13))"
+! status_has 'does not answer' || fail "$(cat "$directory/status")"
+
+restart 3 --listen-host :: --advertise-host 127.0.0.1
+wait_for 'HTTP on "::" takes IPv4, like the other ports' is_ready 3 127.0.0.1
+wait_for "node 3 answers over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\":$((base + 13)),\"alive\":true,\"answered\":true" --json
+
+restart 3 --advertise-host 127.0.0.1
+wait_for "the status says whom it could not ask" status_has "Node 3 is up, but does not answer at 127.0.0.1:$((base + 13))"
+status_has '"alive":true,"answered":false' --json || fail "$(cat "$directory/status")"
+
+doctor() { flotilla doctor --json -- --node-id 1 --peers "$peers" --data-dir "$directory/1" "$@" || true; }
+[[ $(doctor --listen-host 0.0.0.0) == *'has no IPv4 address'* ]] || fail "the doctor overlooks that nobody would reach the node"
+[[ $(doctor) != *'has no IPv4 address'* ]] || fail "the doctor finds fault with the default"
+echo "as it should be"
