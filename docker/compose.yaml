@@ -1,7 +1,7 @@
 # Three nodes on one machine, to try things out:
 #
 #   docker compose -f docker/compose.yaml up --build --detach
-#   docker compose -f docker/compose.yaml exec node-1 flotilla cluster status
+#   docker run --rm --network host flotilla flotilla cluster status
 #
 # Programs on this machine connect to localhost:9192,localhost:9193,localhost:9194 (Kafka's: localhost:9092, 9093, 9094).
 # Programs in containers need other advertised addresses: see docker/README.md.

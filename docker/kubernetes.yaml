@@ -1,6 +1,6 @@
 # Three nodes as a StatefulSet: kubectl apply -f docker/kubernetes.yaml
 # Before: put the image into a registry, set `image` to it, and the storage class and size of the volumes to yours.
-# Clients in the cluster: flotilla:9192, Kafka's: flotilla:9092.
+# Clients in the cluster: flotilla:9192,flotilla-nodes:9192; Kafka's: the same with 9092.
 apiVersion: v1
 kind: Service
 metadata:

@@ -8,6 +8,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} does not answer; one more failure may stop partitions"}
+      - alert: FlotillaClusterDown
+        expr: absent(flotilla_uptime_seconds)
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "no node is scraped: all are down, or Prometheus does not find them"}
       - alert: FlotillaNodesMissing
         expr: flotilla_nodes_alive < flotilla_nodes
         for: 1m
@@ -39,7 +44,7 @@ groups:
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}
-        annotations: {summary: "a sync failed on {{ $labels.instance }}: that replica has stopped for good"}
+        annotations: {summary: "a sync failed on {{ $labels.instance }}: that replica has stopped"}
       - alert: FlotillaSlowDisk
         expr: histogram_quantile(0.99, rate(flotilla_log_sync_seconds_bucket[5m])) > 0.1
         for: 5m

@@ -19,6 +19,7 @@ set(CPACK_DEBIAN_NODE_PACKAGE_NAME flotilla-node)
 set(CPACK_COMPONENT_NODE_DESCRIPTION "replicated log: the node\n A node of a cluster that replicates topics through Raft.")
 set(CPACK_DEBIAN_NODE_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_NODE_PACKAGE_SUGGESTS flotilla-tool)
+set(CPACK_DEBIAN_NODE_PACKAGE_RECOMMENDS curl) # a rolling restart asks /readyz
 set(debian ${CMAKE_SOURCE_DIR}/docker/debian)
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_EXTRA "${debian}/postinst;${debian}/prerm;${debian}/postrm")
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_STRICT_PERMISSION ON)

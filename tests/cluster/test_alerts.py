@@ -81,6 +81,8 @@ def quantile(before, now, node, name, q):
 
 def holds(expression, before, now):
     """Whether the rule is true of any node, or of their sum."""
+    if found := re.fullmatch(r"absent\((\w+)\)", expression):
+        return not any(now.values(node, found[1]) for node in NODES)
     match = re.fullmatch(r'(.+?) (==|<|>) (\S+)', expression)
     term, operator, right = match.groups()
     for node in NODES:
@@ -252,6 +254,8 @@ try:
     load(count=5)
     expect(slow, "FlotillaSyncFailed", "FlotillaReplicaFailed")
     set_disk(None)
+    local("stop", "--now")
+    expect(slow, "FlotillaClusterDown")
 finally:
     local("stop", "--now", check=False)
 missing = set(rules) - seen

@@ -22,10 +22,11 @@ chmod 755 "$work" "$work/image"
 mkdir -m 777 "$work/data"
 [ "$(id -u)" -ne 0 ] || as_stranger=(setpriv --reuid=10001 --regid=10001 --clear-groups)
 export PATH=$programs/bin:$programs/sbin:$PATH
+export FLOTILLA_LISTEN_HOST=127.0.0.2 # as on a host whose ports are open to its private network only
 port=$((12000 + RANDOM % 7000)) # not one that a connection may have
 start() { # HOSTNAME
-    HOSTNAME=$1 FLOTILLA_NODE_ID=ordinal FLOTILLA_PEERS=3@127.0.0.1:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
-        FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_ADVERTISE_HOST=localhost \
+    HOSTNAME=$1 FLOTILLA_NODE_ID=ordinal FLOTILLA_PEERS=3@127.0.0.2:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
+        FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_ADVERTISE_HOST=127.0.0.2 \
         "${as_stranger[@]}" flotilla-entrypoint >"$work/log" 2>&1 &
     node=$!
 }
@@ -39,7 +40,7 @@ until FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck ready 2>/dev/null; d
     sleep 0.05
 done
 FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck || fail "not alive"
-flotilla cluster status --bootstrap localhost:$port | grep -qE '^ *3 ' || fail "it is not node 3: $(flotilla cluster status --bootstrap localhost:$port)"
+flotilla cluster status --bootstrap 127.0.0.2:$port | grep -qE '^ *3 ' || fail "it is not node 3: $(flotilla cluster status --bootstrap 127.0.0.2:$port)"
 kill -TERM $node
 wait $node || fail "its end was not planned: $(tail -n 3 "$work/log")"
 node=

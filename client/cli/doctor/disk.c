@@ -68,9 +68,10 @@ static void check_room(struct doctor_report *r, const char *directory)
     uint64_t available = (uint64_t)fs.f_bavail * fs.f_frsize, total = (uint64_t)fs.f_blocks * fs.f_frsize;
     cli_bytes(room, sizeof(room), available);
     cli_bytes(size, sizeof(size), total);
-    enum doctor_state state = available < (1u << 30) || fs.f_favail == 0 ? DOCTOR_CHANGE
-                              : available < total / 10                   ? DOCTOR_CONSIDER
-                                                                         : DOCTOR_FINE;
+    bool out_of_inodes = fs.f_files != 0 && fs.f_favail == 0; /* btrfs counts none */
+    enum doctor_state state = available < (1u << 30) || out_of_inodes ? DOCTOR_CHANGE
+                              : available < total / 10                ? DOCTOR_CONSIDER
+                                                                      : DOCTOR_FINE;
     struct doctor_finding *f = doctor_add(r, state, "room", "%s of %s are free", room, size);
     if (state != DOCTOR_FINE) {
         doctor_advise(
