@@ -580,7 +580,8 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size);
 /* For operators and fault tests, over loopback only. `log_level` NULL: unchanged. `blocked` NULL: unchanged,
- * else the node drops all traffic from and to these nodes (count 0: none). */
+ * else the node drops all traffic from and to these nodes (count 0: none), if it was started with
+ * allow-fault-injection. */
 int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
                           const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
                           size_t error_size);

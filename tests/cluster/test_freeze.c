@@ -81,7 +81,14 @@ static void block(struct scene *s, unsigned node, const uint32_t *peers, size_t 
 static void minority(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("mainland", 1, SCENE_ENDLESS, 5000);
+    static const char *const node_options[] = {"--allow-fault-injection=true"};
+    struct scene_options options = {.topic = "mainland",
+                                    .partitions = 1,
+                                    .count = SCENE_ENDLESS,
+                                    .rate = 5000,
+                                    .node_options = node_options,
+                                    .node_option_count = 1};
+    struct scene *s = scene_start_with(&options);
     scene_wait_acknowledged(s, 3000);
     unsigned cut = scene_leader(s, 0);
     uint32_t others[2] = {cut % 3 + 1, (cut + 1) % 3 + 1};

@@ -170,7 +170,7 @@ static void prepare(struct scene *s)
 
 static void begin(struct torture *t)
 {
-    static const char *const options[] = {"--entry-memory-bytes=1MiB"};
+    static const char *const options[] = {"--entry-memory-bytes=1MiB", "--allow-fault-injection=true"};
     char segment_bytes[24]; /* as many segments in a short run as in a long one */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
     const char *const config[] = {"segment.bytes", segment_bytes};
@@ -181,7 +181,7 @@ static void begin(struct torture *t)
                               .config = config,
                               .config_count = 1,
                               .node_options = options,
-                              .node_option_count = 1,
+                              .node_option_count = COUNT_OF(options),
                               .prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
     t->has_hosts = own_hosts = own_mounts && hosts_create();

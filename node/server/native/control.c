@@ -57,6 +57,12 @@ void native_node_control(struct request *r, const ProtobufCMessage *message)
                      "node control is allowed from the node's own machine only (loopback)");
         return;
     }
+    /* Through a proxy or a tunnel everybody is on loopback. */
+    if (m->set_blocked_peers && !r->server->config->allow_fault_injection) {
+        request_fail(r, ERR_PERMISSION,
+                     "peers are blocked only on a node that was started with allow-fault-injection");
+        return;
+    }
     int rv = 0;
     const char *text = NULL;
     if (m->log_level[0] != '\0' && (rv = set_level(r->server, m->log_level)) != 0)

@@ -108,12 +108,23 @@ static void a_node_tells_its_state_and_takes_a_log_level(void **state)
     client_close(&c);
 }
 
+static void nobody_cuts_a_node_off_unless_it_allows_that(void **state)
+{
+    struct client c;
+    Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
+    control.set_blocked_peers = true;
+    fleet_connect(*state, 0, &c);
+    assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), ERR_PERMISSION);
+    client_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_topic_is_created_altered_described_and_deleted),
         cmocka_unit_test(committed_offsets_are_given_back),
         cmocka_unit_test(a_node_tells_its_state_and_takes_a_log_level),
+        cmocka_unit_test(nobody_cuts_a_node_off_unless_it_allows_that),
     };
     return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
 }
