@@ -9,9 +9,9 @@ set -euo pipefail
 
 build_packages="build-essential cmake ninja-build pkg-config protobuf-c-compiler libprotobuf-c-dev libuv1-dev libraft-dev
     libcmocka-dev libisal-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libssl-dev libmicrohttpd-dev libjansson-dev
-    libyaml-dev uthash-dev"
+    libyaml-dev libsodium-dev uthash-dev"
 run_packages="libuv1 libraft2 libprotobuf-c1 libisal2 zlib1g liblz4-1 libzstd1 libsnappy1v5 libssl3 libmicrohttpd12
-    libjansson4 libyaml-0-2"
+    libjansson4 libyaml-0-2 libsodium23"
 
 install_into() {
     local source root=$2 build

@@ -5,10 +5,10 @@
 #ifndef BASE_METRICS_H
 #define BASE_METRICS_H
 
+#include "node/base/hash.h"
 #include "node/base/queue.h"
 #include "proto/bytes.h"
 #include <stdint.h>
-#include <uthash.h>
 
 enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM, METRIC_MARK /* of a printer */ };
 

@@ -2,11 +2,11 @@
 #ifndef BROKER_INTERNAL_H
 #define BROKER_INTERNAL_H
 
+#include "node/base/hash.h"
 #include "node/broker/metrics.h"
 #include "node/broker/partition.h"
 #include "node/broker/producer_state.h"
 #include "node/broker/scrub.h"
-#include <uthash.h>
 
 struct broker {
     struct broker_options options;

@@ -1,11 +1,11 @@
 #include "node/broker/producer_state.h"
 
 #include "node/base/assert.h"
+#include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
-#include <uthash.h>
 
 struct producer {
     int64_t id;

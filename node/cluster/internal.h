@@ -3,6 +3,7 @@
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
 
+#include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
 #include "node/base/units.h"
@@ -10,7 +11,6 @@
 #include "node/cluster/group0.h"
 #include "node/cluster/pace.h"
 #include "node/cluster/retry.h"
-#include <uthash.h>
 
 enum {
     STATIC_NODES_MAX = 7,

@@ -3,8 +3,8 @@
 #ifndef CLUSTER_METADATA_TABLES_H
 #define CLUSTER_METADATA_TABLES_H
 
+#include "node/base/hash.h"
 #include "node/cluster/metadata.h"
-#include <uthash.h>
 
 enum {
     TOPIC_CONFIG_ENTRIES_MAX = 64,

@@ -3,6 +3,7 @@
 #define CONSENSUS_CONSENSUS_INTERNAL_H
 
 #include "node/base/assert.h"
+#include "node/base/hash.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/consensus/catchup_pace.h"
@@ -14,7 +15,6 @@
 #include "node/consensus/peer.h"
 #include "node/consensus/ticks.h"
 #include "proto/arena.h"
-#include <uthash.h>
 
 /* Who leads a group, as far as this node knows (leaders.c). */
 struct leadership {

@@ -3,10 +3,10 @@
 #ifndef GROUP_CLASSIC_TABLE_H
 #define GROUP_CLASSIC_TABLE_H
 
+#include "node/base/hash.h"
 #include "proto/classic.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
-#include <uthash.h>
 
 struct classic_entry {
     char *group;

@@ -9,10 +9,10 @@
 #ifndef GROUP_GROUP_TABLE_H
 #define GROUP_GROUP_TABLE_H
 
+#include "node/base/hash.h"
 #include "node/group/partition_set.h"
 #include "proto/bytes.h"
 #include "proto/group.pb-c.h"
-#include <uthash.h>
 
 /* Of a group that would be one too many. */
 #define GROUPS_FULL_MESSAGE "its coordinator has as many groups as it may have (max-groups)"

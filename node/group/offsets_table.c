@@ -1,11 +1,11 @@
 #include "node/group/offsets_table.h"
 
+#include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/group/offsets.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
-#include <uthash.h>
 
 /*   table -- group "email" -- (topic, partition) -> offset, epoch, metadata, time
  *        \-- group "audit" -- ...                                                   */

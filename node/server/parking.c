@@ -1,10 +1,10 @@
 #include "node/server/parking.h"
 #include "node/base/assert.h"
+#include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/base/units.h"
 #include "proto/error.h"
 #include <stdlib.h>
-#include <uthash.h>
 
 enum { LINES_PER_LOOK = 64, LOOK_MAX_MS = 50 };
 

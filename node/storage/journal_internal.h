@@ -2,9 +2,9 @@
 #ifndef STORAGE_JOURNAL_INTERNAL_H
 #define STORAGE_JOURNAL_INTERNAL_H
 
+#include "node/base/hash.h"
 #include "node/storage/journal.h"
 #include "node/storage/journal_format.h"
-#include <uthash.h>
 
 struct journal_entry {
     uint64_t group_id;

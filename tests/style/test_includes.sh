@@ -35,6 +35,7 @@ only() {
 }
 only '<uv.h>' '#include <uv\.h>' node/env/ node/main.c client/driver/
 only '<raft.h>' '#include <raft(\.h|/)' node/consensus/ tests/unit/consensus/
+only '<uthash.h>' '#include <uthash\.h>' node/base/hash.h tests/
 only 'the node' '#include "node/' node/ tests/ client/cli/cmd_log.c client/cli/doctor/
 only 'the driver of the client' '#include "client/driver/' client/driver/ client/api/
 only 'the inside of the client' '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/

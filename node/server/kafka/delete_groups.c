@@ -1,7 +1,7 @@
+#include "node/base/hash.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
-#include <uthash.h>
 
 enum { GROUPS_MAX = 10000 };
 

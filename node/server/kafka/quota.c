@@ -1,10 +1,9 @@
 #include "node/server/kafka/quota.h"
+#include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/base/units.h"
 #include <stdlib.h>
 #include <string.h>
-
-#include <uthash.h>
 
 struct quota_client {
     UT_hash_handle hh;

@@ -1,0 +1,44 @@
+#include "node/base/hash.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+struct item {
+    int64_t id;
+    UT_hash_handle hh;
+};
+
+/* With uthash's own function all such ids share a bucket, and after two doublings in vain it stops growing.
+ */
+static int64_t next_colliding_id(int64_t id)
+{
+    unsigned hash;
+    do {
+        id++;
+        HASH_JEN(&id, sizeof(id), hash);
+    } while (hash % 128 != 0);
+    return id;
+}
+
+static void keys_that_were_chosen_to_collide_are_spread(void **state)
+{
+    enum { ITEMS = 16384, LONGEST_CHAIN = 100 };
+    static struct item items[ITEMS];
+    struct item *table = NULL;
+    (void)state;
+    for (unsigned i = 0; i < ITEMS; i++) {
+        items[i].id = next_colliding_id(i > 0 ? items[i - 1].id : 0);
+        HASH_ADD(hh, table, id, sizeof(items[i].id), &items[i]);
+    }
+    for (unsigned i = 0; i < table->hh.tbl->num_buckets; i++)
+        assert_in_range(table->hh.tbl->buckets[i].count, 0, LONGEST_CHAIN);
+    HASH_CLEAR(hh, table);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(keys_that_were_chosen_to_collide_are_spread)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
