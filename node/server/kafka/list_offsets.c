@@ -6,26 +6,50 @@
 enum {
     EARLIEST_LOCAL = -4, /* without tiered storage the same as the earliest */
     OLDEST_WITH_NOT_AVAILABLE = 5,
+    /* Of one request. All searches of a node stand in one line: nobody waits behind more than these, and no
+     * more are done for a client that has gone. */
+    SEARCHES_UNDER_WAY = 64,
 };
 
 struct list_item {
     struct list_call *call;
     struct kafka_list_offsets_response_partition *answer;
     struct list_offset_req list;
-    int64_t target;
+    bool is_search;
+    struct list_item *next_spare;
 };
 
 struct list_call {
     struct kafka_request *request;
     struct kafka_list_offsets_response response;
-    unsigned pending;
+    int32_t topic, partition; /* the place in the request of what begins next */
+    unsigned pending, searching;
+    bool may_search;
+    struct list_item *spare;
     struct list_item items[];
 };
 
-static void release(struct list_call *call)
+static int64_t target(const struct kafka_list_offsets_request_partition *asked)
 {
-    if (--call->pending == 0)
-        kafka_respond(call->request, &call->response);
+    return asked->timestamp == EARLIEST_LOCAL ? OFFSET_START : asked->timestamp;
+}
+
+static bool is_search(const struct kafka_list_offsets_request_partition *asked)
+{
+    return target(asked) != OFFSET_START && target(asked) != OFFSET_END;
+}
+
+static void put_spare(struct list_call *call, struct list_item *item)
+{
+    item->next_spare = call->spare;
+    call->spare = item;
+}
+
+static struct list_item *take_spare(struct list_call *call)
+{
+    struct list_item *item = call->spare;
+    call->spare = item->next_spare;
+    return item;
 }
 
 /* A new leader that has not committed anything of its own cannot say where the end is. */
@@ -36,37 +60,75 @@ static int16_t list_error(const struct kafka_request *r, int status)
     return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_LEADER_OR_FOLLOWER : kafka_error_from(status);
 }
 
+static void go_on(struct list_call *call);
+
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list_item *item = req->data;
+    struct list_call *call = item->call;
     struct kafka_list_offsets_response_partition *p = item->answer;
-    p->error_code = list_error(item->call->request, status);
+    p->error_code = list_error(call->request, status);
     if (status == 0) {
         p->offset = req->offset;
-        p->timestamp = item->target == OFFSET_START || item->target == OFFSET_END ? -1 : req->timestamp_ms;
+        p->timestamp = item->is_search ? req->timestamp_ms : -1;
         p->leader_epoch = req->offset >= 0 ? req->leader_epoch : -1;
     }
-    release(item->call);
+    call->pending--;
+    call->searching -= item->is_search;
+    put_spare(call, item);
+    go_on(call);
 }
 
-static void begin_item(struct list_item *item, const struct topic_meta *topic,
-                       const struct kafka_list_offsets_request_partition *asked)
+static int16_t begin(struct list_call *call, struct kafka_string topic,
+                     const struct kafka_list_offsets_request_partition *asked,
+                     struct kafka_list_offsets_response_partition *answer)
 {
     struct partition *partition = NULL;
     uint64_t group_id;
-    const struct server *s = item->call->request->server;
-    item->answer->partition_index = asked->partition_index;
-    item->target = asked->timestamp == EARLIEST_LOCAL ? OFFSET_START : asked->timestamp;
-    item->answer->error_code = kafka_find_leader(s, topic, asked->partition_index,
-                                                 asked->current_leader_epoch, &partition, &group_id);
-    if (item->answer->error_code == KAFKA_ERR_NONE && item->target < OFFSET_MAX_TIMESTAMP)
-        item->answer->error_code = KAFKA_ERR_UNSUPPORTED_VERSION;
-    if (item->answer->error_code != KAFKA_ERR_NONE) {
-        release(item->call);
-        return;
+    const struct server *s = call->request->server;
+    int16_t error = kafka_find_leader(s, kafka_topic_by_name(s, topic), asked->partition_index,
+                                      asked->current_leader_epoch, &partition, &group_id);
+    if (error != KAFKA_ERR_NONE)
+        return error;
+    if (target(asked) < OFFSET_MAX_TIMESTAMP)
+        return KAFKA_ERR_UNSUPPORTED_VERSION;
+    if (is_search(asked) && !call->may_search)
+        return kafka_error_from(ERR_OVERLOADED);
+    struct list_item *item = take_spare(call);
+    *item =
+        (struct list_item){.call = call, .answer = answer, .list.data = item, .is_search = is_search(asked)};
+    call->pending++;
+    call->searching += item->is_search;
+    partition_list_offset(partition, &item->list, target(asked), on_listed);
+    return KAFKA_ERR_NONE;
+}
+
+/* False: all have begun. */
+static bool begin_next(struct list_call *call)
+{
+    const struct kafka_list_offsets_request *m = call->request->message;
+    while (call->topic < m->topics.count &&
+           call->partition >= m->topics.items[call->topic].partitions.count) {
+        call->topic++;
+        call->partition = 0;
     }
-    item->list.data = item;
-    partition_list_offset(partition, &item->list, item->target, on_listed);
+    if (call->topic >= m->topics.count)
+        return false;
+    const struct kafka_list_offsets_request_topic *topic = &m->topics.items[call->topic];
+    int32_t k = call->partition++;
+    struct kafka_list_offsets_response_partition *answer =
+        &call->response.topics.items[call->topic].partitions.items[k];
+    answer->partition_index = topic->partitions.items[k].partition_index;
+    answer->error_code = begin(call, topic->name, &topic->partitions.items[k], answer);
+    return true;
+}
+
+static void go_on(struct list_call *call)
+{
+    while (call->request->connection != NULL && call->searching < SEARCHES_UNDER_WAY && begin_next(call))
+        ;
+    if (call->pending == 0)
+        kafka_respond(call->request, &call->response);
 }
 
 static bool prepare(struct list_call *call, const struct kafka_list_offsets_request *m)
@@ -89,26 +151,17 @@ static bool prepare(struct list_call *call, const struct kafka_list_offsets_requ
     return true;
 }
 
+/* That can be under way at once. */
 static unsigned count_items(const struct kafka_list_offsets_request *m)
 {
-    unsigned count = 0;
+    unsigned searches = 0, others = 0;
     for (int32_t i = 0; i < m->topics.count; i++)
-        count += (unsigned)m->topics.items[i].partitions.count;
-    return count;
-}
-
-static void begin(struct list_call *call, const struct kafka_list_offsets_request *m)
-{
-    struct list_item *item = call->items;
-    for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_list_offsets_request_topic *asked = &m->topics.items[i];
-        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, asked->name);
-        for (int32_t k = 0; k < asked->partitions.count; k++, item++) {
-            item->call = call;
-            item->answer = &call->response.topics.items[i].partitions.items[k];
-            begin_item(item, topic, &asked->partitions.items[k]);
-        }
-    }
+        for (int32_t k = 0; k < m->topics.items[i].partitions.count; k++)
+            if (is_search(&m->topics.items[i].partitions.items[k]))
+                searches++;
+            else
+                others++;
+    return others + (searches < SEARCHES_UNDER_WAY ? searches : SEARCHES_UNDER_WAY);
 }
 
 void kafka_list_offsets(struct kafka_request *r)
@@ -117,11 +170,12 @@ void kafka_list_offsets(struct kafka_request *r)
     unsigned count = count_items(m);
     struct list_call *call = kafka_request_state(r, sizeof(*call) + count * sizeof(call->items[0]));
     call->request = r;
-    call->pending = count + 1; /* one for this function */
+    call->may_search = server_may_wait(r->server, r->held_bytes);
     if (!prepare(call, m)) {
         kafka_refuse_too_large(r);
         return;
     }
-    begin(call, m);
-    release(call);
+    for (unsigned i = 0; i < count; i++)
+        put_spare(call, &call->items[i]);
+    go_on(call);
 }
