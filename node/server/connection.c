@@ -14,8 +14,6 @@ enum {
      * it need not queue behind heavy senders. */
     INPUT_LITTLE_BYTES = 4096,
     INPUT_LITTLE_TURN_MS = 100,
-    /* For one connection's frames, before the next in line has its turn. */
-    INPUT_SHARE_MS = 2,
     /* A connection trickles when so many reads in a row end within a frame and bring less than any network
      * carries in one segment. A read costs the same whatever it brings, and everybody waits for it: so all
      * who trickle share a few reads per millisecond, and their bytes gather in the kernel meanwhile. */
@@ -200,7 +198,7 @@ static void refuse_large_frame(struct connection *c)
 static bool parse_frames(struct connection *c)
 {
     struct env *env = c->server->env;
-    uint64_t end_ns = env_clock_ns(env) + INPUT_SHARE_MS * NS_PER_MS;
+    uint64_t end_ns = env_clock_ns(env) + CONNECTION_SHARE_MS * NS_PER_MS;
     while (connection_is_open(c) && !must_wait(c)) {
         int rv = c->protocol->next_frame(c);
         if (rv == 0)

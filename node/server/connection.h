@@ -14,6 +14,8 @@
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
     CONNECTION_LINGER_MS = 250,
+    /* Of a loop turn, for one connection's requests, before the next in line has its turn. */
+    CONNECTION_SHARE_MS = 2,
 };
 
 enum connection_state {

@@ -7,6 +7,8 @@
 
 enum { LENGTH_SIZE = 4, HEADER_MIN_SIZE = 8 };
 
+static void be_quiet(struct kafka_connection *c, uint64_t delay_ns);
+
 static struct kafka_connection *kafka_of(struct connection *c)
 {
     return container_of(c, struct kafka_connection, base);
@@ -66,7 +68,22 @@ static bool may_begin(const struct kafka_connection *c)
     return c->running_others == 0 && kafka_request_is_produce(first(&c->waiting));
 }
 
-static bool step(struct kafka_connection *c)
+/* Of a loop turn, for requests that have queued up behind one that waited. */
+struct share {
+    unsigned begun;
+    uint64_t end_ns;
+};
+
+/* Counts from the second request on: mostly there is only one, and no clock is read for it. */
+static bool take_share(struct share *share, struct env *env)
+{
+    share->begun++;
+    if (share->begun == 2)
+        share->end_ns = env_clock_ns(env) + CONNECTION_SHARE_MS * NS_PER_MS;
+    return share->begun <= 2 || env_clock_ns(env) <= share->end_ns;
+}
+
+static bool step(struct kafka_connection *c, struct share *share)
 {
     if (!queue_empty(&c->running) && first(&c->running)->answered) {
         kafka_request_send(first(&c->running));
@@ -74,6 +91,10 @@ static bool step(struct kafka_connection *c)
     }
     if (!may_begin(c))
         return false;
+    if (!take_share(share, c->base.server->env)) {
+        be_quiet(c, 0); /* until the next turn */
+        return false;
+    }
     kafka_request_begin(first(&c->waiting));
     return true;
 }
@@ -82,8 +103,9 @@ void kafka_connection_advance(struct kafka_connection *c)
 {
     if (c->advancing)
         return;
+    struct share share = {0};
     c->advancing = true;
-    while (connection_is_open(&c->base) && step(c))
+    while (connection_is_open(&c->base) && step(c, &share))
         ;
     c->advancing = false;
 }
@@ -113,6 +135,12 @@ static void on_unmute(struct env_timer *timer)
     unmute(container_of(timer, struct kafka_connection, muted));
 }
 
+static void be_quiet(struct kafka_connection *c, uint64_t delay_ns)
+{
+    env_timer_start(c->base.server->env, &c->muted, delay_ns, on_unmute);
+    connection_hold(&c->base);
+}
+
 void kafka_connection_mute(struct kafka_connection *c, uint32_t ms)
 {
     struct env *env = c->base.server->env;
@@ -120,8 +148,7 @@ void kafka_connection_mute(struct kafka_connection *c, uint32_t ms)
     if (c->muted_until_ns >= env_now_ns(env) + delay_ns)
         return;
     c->muted_until_ns = env_now_ns(env) + delay_ns;
-    env_timer_start(env, &c->muted, delay_ns, on_unmute);
-    connection_hold(&c->base);
+    be_quiet(c, delay_ns);
 }
 
 /* ---- what every connection has ---- */

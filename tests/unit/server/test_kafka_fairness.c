@@ -1,4 +1,7 @@
 /* A Kafka client that asks for much does not keep the others waiting. On a simulated clock. */
+#include "node/base/units.h"
+#include "node/env/env_ops.h"
+#include "node/server/kafka/kafka_front.h"
 #include "node/server/node_internal.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/server/helper_kafka_node.h"
@@ -131,6 +134,75 @@ static void a_busy_node_takes_no_further_long_list(void **state)
     search(LONG_LIST, KAFKA_ERR_NONE);
 }
 
+/* ---- requests that have queued up ---- */
+
+enum { QUEUED = 100 };
+
+static const struct env_ops *simulated_ops;
+
+static uint64_t listings(void)
+{
+    return server->kafka->requests[KAFKA_API_LIST_GROUPS];
+}
+
+/* Each ListGroups takes a millisecond. */
+static uint64_t clock_with_listings_ns(struct env *env)
+{
+    return simulated_ops->clock_ns(env) + listings() * NS_PER_MS;
+}
+
+static int32_t send_waiting_fetch(struct kafka_client *c)
+{
+    struct kafka_fetch_request_partition p = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request_topic topic = {.topic = kafka_string_of("t"), .partitions = {&p, 1}};
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+
+    p.fetch_offset = kafka_node_produce(&node, "t", 1) + 1;
+    p.partition_max_bytes = 1024;
+    request.min_bytes = 1;
+    request.max_wait_ms = 500;
+    SET_ITEMS(request.topics, &topic, 1);
+    return kafka_client_send(c, KAFKA_API_FETCH, 11, &request);
+}
+
+struct progress {
+    uint64_t seen, most_in_a_turn;
+};
+
+static bool all_are_listed(void *data)
+{
+    struct progress *p = data;
+    if (listings() - p->seen > p->most_in_a_turn)
+        p->most_in_a_turn = listings() - p->seen;
+    p->seen = listings();
+    return p->seen == QUEUED;
+}
+
+static void requests_behind_one_that_waited_do_not_run_in_one_turn(void **state)
+{
+    (void)state;
+    struct kafka_list_groups_request request = kafka_list_groups_request_default;
+    struct kafka_list_groups_response listed;
+    struct kafka_fetch_response fetched;
+    struct progress progress = {0};
+    static struct env_ops ops;
+
+    int32_t fetch = send_waiting_fetch(&greedy);
+    for (int i = 0; i < QUEUED; i++)
+        kafka_client_send(&greedy, KAFKA_API_LIST_GROUPS, 4, &request);
+    simulated_ops = server->env->ops;
+    ops = *simulated_ops;
+    ops.clock_ns = clock_with_listings_ns;
+    server->env->ops = &ops;
+    run_until(node.fleet.env, all_are_listed, &progress, WAIT_MS);
+    server->env->ops = simulated_ops;
+    assert_in_range(progress.most_in_a_turn, 1, 10);
+    kafka_client_wait(&greedy, fetch, KAFKA_API_FETCH, 11, &fetched);
+    for (int32_t i = 1; i <= QUEUED; i++)
+        kafka_client_wait(&greedy, fetch + i, KAFKA_API_LIST_GROUPS, 4, &listed);
+    kafka_client_call(&greedy, KAFKA_API_LIST_GROUPS, 4, &request, &listed); /* it is read from again */
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -139,6 +211,7 @@ int main(void)
         TEST(one_search_passes_a_long_list_of_them),
         TEST(nothing_is_searched_for_a_client_that_has_gone),
         TEST(a_busy_node_takes_no_further_long_list),
+        TEST(requests_behind_one_that_waited_do_not_run_in_one_turn),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
