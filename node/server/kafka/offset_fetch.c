@@ -151,6 +151,8 @@ static bool answer_run(struct fetch_group *g, const struct offset_commit *run, s
 
 static bool answer_all(struct fetch_group *g, struct partition *coordinator)
 {
+    if (g->call->request->arena.ran_out) /* for an earlier group: the request will be refused */
+        return false;
     (void)offsets_each(coordinator, g->name, NULL, on_offset, g);
     if (g->count == 0)
         return true;

@@ -11,17 +11,22 @@
 
 enum { LONG_LIST = KAFKA_REQUEST_MAX_COUNT - 1, MANY = 300 };
 
+static double processor_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
+    return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
+}
+
 /* What a request costs, its client included: the least of three. */
 static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
 {
     double least = 0;
     for (int i = 0; i < 3; i++) {
         _Alignas(max_align_t) unsigned char response[512];
-        struct timespec from, to;
-        clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &from);
+        double from_ms = processor_ms();
         kafka_client_call(&n->client, key, newest_version(key), request, response);
-        clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &to);
-        double ms = (double)(to.tv_sec - from.tv_sec) * 1e3 + (double)(to.tv_nsec - from.tv_nsec) / 1e6;
+        double ms = processor_ms() - from_ms;
         least = i == 0 || ms < least ? ms : least;
     }
     return least;
@@ -138,37 +143,76 @@ static void a_group_is_deleted_once_however_often_it_is_named(void **state)
     assert_int_equal(response.results.items[1].error_code, KAFKA_ERR_GROUP_ID_NOT_FOUND);
 }
 
-/* The first of a thousand consumers does not wait for the offsets of all the others. */
-static void one_offset_of_many_costs_no_more_than_one_of_none(void **state)
+/* As many as one commit takes, from partition `first` on. */
+static void commit_many(struct kafka_node *n, const char *group, uint32_t first)
 {
-    struct kafka_node *n = *state;
     static Flotilla__CommitOffset offsets[OFFSETS_COMMIT_MAX], *list[OFFSETS_COMMIT_MAX];
     static uint8_t topic_id[16] = "another topic";
     Flotilla__CommitOffsetsRequest commit = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
-    int32_t index = 0;
-    struct kafka_offset_fetch_request_topic topic = {kafka_string_of("any"), {&index, 1}};
-    struct kafka_offset_fetch_request_group group = kafka_offset_fetch_request_group_default;
-    struct kafka_offset_fetch_request request = kafka_offset_fetch_request_default;
     struct client native;
 
-    group.group_id = kafka_string_of("small");
-    SET_ITEMS(group.topics, &topic, 1);
-    SET_ITEMS(request.groups, &group, 1);
-    double nothing = cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
     for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++) {
         flotilla__commit_offset__init(&offsets[i]);
         offsets[i].topic_id = topic_id_field(topic_id);
-        offsets[i].partition = i;
+        offsets[i].partition = first + i;
         list[i] = &offsets[i];
     }
-    commit.group = (char *)(uintptr_t) "large";
+    commit.group = (char *)(uintptr_t)group;
     commit.offsets = list;
     commit.n_offsets = OFFSETS_COMMIT_MAX;
     fleet_connect(&n->fleet, 0, &native);
     assert_int_equal(client_call_status(&native, FRAME_COMMIT_OFFSETS, &commit.base), 0);
     client_close(&native);
+}
+
+/* The first of a thousand consumers does not wait for the offsets of all the others. */
+static void one_offset_of_many_costs_no_more_than_one_of_none(void **state)
+{
+    struct kafka_node *n = *state;
+    int32_t index = 0;
+    struct kafka_offset_fetch_request_topic topic = {kafka_string_of("any"), {&index, 1}};
+    struct kafka_offset_fetch_request_group group = kafka_offset_fetch_request_group_default;
+    struct kafka_offset_fetch_request request = kafka_offset_fetch_request_default;
+
+    group.group_id = kafka_string_of("small");
+    SET_ITEMS(group.topics, &topic, 1);
+    SET_ITEMS(request.groups, &group, 1);
+    double nothing = cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
+    commit_many(n, "large", 0);
     group.group_id = kafka_string_of("large");
     assert_true(cost_ms(n, KAFKA_API_OFFSET_FETCH, &request) < 5 * nothing);
+}
+
+static double refusal_cost_ms(struct kafka_node *n, int16_t key, const void *request)
+{
+    struct kafka_client greedy;
+    kafka_client_open(&greedy, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
+    double from_ms = processor_ms();
+    kafka_client_send(&greedy, key, newest_version(key), request);
+    kafka_client_wait_end(&greedy);
+    double ms = processor_ms() - from_ms;
+    kafka_client_close(&greedy);
+    return ms;
+}
+
+static void no_offsets_are_gathered_for_an_answer_that_is_too_large_already(void **state)
+{
+    struct kafka_node *n = *state;
+    enum { TOO_MANY = 20, MOST = 1000, COMMITS = 5 };
+    static struct kafka_offset_fetch_request_group groups[MOST];
+    struct kafka_offset_fetch_request request = kafka_offset_fetch_request_default;
+
+    for (uint32_t i = 0; i < COMMITS; i++)
+        commit_many(n, "huge", i * OFFSETS_COMMIT_MAX);
+    for (int i = 0; i < MOST; i++) {
+        groups[i] = kafka_offset_fetch_request_group_default;
+        groups[i].group_id = kafka_string_of("huge");
+        groups[i].topics.count = KAFKA_NULL;
+    }
+    SET_ITEMS(request.groups, groups, TOO_MANY);
+    double few = refusal_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
+    SET_ITEMS(request.groups, groups, MOST);
+    assert_in_range(refusal_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request), 0, 4 * few);
 }
 
 int main(void)
@@ -179,6 +223,7 @@ int main(void)
         cmocka_unit_test(a_long_list_of_states_costs_no_more_than_its_reading),
         cmocka_unit_test(a_group_is_deleted_once_however_often_it_is_named),
         cmocka_unit_test(one_offset_of_many_costs_no_more_than_one_of_none),
+        cmocka_unit_test(no_offsets_are_gathered_for_an_answer_that_is_too_large_already),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }
