@@ -7,7 +7,7 @@
 const struct topic_meta *kafka_topic_by_name(const struct server *s, struct kafka_string name)
 {
     char text[TOPIC_NAME_MAX + 1];
-    if (name.size <= 0 || name.size > TOPIC_NAME_MAX)
+    if (name.size <= 0 || name.size > TOPIC_NAME_MAX || memchr(name.data, '\0', (size_t)name.size) != NULL)
         return NULL;
     memcpy(text, name.data, (size_t)name.size);
     text[name.size] = '\0';

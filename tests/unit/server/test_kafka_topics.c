@@ -146,6 +146,20 @@ static void topics_grow(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "growing"), 0);
 }
 
+static void a_name_does_not_end_at_a_zero_byte(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_metadata_request_topic topic = {{{0}}, {"orders\0x", 8}};
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    struct kafka_metadata_response response;
+
+    kafka_client_create_topic(&n->client, "orders", 1, 1);
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&n->client, KAFKA_API_METADATA, 12, &request, &response);
+    assert_int_equal(response.topics.items[0].error_code, KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +168,7 @@ int main(void)
         cmocka_unit_test(a_topic_named_twice_is_not_created),
         cmocka_unit_test(topics_are_deleted_by_id),
         cmocka_unit_test(topics_grow),
+        cmocka_unit_test(a_name_does_not_end_at_a_zero_byte),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }
