@@ -97,6 +97,9 @@ bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
 /* Whether what is missing in this node's tables is missing in the cluster, as far as anybody can tell: not
  * after a start or in a minority, before a controller has been heard of and what it announced is applied. */
 bool cluster_tables_current(const struct cluster *c);
+/* Worse, and not over in a moment: this node's replica of them has failed, and the others go on without it.
+ */
+bool cluster_tables_left_behind(const struct cluster *c);
 
 /* ---- operations ----
  *

@@ -111,6 +111,11 @@ bool cluster_tables_current(const struct cluster *c)
     return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 && group0_caught_up(&c->group0);
 }
 
+bool cluster_tables_left_behind(const struct cluster *c)
+{
+    return c->group0.has_failed && c->group0.options.voter_count > 1;
+}
+
 /* Without a majority nobody knows what it has missed. */
 static void forget_caught_up(struct cluster *c)
 {

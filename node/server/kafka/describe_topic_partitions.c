@@ -136,6 +136,10 @@ static void fill_topics(struct description *d)
 void kafka_describe_topic_partitions(struct kafka_request *r)
 {
     const struct kafka_describe_topic_partitions_request *m = r->message;
+    if (m->topics.count == 0 && cluster_tables_left_behind(r->server->cluster)) {
+        kafka_refuse_all_topics(r);
+        return;
+    }
     struct description d = {
         .request = r, .response = kafka_describe_topic_partitions_response_default, .from = m->cursor};
     d.room = m->response_partition_limit > 0 && m->response_partition_limit < PARTITIONS_MAX

@@ -327,6 +327,11 @@ void kafka_refuse_too_large(struct kafka_request *r)
     kafka_refuse(r, "the answer would be too large");
 }
 
+void kafka_refuse_all_topics(struct kafka_request *r)
+{
+    kafka_refuse(r, "this node cannot list all topics: its metadata replica has failed");
+}
+
 static void send_pieces(struct connection *c, struct kafka_request *r, size_t size)
 {
     struct slice *head = &r->answer[0];

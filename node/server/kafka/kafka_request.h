@@ -56,6 +56,8 @@ void kafka_finish_silently(struct kafka_request *r);
 void kafka_refuse(struct kafka_request *r, const char *reason);
 /* The answer did not fit the arena's bound. */
 void kafka_refuse_too_large(struct kafka_request *r);
+/* A list of all topics has no place to say that some may be missing: the client is to ask another node. */
+void kafka_refuse_all_topics(struct kafka_request *r);
 
 /* ---- for the connection ---- */
 

@@ -298,6 +298,10 @@ static void collect_missing(struct metadata_call *call)
 
 void kafka_metadata(struct kafka_request *r)
 {
+    if (wants_all(r, r->message) && cluster_tables_left_behind(r->server->cluster)) {
+        kafka_refuse_all_topics(r);
+        return;
+    }
     struct metadata_call *call = kafka_request_state(r, sizeof(*call));
     call->request = r;
     collect_missing(call);

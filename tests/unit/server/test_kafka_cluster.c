@@ -1,5 +1,8 @@
 /* What Kafka's tools are told of a cluster: nodes, partitions, directories, leaders; and every version of an
  * administrative API is spoken. */
+#include "node/consensus/group_internal.h"
+#include "node/server/node_internal.h"
+#include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/server/helper_kafka_node.h"
 #include <setjmp.h>
@@ -140,6 +143,96 @@ static void every_version_is_answered(void **state)
         }
 }
 
+/* ---- tables that may be behind ---- */
+
+enum { SEED = 42, WAIT_MS = 20000 };
+
+static void connect_to_first(struct fleet *fleet, struct kafka_client *c)
+{
+    kafka_client_open(c, fleet->env, node_kafka_port(fleet->nodes[0]));
+}
+
+static void open_with_a_topic(struct kafka_node *n, unsigned nodes)
+{
+    fleet_open_simulated(&n->fleet, SEED, nodes, NULL);
+    connect_to_first(&n->fleet, &n->client);
+    kafka_client_need_topic(&n->client, "known");
+}
+
+static void fail_first_metadata_replica(struct fleet *fleet)
+{
+    group_fail(consensus_group(fleet->nodes[0]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    sim_run_for(fleet->sim, 1000000);
+}
+
+static bool has_answer_or_ended(void *data)
+{
+    struct kafka_client *c = data;
+    return c->input.size > 0 || c->wire.ended;
+}
+
+static bool is_answered(struct fleet *fleet, int16_t key, const void *request)
+{
+    struct kafka_client c;
+    connect_to_first(fleet, &c);
+    kafka_client_send(&c, key, newest_version(key), request);
+    wire_wait(&c.wire, has_answer_or_ended, &c);
+    bool answered = c.input.size > 0;
+    kafka_client_close(&c);
+    return answered;
+}
+
+static void assert_all_topics_are_told(struct fleet *fleet, bool told)
+{
+    struct kafka_metadata_request metadata = kafka_metadata_request_default;
+    struct kafka_describe_topic_partitions_request describe = kafka_describe_topic_partitions_request_default;
+
+    metadata.topics.count = KAFKA_NULL;
+    assert_int_equal(is_answered(fleet, KAFKA_API_METADATA, &metadata), told);
+    assert_int_equal(is_answered(fleet, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, &describe), told);
+}
+
+static void a_node_that_hears_of_no_new_topics_does_not_list_all(void **state)
+{
+    (void)state;
+    struct kafka_node n;
+    open_with_a_topic(&n, 3);
+    fail_first_metadata_replica(&n.fleet);
+    assert_all_topics_are_told(&n.fleet, false);
+    kafka_client_need_topic(&n.client, "known");
+    kafka_client_close(&n.client);
+    fleet_close(&n.fleet);
+}
+
+static bool has_no_controller(void *data)
+{
+    return cluster_controller(data) == 0;
+}
+
+static void all_topics_are_listed_without_a_controller(void **state)
+{
+    (void)state;
+    struct kafka_node n;
+    open_with_a_topic(&n, 3);
+    fleet_stop_node(&n.fleet, 1, false);
+    fleet_stop_node(&n.fleet, 2, false);
+    run_until(n.fleet.env, has_no_controller, n.fleet.nodes[0]->cluster, WAIT_MS);
+    assert_all_topics_are_told(&n.fleet, true);
+    kafka_client_close(&n.client);
+    fleet_close(&n.fleet);
+}
+
+static void the_only_node_misses_no_topic(void **state)
+{
+    (void)state;
+    struct kafka_node n;
+    open_with_a_topic(&n, 1);
+    fail_first_metadata_replica(&n.fleet);
+    assert_all_topics_are_told(&n.fleet, true);
+    kafka_client_close(&n.client);
+    fleet_close(&n.fleet);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -148,6 +241,9 @@ int main(void)
         cmocka_unit_test(log_directories_are_described),
         cmocka_unit_test(who_leads_where_he_should_is_not_elected),
         cmocka_unit_test(every_version_is_answered),
+        cmocka_unit_test(a_node_that_hears_of_no_new_topics_does_not_list_all),
+        cmocka_unit_test(all_topics_are_listed_without_a_controller),
+        cmocka_unit_test(the_only_node_misses_no_topic),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }
