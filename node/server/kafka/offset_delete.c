@@ -27,7 +27,8 @@ static bool prepare(struct delete_call *call, const struct kafka_offset_delete_r
     return true;
 }
 
-static void collect(struct delete_call *call, struct partition_set *offsets)
+/* False: a partition is not known here, but may exist. */
+static bool collect(struct delete_call *call, struct partition_set *offsets)
 {
     const struct server *s = call->request->server;
     for (int32_t i = 0; i < call->results.count; i++) {
@@ -35,13 +36,16 @@ static void collect(struct delete_call *call, struct partition_set *offsets)
         const struct topic_meta *topic = kafka_topic_by_name(s, t->name);
         for (int32_t k = 0; k < t->partitions.count; k++) {
             int32_t index = t->partitions.items[k].partition_index;
-            if (topic == NULL || index < 0 || (uint32_t)index >= topic->partition_count)
-                t->partitions.items[k].error_code = kafka_unknown_topic(s);
-            else
+            if (topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count)
                 partition_set_append(offsets, topic->id, (uint32_t)index);
+            else if (cluster_tables_current(s->cluster))
+                t->partitions.items[k].error_code = KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
+            else
+                return false;
         }
     }
     partition_set_sort(offsets);
+    return true;
 }
 
 /* `error` is the whole request's. */
@@ -81,7 +85,9 @@ void kafka_offset_delete(struct kafka_request *r)
         answer(call, error);
         return;
     }
-    collect(call, &offsets);
-    coordinator_forget(group.coordinator, group.name, &offsets, &call->forget, on_forgotten);
+    if (collect(call, &offsets))
+        coordinator_forget(group.coordinator, group.name, &offsets, &call->forget, on_forgotten);
+    else
+        answer(call, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
     partition_set_close(&offsets);
 }

@@ -233,6 +233,66 @@ static void the_only_node_misses_no_topic(void **state)
     fleet_close(&n.fleet);
 }
 
+static bool try_commit(void *data)
+{
+    struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
+    struct kafka_offset_commit_request_topic topic = {kafka_string_of("known"), {&partition, 1}};
+    struct kafka_offset_commit_request request = kafka_offset_commit_request_default;
+    struct kafka_offset_commit_response response;
+
+    partition.committed_offset = 7;
+    request.group_id = kafka_string_of("g");
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(data, KAFKA_API_OFFSET_COMMIT, 8, &request, &response);
+    return response.topics.items[0].partitions.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static int64_t committed_offset(struct kafka_client *c)
+{
+    struct kafka_offset_fetch_request_topic topic = {kafka_string_of("known"), {(int32_t[]){0}, 1}};
+    struct kafka_offset_fetch_request request = kafka_offset_fetch_request_default;
+    struct kafka_offset_fetch_response response;
+
+    request.group_id = kafka_string_of("g");
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(c, KAFKA_API_OFFSET_FETCH, 6, &request, &response);
+    assert_int_equal(response.error_code, KAFKA_ERR_NONE);
+    return response.topics.items[0].partitions.items[0].committed_offset;
+}
+
+static void no_offset_is_deleted_while_a_topic_may_yet_come(void **state)
+{
+    (void)state;
+    struct kafka_node n;
+    struct kafka_offset_delete_request_partition first = {0};
+    struct kafka_offset_delete_request_topic topics[] = {{kafka_string_of("known"), {&first, 1}},
+                                                         {kafka_string_of("unknown"), {&first, 1}}};
+    struct kafka_offset_delete_request request = kafka_offset_delete_request_default;
+    struct kafka_offset_delete_response response;
+
+    request.group_id = kafka_string_of("g");
+    SET_ITEMS(request.topics, topics, 2);
+    open_with_a_topic(&n, 1);
+    run_until(n.fleet.env, try_commit, &n.client, WAIT_MS);
+    kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
+    assert_int_equal(response.error_code, KAFKA_ERR_NONE);
+    assert_int_equal(response.topics.items[1].partitions.items[0].error_code,
+                     KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+    assert_int_equal(committed_offset(&n.client), -1);
+
+    assert_true(try_commit(&n.client));
+    fail_first_metadata_replica(&n.fleet);
+    kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
+    assert_int_equal(response.error_code, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
+    assert_int_equal(committed_offset(&n.client), 7);
+
+    request.topics.count = 1;
+    kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
+    assert_int_equal(committed_offset(&n.client), -1);
+    kafka_client_close(&n.client);
+    fleet_close(&n.fleet);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -244,6 +304,7 @@ int main(void)
         cmocka_unit_test(a_node_that_hears_of_no_new_topics_does_not_list_all),
         cmocka_unit_test(all_topics_are_listed_without_a_controller),
         cmocka_unit_test(the_only_node_misses_no_topic),
+        cmocka_unit_test(no_offset_is_deleted_while_a_topic_may_yet_come),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }
