@@ -311,6 +311,8 @@ static void on_confirmed(struct read_index_req *req, int status)
     if (status == 0 && (p == NULL || coordinator_of(p) == NULL))
         status = ERR_NOT_LEADER;
     if (status == 0)
+        status = request_check_output(r);
+    if (status == 0)
         status = describe_group(r, p, m->group);
     if (status != 0)
         lookup_fail(r, status, NULL, group_id);

@@ -141,6 +141,8 @@ static void on_leadership_confirmed(struct read_index_req *req, int status)
     struct partition *coordinator = broker_partition(call->request->server->broker, call->group_id);
     if (status == 0 && coordinator == NULL)
         status = ERR_NOT_LEADER;
+    if (status == 0)
+        status = request_check_output(call->request);
     if (status != 0)
         lookup_fail(call->request, status, NULL, call->group_id);
     else

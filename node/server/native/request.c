@@ -172,6 +172,13 @@ void *request_array(struct request *r, size_t count, size_t size)
 
 /* ---- answers ---- */
 
+int request_check_output(const struct request *r)
+{
+    if (r->connection == NULL || !native_is_open(r->connection))
+        return ERR_CANCELED;
+    return connection_output_full(&r->connection->base) ? ERR_OVERLOADED : 0;
+}
+
 static void answer(struct request *r, const ProtobufCMessage *response, struct slice *payload,
                    unsigned payload_count)
 {

@@ -40,6 +40,10 @@ void request_drop_state(struct request *r);
 /* An array in the request's arena; NULL when its bound is reached. */
 void *request_array(struct request *r, size_t count, size_t size);
 
+/* To be asked before a large answer is built later than its request was read: the bound on reading has not
+ * seen it, and many come due at once. 0, or the error to fail the request with. */
+int request_check_output(const struct request *r);
+
 /* Each of these ends the request. */
 void request_respond(struct request *r, const ProtobufCMessage *response);
 void request_respond_payload(struct request *r, const ProtobufCMessage *response, struct slice *payload,

@@ -1,4 +1,5 @@
 /* A node's bounds on connections, and on what they make it hold in memory. */
+#include "node/server/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/server/helper_fleet.h"
 #include <setjmp.h>
@@ -102,12 +103,88 @@ static void who_does_not_read_is_waited_for(void **state)
     client_close(&c);
 }
 
+/* ---- answers that are far larger than their requests ---- */
+
+enum { OFFSETS = 200, METADATA_BYTES = 3900, ANSWER_BYTES_MAX = OFFSETS * 4000, QUESTIONS = 40 };
+
+static bool commit_much(void *data)
+{
+    static const uint8_t id[16] = {1};
+    char metadata[METADATA_BYTES + 1] = "";
+    Flotilla__CommitOffset offsets[OFFSETS], *list[OFFSETS];
+    memset(metadata, 'm', METADATA_BYTES);
+    for (uint32_t i = 0; i < OFFSETS; i++) {
+        list[i] = &offsets[i];
+        flotilla__commit_offset__init(list[i]);
+        offsets[i].topic_id = topic_id_field(id);
+        offsets[i].partition = i;
+        offsets[i].metadata = metadata;
+    }
+    Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
+    request.group = (char *)(uintptr_t) "much";
+    request.offsets = list;
+    request.n_offsets = OFFSETS;
+    return client_call_status(data, FRAME_COMMIT_OFFSETS, &request.base) == 0;
+}
+
+struct asking {
+    struct client client;
+    const struct server *server;
+    unsigned answered;
+    size_t most_unsent_bytes;
+};
+
+static bool all_answered(void *data)
+{
+    struct asking *a = data;
+    if (a->server->unsent_bytes > a->most_unsent_bytes)
+        a->most_unsent_bytes = a->server->unsent_bytes;
+    for (; !queue_empty(&a->client.received); a->answered++) {
+        struct received *r = QUEUE_ENTRY(queue_first(&a->client.received), struct received, node);
+        Flotilla__PingResponse *answer = received_unpack(r, &flotilla__ping_response__descriptor);
+        assert_true(answer->status->error == 0 || answer->status->error == ERR_OVERLOADED);
+        flotilla__ping_response__free_unpacked(answer, NULL);
+        queue_remove(&r->node);
+        received_free(r);
+    }
+    return a->answered == QUESTIONS;
+}
+
+static void assert_answers_do_not_pile_up(struct fleet *f, uint16_t type, const ProtobufCMessage *request)
+{
+    struct asking a = {.server = &f->nodes[0]->server};
+    fleet_connect(f, 0, &a.client);
+    run_until(f->env, commit_much, &a.client, 10000);
+    for (int i = 0; i < QUESTIONS; i++)
+        client_send(&a.client, type, request, NULL, 0);
+    run_until(f->env, all_answered, &a, 60000);
+    assert_int_equal(client_call_status(&a.client, type, request), 0);
+    client_close(&a.client);
+    assert_in_range(a.most_unsent_bytes, 0, f->configs[0].connection_bytes + ANSWER_BYTES_MAX);
+}
+
+static void fetched_offsets_do_not_pile_up(void **state)
+{
+    Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
+    request.group = (char *)(uintptr_t) "much";
+    assert_answers_do_not_pile_up(*state, FRAME_FETCH_OFFSETS, &request.base);
+}
+
+static void described_groups_do_not_pile_up(void **state)
+{
+    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
+    request.group = (char *)(uintptr_t) "much";
+    assert_answers_do_not_pile_up(*state, FRAME_DESCRIBE_GROUP, &request.base);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_connection_too_many_is_refused),
         cmocka_unit_test(half_frames_are_bounded),
         cmocka_unit_test(who_does_not_read_is_waited_for),
+        cmocka_unit_test(fetched_offsets_do_not_pile_up),
+        cmocka_unit_test(described_groups_do_not_pile_up),
     };
     return cmocka_run_group_tests(tests, set_up, fleet_tear_down);
 }
