@@ -154,6 +154,7 @@ void coordinator_start(struct group_state *state, uint64_t term)
     c->state = state;
     c->term = term;
     queue_init(&c->flights);
+    queue_init(&c->forgets);
     c->topics_version = UINT64_MAX;
     queue_push(&service->coordinators, &c->node);
     state->coordinator = c;
@@ -182,6 +183,7 @@ void coordinator_stop(struct group_state *state)
         queue_remove(&f->node);
         f->coordinator = NULL;
     }
+    coordinator_detach_forgets(c);
     queue_remove(&c->node);
     free(c);
 }

@@ -58,13 +58,21 @@ void coordinator_leave(struct coordinator *c, const char *group, const char *mem
 void groups_connection_lost(struct groups *g, struct engine_connection *connection);
 
 /* Removes what is known of a group without members: all of it, or only these offsets. Calls back exactly
- * once, never from inside, with 0 when that is committed; ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP. */
+ * once, never from inside, with 0 when that is committed; ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP. Many
+ * offsets go one batch after the other, the group itself last: after an error some may be gone. Nothing of
+ * `group` or `offsets` is referenced after the call. */
 struct group_forget_req {
     void *data;
     void (*cb)(struct group_forget_req *req, int status); /* private from here */
     struct outbox_req outbox;
     struct env_task task;
     int status;
+    struct coordinator *coordinator; /* NULL: gone */
+    struct queue node;               /* in its forgets */
+    char *group;
+    struct partition_set offsets;
+    bool whole_group;
+    bool complete; /* the batch under way is the last */
 };
 void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
                         struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status));

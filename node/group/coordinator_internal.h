@@ -26,6 +26,7 @@ struct coordinator {
     uint64_t term;
     struct queue node;    /* in the service's */
     struct queue flights; /* steps under way */
+    struct queue forgets; /* group_forget_req under way */
     struct env_timer timer, expiry;
     struct env_task task;
     uint64_t topics_version; /* that the engine knows */
@@ -33,6 +34,8 @@ struct coordinator {
 
 /* The removal of what is known of a group besides its offsets; nobody may be in it. */
 void coordinator_forget_members(struct coordinator *c, const char *group, struct group_records *records);
+/* The coordinator stops: removals end with the batch that is under way. */
+void coordinator_detach_forgets(struct coordinator *c);
 
 /* Counts and logs what has happened to a member. */
 void groups_note(struct groups *g, const struct engine_note *n);

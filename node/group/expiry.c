@@ -15,7 +15,7 @@ struct expiry {
     int64_t unused_before_ms; /* what a group without members committed before this goes */
     int64_t orphan_before_ms; /* likewise what stands for no topic; INT64_MIN: topics are not known */
     bool in_use;              /* the group has members, or had some not long ago */
-    size_t kept;              /* offsets of this group */
+    size_t kept; /* offsets of this group; what is too much for one batch waits for the next round */
 };
 
 static bool is_orphan(const struct expiry *x, const struct offsets_entry *entry)
@@ -28,11 +28,9 @@ static void expire_entry(void *data, const struct offsets_entry *entry)
 {
     struct expiry *x = data;
     bool unused = !x->in_use && entry->commit_time_ms < x->unused_before_ms;
-    if (!unused && !is_orphan(x, entry)) {
+    bool goes = unused || is_orphan(x, entry);
+    if (!goes || !offsets_forget_one(x->group, entry, &x->records))
         x->kept++;
-        return;
-    }
-    offsets_forget_one(x->group, entry, &x->records);
 }
 
 static void on_expired(struct outbox_req *req, int status, const char *message)

@@ -1,13 +1,19 @@
 /* A group without members, or some of its offsets, are removed because somebody asked for it. */
 #include "node/base/memory.h"
 #include "node/group/coordinator_internal.h"
+#include <stdlib.h>
+
+static void forget_batch(struct group_forget_req *req);
 
 static void end(struct group_forget_req *req, int status)
 {
+    queue_remove(&req->node);
+    partition_set_close(&req->offsets);
+    free(req->group);
     req->cb(req, status);
 }
 
-static void on_refused(struct env_task *task)
+static void on_ended(struct env_task *task)
 {
     struct group_forget_req *req = container_of(task, struct group_forget_req, task);
     end(req, req->status);
@@ -17,7 +23,12 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
 {
     struct group_forget_req *req = container_of(outbox, struct group_forget_req, outbox);
     (void)message;
-    end(req, status);
+    if (status != 0 || req->complete)
+        end(req, status);
+    else if (req->coordinator == NULL)
+        end(req, ERR_NOT_LEADER);
+    else
+        forget_batch(req);
 }
 
 static void forget_record(const char *group, Flotilla__GroupRecord kind, struct group_records *records)
@@ -38,34 +49,68 @@ void coordinator_forget_members(struct coordinator *c, const char *group, struct
     }
 }
 
-static int collect(struct coordinator *c, const char *group, const struct partition_set *offsets,
-                   struct group_records *records)
+static bool is_known(const struct group_state *state, const char *group)
 {
-    struct group_state *state = c->state;
-    const struct consumer_group *g = group_table_find(&state->groups, group);
-    if (classic_has_members(classic_coordinator_groups(c->classic), group) ||
-        (g != NULL && g->members != NULL) || !engine_is_idle(c->engine, group))
-        return ERR_GROUP_NOT_EMPTY;
-    if (g == NULL && classic_table_find(&state->classic, group) == NULL &&
-        !offsets_table_has_group(state->offsets, group))
-        return ERR_UNKNOWN_GROUP;
-    offsets_forget(state, group, offsets, records);
-    if (offsets == NULL)
-        coordinator_forget_members(c, group, records);
-    return 0;
+    return group_table_find(&state->groups, group) != NULL ||
+           classic_table_find(&state->classic, group) != NULL ||
+           offsets_table_has_group(state->offsets, group);
+}
+
+static bool has_members(const struct coordinator *c, const char *group)
+{
+    const struct consumer_group *g = group_table_find(&c->state->groups, group);
+    return classic_has_members(classic_coordinator_groups(c->classic), group) ||
+           (g != NULL && g->members != NULL) || !engine_is_idle(c->engine, group);
+}
+
+static void end_soon(struct group_forget_req *req, int status)
+{
+    req->status = status;
+    env_defer(req->coordinator->service->options.env, &req->task, on_ended);
+}
+
+/* Somebody may have joined since the last one. */
+static void forget_batch(struct group_forget_req *req)
+{
+    struct coordinator *c = req->coordinator;
+    struct group_records records;
+    if (has_members(c, req->group)) {
+        end_soon(req, ERR_GROUP_NOT_EMPTY);
+        return;
+    }
+    group_records_init(&records);
+    req->complete = offsets_forget(c->state, req->group, req->whole_group ? NULL : &req->offsets, &records);
+    if (req->complete && req->whole_group)
+        coordinator_forget_members(c, req->group, &records);
+    if (records.count > 0)
+        outbox_add(&c->state->outbox, &records, &req->outbox, on_replicated);
+    else
+        end_soon(req, 0);
+    group_records_close(&records);
 }
 
 void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
                         struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status))
 {
-    struct group_records records;
-    group_records_init(&records);
-    req->cb = cb;
-    req->task = (struct env_task){0};
-    req->status = collect(c, group, offsets, &records);
-    if (req->status == 0 && records.count > 0)
-        outbox_add(&c->state->outbox, &records, &req->outbox, on_replicated);
+    *req = (struct group_forget_req){.data = req->data,
+                                     .cb = cb,
+                                     .coordinator = c,
+                                     .group = memory_strdup(group),
+                                     .whole_group = offsets == NULL};
+    if (offsets != NULL)
+        partition_set_copy(&req->offsets, offsets);
+    queue_push(&c->forgets, &req->node);
+    if (is_known(c->state, group) || has_members(c, group))
+        forget_batch(req);
     else
-        env_defer(c->service->options.env, &req->task, on_refused);
-    group_records_close(&records);
+        end_soon(req, ERR_UNKNOWN_GROUP);
+}
+
+void coordinator_detach_forgets(struct coordinator *c)
+{
+    while (!queue_empty(&c->forgets)) {
+        struct group_forget_req *req = QUEUE_ENTRY(queue_first(&c->forgets), struct group_forget_req, node);
+        queue_remove(&req->node);
+        req->coordinator = NULL;
+    }
 }

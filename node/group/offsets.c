@@ -196,19 +196,25 @@ int offsets_each(struct partition *coordinator, const char *group, const uint8_t
 
 /* ---- forgetting ---- */
 
-void offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records)
+enum { FORGET_BATCH_BYTES = 1024 * 1024 };
+
+bool offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records)
 {
+    if (records->bytes.size >= FORGET_BATCH_BYTES)
+        return false;
     Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
     key.group = (char *)(uintptr_t)group;
     key.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)(uintptr_t)entry->topic_id};
     key.partition = entry->partition;
     group_records_add(records, &key, NULL);
+    return true;
 }
 
 struct forget {
     const char *group;
     const struct partition_set *partitions;
     struct group_records *records;
+    bool complete;
 };
 
 static void forget_entry(void *data, const struct offsets_entry *entry)
@@ -218,14 +224,15 @@ static void forget_entry(void *data, const struct offsets_entry *entry)
     memcpy(p.topic_id, entry->topic_id, TOPIC_ID_SIZE);
     if (f->partitions != NULL && !partition_set_has(f->partitions, &p))
         return;
-    offsets_forget_one(f->group, entry, f->records);
+    f->complete = offsets_forget_one(f->group, entry, f->records);
 }
 
-void offsets_forget(const struct group_state *state, const char *group,
+bool offsets_forget(const struct group_state *state, const char *group,
                     const struct partition_set *partitions, struct group_records *records)
 {
-    struct forget f = {.group = group, .partitions = partitions, .records = records};
+    struct forget f = {.group = group, .partitions = partitions, .records = records, .complete = true};
     offsets_table_each(state->offsets, group, forget_entry, &f);
+    return f.complete;
 }
 
 uint32_t offsets_partition_for(const char *group, uint32_t partition_count)

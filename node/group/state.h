@@ -24,9 +24,10 @@ void coordinator_start(struct group_state *state, uint64_t term);
 void coordinator_stop(struct group_state *state);
 struct engine *coordinator_engine(struct coordinator *c);
 
-/* offsets.c: the removal of the group's offsets, of all or (not NULL) of these. */
-void offsets_forget(const struct group_state *state, const char *group,
+/* offsets.c: the removal of the group's offsets, of all or (not NULL) of these. A group may have more than
+ * fit into a batch. False: `records` has enough for one, and something is left out. */
+bool offsets_forget(const struct group_state *state, const char *group,
                     const struct partition_set *partitions, struct group_records *records);
-void offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records);
+bool offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records);
 
 #endif
