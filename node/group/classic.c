@@ -70,6 +70,12 @@ bool classic_node_has_room(const struct classic *c, size_t bytes)
     return *c->settings.node_bytes + bytes <= c->settings.node_bytes_max;
 }
 
+bool classic_table_has_room(const struct classic *c, size_t bytes)
+{
+    size_t max = c->settings.table_bytes_max;
+    return max == 0 || c->table->bytes + c->bytes_under_way + bytes <= max;
+}
+
 static void answer_all(struct classic_group *g, int16_t error)
 {
     QUEUE_FOREACH (node, &g->members) {
@@ -140,18 +146,27 @@ static int16_t check_assignments(const struct classic_group *g, const struct cla
     return classic_node_has_room(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }
 
+static void refuse_assignments(struct classic_group *g, int16_t error, uint64_t now_ms)
+{
+    classic_answer_syncs(g, error);
+    classic_rebalance(g, "the assignment is too large", now_ms);
+}
+
 static void take_assignments(struct classic_group *g, const struct classic_sync *sync, uint64_t now_ms)
 {
     int16_t error = check_assignments(g, sync);
     if (error != KAFKA_ERR_NONE) {
-        classic_answer_syncs(g, error);
-        classic_rebalance(g, "the assignment is too large", now_ms);
+        refuse_assignments(g, error, now_ms);
         return;
     }
     for (size_t i = 0; i < sync->assignment_count; i++) {
         struct classic_member *m = classic_group_member(g, sync->assignments[i].member_id);
         if (m != NULL)
             classic_member_assign(m, sync->assignments[i].assignment);
+    }
+    if (!classic_group_fits(g, now_ms)) {
+        refuse_assignments(g, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE, now_ms);
+        return;
     }
     struct classic_step *step = classic_step_create(g);
     step->assigns = true;
@@ -443,8 +458,10 @@ void classic_step_done(struct classic_step *step, int16_t error, uint64_t now_ms
 {
     struct classic *c = step->classic;
     struct classic_group *g = c != NULL ? classic_group_find(c, step->group) : NULL;
-    if (c != NULL)
+    if (c != NULL) {
         queue_remove(&step->node);
+        c->bytes_under_way -= step->added_bytes;
+    }
     if (g != NULL && step->assigns)
         assignment_done(g, step, error, now_ms);
     else if (g != NULL && step->replaced != NULL)

@@ -27,11 +27,12 @@ struct classic_step;
 struct classic_settings {
     uint32_t initial_delay_ms; /* that an empty group waits for more members */
     uint32_t session_min_ms, session_max_ms;
-    uint32_t members_max;  /* of one group */
-    uint32_t groups_max;   /* 0: no bound */
-    size_t bytes_max;      /* that the members of one group say of themselves and are assigned */
-    size_t node_bytes_max; /* that the members of all the node's groups take, */
-    size_t *node_bytes;    /* which are counted here */
+    uint32_t members_max;   /* of one group */
+    uint32_t groups_max;    /* 0: no bound */
+    size_t bytes_max;       /* that the members of one group say of themselves and are assigned */
+    size_t table_bytes_max; /* that the groups of one coordinator take in its table; 0: no bound */
+    size_t node_bytes_max;  /* that the members of all the node's groups take, */
+    size_t *node_bytes;     /* which are counted here */
 };
 
 struct classic_bytes {

@@ -231,6 +231,14 @@ static Flotilla__ClassicValue *describe(const struct classic_group *g, uint64_t 
     return copy;
 }
 
+bool classic_group_fits(const struct classic_group *g, uint64_t now_ms)
+{
+    Flotilla__ClassicValue *value = describe(g, now_ms);
+    size_t more = classic_table_growth(g->classic->table, g->name, value);
+    flotilla__classic_value__free_unpacked(value, NULL);
+    return more == 0 || classic_table_has_room(g->classic, more);
+}
+
 struct classic_step *classic_step_create(struct classic_group *g)
 {
     struct classic_step *step = memory_zalloc(sizeof(*step));
@@ -244,6 +252,8 @@ void classic_group_replicate(struct classic_group *g, struct classic_step *step,
 {
     struct classic *c = g->classic;
     step->value = describe(g, now_ms);
+    step->added_bytes = classic_table_growth(c->table, g->name, step->value);
+    c->bytes_under_way += step->added_bytes;
     queue_push(&c->steps, &step->node);
     c->effects->replicate(c->data, step);
 }

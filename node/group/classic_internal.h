@@ -70,7 +70,8 @@ struct classic_step {
     bool assigns; /* the leader's assignment of `generation` */
     int32_t generation;
     Flotilla__ClassicValue *value;
-    char *replaced; /* member whose join waits for this step, under its new id; or NULL */
+    size_t added_bytes; /* to the table */
+    char *replaced;     /* member whose join waits for this step, under its new id; or NULL */
     bool may_skip_assignment;
     char *old_leader;
 };
@@ -82,12 +83,14 @@ struct classic {
     void *data;
     struct classic_group *groups;
     struct queue steps;
+    size_t bytes_under_way; /* that they will add to the table */
     int64_t wall_offset_ms; /* to be added to the monotonic time */
 };
 
 /* ---- classic.c ---- */
 
 bool classic_node_has_room(const struct classic *c, size_t bytes);
+bool classic_table_has_room(const struct classic *c, size_t bytes);
 
 /* ---- classic_member.c ---- */
 
@@ -126,6 +129,8 @@ void classic_group_choose_protocol(struct classic_group *g);
 /* Whether each member, and the join, knows a common protocol. */
 bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join);
 
+/* Whether the table has room for the group's record as it stands now. */
+bool classic_group_fits(const struct classic_group *g, uint64_t now_ms);
 /* The group's record as it stands now. */
 void classic_group_replicate(struct classic_group *g, struct classic_step *step, uint64_t now_ms);
 struct classic_step *classic_step_create(struct classic_group *g);

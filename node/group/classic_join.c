@@ -211,26 +211,33 @@ static bool has_place(const struct joining *j)
            (join->instance_id != NULL && classic_group_instance(g, join->instance_id) != NULL);
 }
 
+/* Of a member's protocols the table keeps one, and that is looked at with the next assignment. Its client id
+ * is written without one when a static member is replaced. */
+static bool table_has_room(const struct joining *j, const struct classic_member *m)
+{
+    if (m == NULL)
+        return classic_table_has_room(j->classic, classic_join_size(j->join));
+    size_t now = strlen(j->join->client_id), before = strlen(m->client_id);
+    return now <= before || classic_table_has_room(j->classic, now - before);
+}
+
 /* Who says no more than before may always come back. */
 static int16_t check_room(const struct joining *j)
 {
     const struct classic_settings *settings = &j->classic->settings;
     const struct classic_group *g = j->group;
     const struct classic_join *join = j->join;
-    size_t now = classic_join_size(join), before = 0;
-    if (g != NULL) {
-        const struct classic_member *m = join->member_id[0] == '\0' && join->instance_id != NULL
-                                             ? classic_group_instance(g, join->instance_id)
-                                             : classic_group_member(g, join->member_id);
-        before = m != NULL ? m->said_bytes : 0;
-    }
+    const struct classic_member *m = NULL;
+    if (g != NULL)
+        m = join->member_id[0] == '\0' && join->instance_id != NULL
+                ? classic_group_instance(g, join->instance_id)
+                : classic_group_member(g, join->member_id);
+    size_t now = classic_join_size(join), before = m != NULL ? m->said_bytes : 0;
     size_t others = g != NULL ? classic_group_size(g) - before : 0;
-    if (now <= before)
-        return KAFKA_ERR_NONE;
-    if (others + now > settings->bytes_max)
+    if (now > before && others + now > settings->bytes_max)
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
-    return classic_node_has_room(j->classic, now - before) ? KAFKA_ERR_NONE
-                                                           : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    bool node_has_room = now <= before || classic_node_has_room(j->classic, now - before);
+    return node_has_room && table_has_room(j, m) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }
 
 static int16_t check(const struct joining *j)
@@ -262,7 +269,7 @@ void classic_join(struct classic *c, const struct classic_join *join, uint64_t n
     int16_t error = check(&j);
     if (error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
         c->effects->note(c->data, join->group, join->member_id,
-                         "no room for a member: those of this node's Kafka groups keep too much",
+                         "no room for a member: the Kafka groups of this node or partition keep too much",
                          j.group != NULL ? j.group->generation : 0,
                          j.group != NULL ? j.group->member_count : 0);
     if (error != KAFKA_ERR_NONE) {

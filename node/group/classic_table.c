@@ -11,8 +11,24 @@ static struct classic_entry *find(const struct classic_table *t, const char *gro
     return e;
 }
 
+/* At most, besides their texts. */
+enum { GROUP_BYTES = 48, MEMBER_BYTES = 48 };
+
+/* The same in every generation, whoever leads: each id counts as the leader's too. */
+static size_t entry_bytes(const char *group, const Flotilla__ClassicValue *value)
+{
+    size_t bytes = GROUP_BYTES + strlen(group) + strlen(value->protocol_type) + strlen(value->protocol);
+    for (size_t i = 0; i < value->n_members; i++) {
+        const Flotilla__ClassicMember *m = value->members[i];
+        bytes += MEMBER_BYTES + 2 * strlen(m->member_id) + strlen(m->instance_id) + strlen(m->client_id) +
+                 strlen(m->client_host) + m->subscription.len + m->assignment.len;
+    }
+    return bytes;
+}
+
 static void remove_entry(struct classic_table *t, struct classic_entry *e)
 {
+    t->bytes -= entry_bytes(e->group, e->value);
     HASH_DEL(t->entries, e);
     flotilla__classic_value__free_unpacked(e->value, NULL);
     free(e->group);
@@ -29,7 +45,9 @@ void classic_table_clear(struct classic_table *t)
 static void set(struct classic_table *t, const char *group, Flotilla__ClassicValue *value)
 {
     struct classic_entry *e = find(t, group);
+    t->bytes += entry_bytes(group, value);
     if (e != NULL) {
+        t->bytes -= entry_bytes(group, e->value);
         flotilla__classic_value__free_unpacked(e->value, NULL);
         e->value = value;
         return;
@@ -59,6 +77,14 @@ const Flotilla__ClassicValue *classic_table_find(const struct classic_table *t, 
 {
     const struct classic_entry *e = find(t, group);
     return e != NULL ? e->value : NULL;
+}
+
+size_t classic_table_growth(const struct classic_table *t, const char *group,
+                            const Flotilla__ClassicValue *value)
+{
+    const struct classic_entry *e = find(t, group);
+    size_t before = e != NULL ? entry_bytes(group, e->value) : 0, after = entry_bytes(group, value);
+    return after > before ? after - before : 0;
 }
 
 Flotilla__ClassicEntry **classic_table_pack(const struct classic_table *t, size_t *count)

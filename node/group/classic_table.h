@@ -17,6 +17,7 @@ struct classic_entry {
 /* All zero is an empty one. */
 struct classic_table {
     struct classic_entry *entries;
+    size_t bytes; /* that it takes in a snapshot, at most */
 };
 
 void classic_table_clear(struct classic_table *t);
@@ -24,6 +25,9 @@ void classic_table_clear(struct classic_table *t);
 int classic_table_apply(struct classic_table *t, const char *group, const void *value, size_t size);
 /* NULL: no such group. */
 const Flotilla__ClassicValue *classic_table_find(const struct classic_table *t, const char *group);
+/* What this value would add to the table's bytes; 0 when the group's takes as much already. */
+size_t classic_table_growth(const struct classic_table *t, const char *group,
+                            const Flotilla__ClassicValue *value);
 
 /* The snapshot: entries that reference the table, in no particular order. The array is the caller's to free.
  */

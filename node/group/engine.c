@@ -313,6 +313,7 @@ static void start_step(struct engine_group *g, const struct engine_topics *topic
     struct engine *e = g->engine;
     struct engine_step *step = engine_step_build(g, topics, time);
     g->step = step;
+    e->bytes_under_way += step->added_bytes;
     if (step->records.count > 0)
         e->effects.replicate(e->data, step);
     else
@@ -492,6 +493,7 @@ void engine_step_done(struct engine_step *step, int status, struct engine_time t
         return;
     }
     g->step = NULL;
+    g->engine->bytes_under_way -= step->added_bytes;
     if (status == 0) {
         finish(step, time);
     } else {

@@ -30,8 +30,9 @@ struct engine_settings {
     uint32_t session_timeout_ms; /* what a member gets that names none of its own */
     uint32_t grace_ms;
     uint32_t revocation_timeout_ms;
-    uint32_t members_max; /* of one group */
-    uint32_t groups_max;  /* 0: no bound */
+    uint32_t members_max;   /* of one group */
+    uint32_t groups_max;    /* 0: no bound */
+    size_t table_bytes_max; /* joins that add to the table are refused beyond it; 0: no bound */
 };
 
 struct engine_time {

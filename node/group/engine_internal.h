@@ -78,6 +78,7 @@ struct engine {
     void *data;
     struct engine_group *groups;
     struct queue due;
+    size_t bytes_under_way;    /* that steps will add to the table */
     uint64_t next_deadline_ms; /* no member can be dead before */
     uint64_t expected_ms;      /* when engine_run should be called again */
 };
@@ -90,6 +91,7 @@ struct engine_step {
     char **dead; /* ids, and why */
     const char **reasons;
     size_t dead_count;
+    size_t added_bytes; /* to the table, at most */
 };
 
 /* ---- engine.c ---- */
@@ -132,6 +134,7 @@ struct draft {
     struct draft_member *members;     /* in order of joining */
     size_t count, capacity;
     int64_t epoch; /* the new one */
+    size_t added_bytes;
     bool retarget;
 };
 

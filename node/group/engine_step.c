@@ -85,6 +85,11 @@ static void draft_remove(struct draft *d, struct draft_member *m)
     d->retarget = true;
 }
 
+static size_t growth(size_t before, size_t after)
+{
+    return after > before ? after - before : 0;
+}
+
 /* ---- events ---- */
 
 static void refuse(struct event *event, int status, const char *message)
@@ -107,6 +112,7 @@ static void describe(struct draft *d, struct draft_member *m, struct event *even
                      int64_t seen)
 {
     event->value->sequence = sequence;
+    d->added_bytes += growth(member_value_bytes(m->value), member_value_bytes(event->value));
     m->id = event->member_id;
     m->value = event->value;
     m->described = true;
@@ -157,16 +163,30 @@ static bool engine_is_full(const struct engine *e)
     return e->settings.groups_max != 0 && HASH_COUNT(e->table->groups) >= e->settings.groups_max;
 }
 
+/* Who says no more than the member whose place it has, or takes, may always come. */
+static bool has_room(const struct draft *d, const struct draft_member *place, const struct event *event)
+{
+    const struct engine *e = d->group->engine;
+    size_t more =
+        growth(member_value_bytes(place != NULL ? place->value : NULL), member_value_bytes(event->value));
+    return more == 0 || e->settings.table_bytes_max == 0 ||
+           e->table->bytes + e->bytes_under_way + d->added_bytes + more <= e->settings.table_bytes_max;
+}
+
 static void on_join(struct draft *d, struct event *event)
 {
     struct draft_member *m = draft_find(d, event->member_id);
     struct draft_member *same_instance = draft_find_instance(d, event->value->instance_id);
     if (event->mixed || other_protocol(d)) {
         refuse(event, ERR_MIXED_PROTOCOLS, NULL);
+    } else if (m == NULL && event->epoch > 0) {
+        refuse(event, ERR_UNKNOWN_MEMBER, NULL);
+    } else if (!has_room(d, m != NULL ? m : same_instance, event)) {
+        refuse(event, ERR_GROUP_FULL,
+               "the group's coordinator has no room for more members: stop consumers and delete groups that "
+               "nobody needs, or subscribe by pattern");
     } else if (m != NULL) {
         join_again(d, m, same_instance, event);
-    } else if (event->epoch > 0) {
-        refuse(event, ERR_UNKNOWN_MEMBER, NULL);
     } else if (same_instance != NULL) {
         take_place(d, same_instance, event);
     } else if (d->was == NULL && engine_is_full(d->group->engine)) {
@@ -177,7 +197,7 @@ static void on_join(struct draft *d, struct event *event)
         uint64_t sequence = next_sequence(d);
         event->change = MEMBER_JOINED;
         event->value->joined_epoch = d->epoch;
-        describe(d, draft_add(d, event->member_id, event->value), event, sequence, INT64_MAX);
+        describe(d, draft_add(d, event->member_id, NULL), event, sequence, INT64_MAX);
     }
 }
 
@@ -340,7 +360,7 @@ static bool write_removals(struct draft *d, struct group_records *records)
     return records->count > before;
 }
 
-static void write_group(const struct draft *d, bool moved, int64_t wall_ms, struct group_records *records)
+static void write_group(struct draft *d, bool moved, int64_t wall_ms, struct group_records *records)
 {
     const char *assignor = d->count > 0     ? d->members[0].value->assignor
                            : d->was != NULL ? d->was->assignor
@@ -355,9 +375,11 @@ static void write_group(const struct draft *d, bool moved, int64_t wall_ms, stru
     value.epoch = moved ? d->epoch : d->was != NULL ? d->was->epoch : 0;
     value.empty_since_ms = d->count > 0 ? 0 : was_empty ? d->was->empty_since_ms : wall_ms;
     group_records_add(records, &key, &value.base);
+    if (d->was == NULL)
+        d->added_bytes += group_name_bytes(d->group->name);
 }
 
-static void write_member(const struct draft *d, struct draft_member *m, struct group_records *records)
+static void write_member(struct draft *d, struct draft_member *m, struct group_records *records)
 {
     if (m->described) {
         Flotilla__GroupKey key = key_of(d, FLOTILLA__GROUP_RECORD__GROUP_RECORD_MEMBER, m->id);
@@ -373,6 +395,8 @@ static void write_member(const struct draft *d, struct draft_member *m, struct g
     member_share_pack(&m->share, &packed);
     group_records_add(records, &key, &packed.value.base);
     packed_share_close(&packed);
+    d->added_bytes +=
+        growth(m->was != NULL ? member_share_bytes(&m->was->share) : 0, member_share_bytes(&m->share));
 }
 
 static void write_records(struct draft *d, int64_t wall_ms, struct group_records *records)
@@ -417,6 +441,7 @@ struct engine_step *engine_step_build(struct engine_group *g, const struct engin
         reconcile(&d);
         write_records(&d, time.wall_ms, &step->records);
     }
+    step->added_bytes = d.added_bytes;
     g->retarget = false;
     draft_end(&d);
     return step;

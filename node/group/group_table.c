@@ -18,10 +18,37 @@ static bool member_share_is_settled(const struct member_share *s)
     return s->revoking.count == 0 && partition_set_equal(&s->assigned, &s->target);
 }
 
+/* ---- bytes ---- */
+
+/* At most, besides the texts that are counted. A member's are for its id, client id, host and numbers. */
+enum { GROUP_BYTES = 64, MEMBER_BYTES = 512, TOPIC_NAME_BYTES = 3 };
+
+size_t group_name_bytes(const char *name)
+{
+    return GROUP_BYTES + strlen(name);
+}
+
+size_t member_value_bytes(const Flotilla__MemberValue *value)
+{
+    if (value == NULL)
+        return 0;
+    size_t bytes = MEMBER_BYTES + strlen(value->instance_id) + strlen(value->rack) + strlen(value->pattern);
+    for (size_t i = 0; i < value->n_topics; i++)
+        bytes += TOPIC_NAME_BYTES + strlen(value->topics[i]);
+    return bytes;
+}
+
+size_t member_share_bytes(const struct member_share *s)
+{
+    return partition_set_bytes(&s->assigned) + partition_set_bytes(&s->revoking) +
+           partition_set_bytes(&s->target);
+}
+
 /* ---- groups and members ---- */
 
-static void member_free(struct consumer_group *g, struct consumer_member *m)
+static void member_free(struct group_table *t, struct consumer_group *g, struct consumer_member *m)
 {
+    t->bytes -= member_value_bytes(m->value) + member_share_bytes(&m->share);
     HASH_DEL(g->members, m);
     if (m->value != NULL)
         flotilla__member_value__free_unpacked(m->value, NULL);
@@ -34,8 +61,9 @@ static void group_free(struct group_table *t, struct consumer_group *g)
 {
     struct consumer_member *m, *next;
     HASH_ITER (hh, g->members, m, next) {
-        member_free(g, m);
+        member_free(t, g, m);
     }
+    t->bytes -= group_name_bytes(g->name);
     HASH_DEL(t->groups, g);
     free(g->protocol);
     free(g->assignor);
@@ -68,6 +96,7 @@ static struct consumer_group *find_or_create(struct group_table *t, const char *
     g->protocol = memory_strdup("");
     g->assignor = memory_strdup("");
     HASH_ADD_KEYPTR(hh, t->groups, g->name, strlen(g->name), g);
+    t->bytes += group_name_bytes(name);
     return g;
 }
 
@@ -125,12 +154,23 @@ static int share_unpack(const Flotilla__AssignmentValue *value, struct member_sh
     return ERR_CORRUPT;
 }
 
-static int member_set_share(struct consumer_member *m, const Flotilla__AssignmentValue *value)
+/* Takes over the value. */
+static void member_set_value(struct group_table *t, struct consumer_member *m, Flotilla__MemberValue *value)
+{
+    t->bytes = t->bytes - member_value_bytes(m->value) + member_value_bytes(value);
+    if (m->value != NULL)
+        flotilla__member_value__free_unpacked(m->value, NULL);
+    m->value = value;
+}
+
+static int member_set_share(struct group_table *t, struct consumer_member *m,
+                            const Flotilla__AssignmentValue *value)
 {
     struct member_share share;
     int status = share_unpack(value, &share);
     if (status != 0)
         return status;
+    t->bytes = t->bytes - member_share_bytes(&m->share) + member_share_bytes(&share);
     member_share_close(&m->share);
     m->share = share;
     return 0;
@@ -160,9 +200,7 @@ static int apply_member(struct group_table *t, const Flotilla__GroupKey *key, co
     if (value == NULL)
         return ERR_CORRUPT;
     struct consumer_member *m = member_find_or_create(find_or_create(t, key->group), key->member_id);
-    if (m->value != NULL)
-        flotilla__member_value__free_unpacked(m->value, NULL);
-    m->value = value;
+    member_set_value(t, m, value);
     return 0;
 }
 
@@ -176,7 +214,7 @@ static int apply_assignment(struct group_table *t, const Flotilla__GroupKey *key
     Flotilla__AssignmentValue *value = flotilla__assignment_value__unpack(NULL, size, data);
     if (value == NULL)
         return ERR_CORRUPT;
-    int status = member_set_share(m, value);
+    int status = member_set_share(t, m, value);
     flotilla__assignment_value__free_unpacked(value, NULL);
     return status;
 }
@@ -186,7 +224,7 @@ static int remove_member(struct group_table *t, const Flotilla__GroupKey *key)
     struct consumer_group *g = group_table_find(t, key->group);
     struct consumer_member *m = g != NULL ? consumer_group_member(g, key->member_id) : NULL;
     if (m != NULL)
-        member_free(g, m);
+        member_free(t, g, m);
     return 0;
 }
 
@@ -305,16 +343,16 @@ void packed_groups_close(struct packed_groups *p)
 }
 
 /* Takes the description out of the entry. */
-static int unpack_member(struct consumer_group *g, Flotilla__MemberEntry *entry)
+static int unpack_member(struct group_table *t, struct consumer_group *g, Flotilla__MemberEntry *entry)
 {
     if (!name_fits(entry->member_id, GROUP_MEMBER_ID_MAX) || entry->value == NULL)
         return ERR_CORRUPT;
     struct consumer_member *m = member_find_or_create(g, entry->member_id);
     if (m->value != NULL)
         return ERR_CORRUPT; /* twice */
-    m->value = entry->value;
+    member_set_value(t, m, entry->value);
     entry->value = NULL;
-    return entry->assignment != NULL ? member_set_share(m, entry->assignment) : 0;
+    return entry->assignment != NULL ? member_set_share(t, m, entry->assignment) : 0;
 }
 
 static int unpack_group(struct group_table *t, const Flotilla__GroupEntry *entry)
@@ -325,7 +363,7 @@ static int unpack_group(struct group_table *t, const Flotilla__GroupEntry *entry
     group_set(g, entry->value);
     int status = 0;
     for (size_t i = 0; i < entry->n_members && status == 0; i++)
-        status = unpack_member(g, entry->members[i]);
+        status = unpack_member(t, g, entry->members[i]);
     return status;
 }
 

@@ -50,7 +50,13 @@ struct consumer_group {
 
 struct group_table {
     struct consumer_group *groups; /* by name */
+    size_t bytes;                  /* that it takes in a snapshot, at most */
 };
+
+/* What these add to a table's bytes. */
+size_t group_name_bytes(const char *name);
+size_t member_value_bytes(const Flotilla__MemberValue *value); /* the same wherever it connects from */
+size_t member_share_bytes(const struct member_share *s);
 
 void group_table_clear(struct group_table *t);
 /* Members whose description has not come (or is damaged) are not there. */

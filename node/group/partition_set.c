@@ -154,6 +154,12 @@ static size_t count_topics(const struct partition_set *s)
     return topics;
 }
 
+size_t partition_set_bytes(const struct partition_set *s)
+{
+    enum { TOPIC_BYTES = TOPIC_ID_SIZE + 10, PARTITION_BYTES = 3 };
+    return count_topics(s) * TOPIC_BYTES + s->count * PARTITION_BYTES;
+}
+
 void partition_set_pack(const struct partition_set *s, struct packed_partitions *out)
 {
     size_t topics = count_topics(s);

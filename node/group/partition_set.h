@@ -48,5 +48,7 @@ struct packed_partitions {
 };
 void partition_set_pack(const struct partition_set *s, struct packed_partitions *out);
 void packed_partitions_close(struct packed_partitions *p);
+/* What it takes as a field of a message, at most. */
+size_t partition_set_bytes(const struct partition_set *s);
 
 #endif

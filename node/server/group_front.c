@@ -7,6 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* In one partition of __consumer_offsets. With its 32 MiB of offsets they stay below the 48 MiB of state that
+ * a replica which is behind can be sent. */
+enum { NATIVE_TABLE_BYTES_MAX = 8 * 1024 * 1024, CLASSIC_TABLE_BYTES_MAX = 6 * 1024 * 1024 };
+
 /* Of members that speak the Kafka protocol. */
 enum {
     CLASSIC_SESSION_MIN_MS = 6000,
@@ -117,7 +121,8 @@ struct group_front *group_front_create(struct server *s)
                    .grace_ms = (uint32_t)c->group_grace_ms,
                    .revocation_timeout_ms = (uint32_t)c->group_revocation_timeout_ms,
                    .members_max = c->group_max_members,
-                   .groups_max = c->max_groups},
+                   .groups_max = c->max_groups,
+                   .table_bytes_max = NATIVE_TABLE_BYTES_MAX},
         .offsets_retention_ms = c->offsets_retention_ms,
         .expiry_check_ms = c->retention_check_ms,
         .topics = topics,
@@ -130,6 +135,7 @@ struct group_front *group_front_create(struct server *s)
                                  .members_max = c->group_max_members,
                                  .groups_max = c->max_groups,
                                  .bytes_max = CLASSIC_BYTES_MAX,
+                                 .table_bytes_max = CLASSIC_TABLE_BYTES_MAX,
                                  .node_bytes_max = CLASSIC_NODE_BYTES_MAX},
                     .joined = kafka_answer_join,
                     .synced = kafka_answer_sync},

@@ -96,6 +96,7 @@ int classic_tear_down(void **state)
     stop_coordinator(w);
     classic_table_clear(&w->table);
     assert_int_equal(w->node_bytes, 0);
+    assert_int_equal(w->table.bytes, 0);
     free(w);
     return 0;
 }

@@ -120,6 +120,7 @@ void world_close(struct world *w)
         partition_set_close(&c->reading);
     }
     group_table_clear(&w->table);
+    assert_int_equal(w->table.bytes, 0);
 }
 
 void world_add_topic(struct world *w, const char *name, uint32_t partitions)

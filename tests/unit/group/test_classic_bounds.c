@@ -89,6 +89,56 @@ static void all_groups_of_a_node_keep_so_much(void **state)
                      KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
+static void bound_table(struct classic_world *w, size_t bytes)
+{
+    w->settings.table_bytes_max = bytes;
+    fail_over(w);
+}
+
+/* The leader asks for a new generation, and gives itself `assignment`. */
+static int16_t assign_again(struct classic_world *w, const char *id, const char *assignment)
+{
+    struct call *joined = join(w, id);
+    assert_true(joined->answered);
+    assert_int_equal(joined->error, KAFKA_ERR_NONE);
+    struct call *synced = sync_with(w, id, joined->generation, id, assignment);
+    commit_steps(w);
+    assert_true(synced->answered);
+    return synced->error;
+}
+
+static void a_full_table_takes_only_what_does_not_grow(void **state)
+{
+    struct classic_world *w = *state;
+    struct call *one = join(w, "");
+    pass(w, DELAY_MS);
+    sync_with(w, one->member_id, 1, one->member_id, "all");
+    commit_steps(w);
+    bound_table(w, 1);
+    assert_int_equal(join_as(w, (struct who){.group = "other"})->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(assign_again(w, one->member_id, "any"), KAFKA_ERR_NONE);
+    assert_int_equal(assign_again(w, one->member_id, "all and more"), KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(assign_again(w, one->member_id, "all"), KAFKA_ERR_NONE);
+}
+
+static void assignments_take_room_from_when_they_are_under_way(void **state)
+{
+    struct classic_world *w = *state;
+    char much[BYTES_MAX / 2] = "", more[BYTES_MAX / 4] = "";
+    memset(much, 'm', sizeof(much) - 1);
+    memset(more, 'm', sizeof(more) - 1);
+    const struct who other = {.group = "other", .metadata = more};
+    bound_table(w, BYTES_MAX);
+    struct call *one = join(w, "");
+    pass(w, DELAY_MS);
+    sync_with(w, one->member_id, 1, one->member_id, much);
+    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    commit_steps(w);
+    assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    assert_int_equal(assign_again(w, one->member_id, "less"), KAFKA_ERR_NONE);
+    assert_false(join_as(w, other)->answered);
+}
+
 static void an_assignment_that_is_too_large_is_none(void **state)
 {
     struct classic_world *w = *state;
@@ -204,6 +254,8 @@ int main(void)
         TEST(a_full_group_has_room_for_who_has_a_place),
         TEST(a_group_keeps_so_much_of_what_members_say),
         TEST(all_groups_of_a_node_keep_so_much),
+        TEST(a_full_table_takes_only_what_does_not_grow),
+        TEST(assignments_take_room_from_when_they_are_under_way),
         TEST(an_assignment_that_is_too_large_is_none),
         TEST(a_member_knows_so_many_protocols),
         TEST(a_coordinator_has_room_for_so_many_groups),

@@ -130,6 +130,87 @@ static void one_group_too_many_is_refused(void **state)
     assert_int_equal(join_group(w, 2, "another")->status, ERR_INVALID_GROUP);
 }
 
+/* ---- bytes ---- */
+
+enum { ROOM_FOR_ONE = 1000 };
+
+static void bound_table(struct world *w, size_t bytes)
+{
+    w->settings.table_bytes_max = bytes;
+    world_fail_over(w, 0);
+}
+
+static int join_status(struct world *w, struct client *c)
+{
+    client_join(c);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    return w->last_answer;
+}
+
+/* In one step, and in the steps of two groups of which none is in the table yet. */
+static void joins_under_way_take_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, ROOM_FOR_ONE);
+    for (unsigned i = 0; i < 3; i++) {
+        struct client *c = world_client(w, i, i < 2 ? GROUP : "another");
+        client_subscribe(c, "orders");
+        client_join(c);
+    }
+    w->time.now_ms += 10;
+    world_run(w);
+    while (w->step_count > 0)
+        world_commit(w, 0);
+    assert_non_null(world_member(w, &w->clients[0]));
+    assert_null(world_member(w, &w->clients[1]));
+    assert_null(world_member(w, &w->clients[2]));
+}
+
+static void who_leaves_or_fails_to_join_makes_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, ROOM_FOR_ONE);
+    join_one(w, 0);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, ERR_OVERLOADED);
+    assert_int_equal(join_group(w, 1, GROUP)->status, 0);
+    assert_int_equal(join_group(w, 2, GROUP)->status, ERR_GROUP_FULL);
+    client_leave(&w->clients[1]);
+    world_run(w);
+    world_commit(w, 0);
+    assert_int_equal(join_group(w, 3, GROUP)->status, 0);
+}
+
+static void assigned_partitions_take_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, 4 * ROOM_FOR_ONE);
+    world_add_topic(w, "wide", 2000);
+    struct client *c = world_client(w, 0, GROUP);
+    client_subscribe(c, "wide");
+    assert_int_equal(join_status(w, c), 0);
+    assert_int_equal(join_group(w, 1, "another")->status, ERR_GROUP_FULL);
+}
+
+static void a_full_table_takes_who_says_no_more_than_before(void **state)
+{
+    struct world *w = *state;
+    struct client *c = world_client(w, 0, GROUP), *successor = world_client(w, 1, GROUP);
+    c->instance_id = successor->instance_id = "till-1";
+    client_subscribe(c, "orders");
+    client_subscribe(successor, "orders");
+    assert_int_equal(join_status(w, c), 0);
+    bound_table(w, 1);
+    assert_int_equal(join_status(w, c), 0);
+    assert_int_equal(join_status(w, successor), 0);
+    client_subscribe(successor, "more");
+    assert_int_equal(join_status(w, successor), ERR_GROUP_FULL);
+    assert_non_null(world_member(w, successor));
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
 
 int main(void)
@@ -141,6 +222,10 @@ int main(void)
         TEST(strangers_are_refused),
         TEST(a_full_group_takes_nobody),
         TEST(one_group_too_many_is_refused),
+        TEST(joins_under_way_take_room),
+        TEST(who_leaves_or_fails_to_join_makes_room),
+        TEST(assigned_partitions_take_room),
+        TEST(a_full_table_takes_who_says_no_more_than_before),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

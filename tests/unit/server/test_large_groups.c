@@ -118,6 +118,52 @@ static void most_offsets_of_a_large_group_are_deleted(void **state)
     flotilla__fetch_offsets_response__free_unpacked(left, NULL);
 }
 
+static uint64_t begin_deletion(void)
+{
+    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
+    request.group = group;
+    return client_send(&client, FRAME_DELETE_GROUP, &request.base, NULL, 0);
+}
+
+static void a_member_that_joins_ends_a_deletion(void **state)
+{
+    (void)state;
+    char *topic = (char *)(uintptr_t) "orders";
+    Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    join.group = group;
+    join.member_id = (char *)(uintptr_t) "late";
+    join.topics = &topic;
+    join.n_topics = 1;
+    commit_all();
+    uint64_t deletion = begin_deletion();
+    assert_int_equal(client_call_status(&client, FRAME_JOIN_GROUP, &join.base), 0);
+    struct received *r = client_wait(&client, deletion);
+    Flotilla__PingResponse *answer = received_unpack(r, &flotilla__ping_response__descriptor);
+    assert_int_equal(answer->status->error, ERR_GROUP_NOT_EMPTY);
+    flotilla__ping_response__free_unpacked(answer, NULL);
+    received_free(r);
+}
+
+static bool is_deleted(void *data)
+{
+    (void)data;
+    return delete_offsets(0) == 0;
+}
+
+static void a_deletion_that_is_cut_short_can_be_repeated(void **state)
+{
+    (void)state;
+    commit_all();
+    begin_deletion();
+    client_ping(&client);
+    fleet_stop_node(&fleet, 0, false);
+    client_close(&client);
+    fleet_start_node(&fleet, 0);
+    fleet_connect(&fleet, 0, &client);
+    run_until(fleet.env, is_deleted, NULL, WAIT_MS);
+    assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
+}
+
 static bool no_group_is_left(void *data)
 {
     (void)data;
@@ -137,6 +183,42 @@ static void a_large_group_expires(void **state)
     run_until(fleet.env, no_group_is_left, NULL, RETENTION_MS + WAIT_MS);
 }
 
+/* ---- members ---- */
+
+enum {
+    NAMES = 250,
+    MEMBER_BYTES = NAMES * TOPIC_NAME_MAX,
+    MEMBERS = 160,
+    MEMBERS_BYTES_MAX = 8 * 1024 * 1024
+};
+
+static int join_with_long_names(unsigned number)
+{
+    char id[16], name[TOPIC_NAME_MAX + 1] = "", *names[NAMES];
+    snprintf(id, sizeof(id), "m-%u", number);
+    memset(name, 't', TOPIC_NAME_MAX);
+    for (unsigned i = 0; i < NAMES; i++)
+        names[i] = name;
+    Flotilla__JoinGroupRequest request = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    request.group = request.member_id = id;
+    request.topics = names;
+    request.n_topics = NAMES;
+    request.session_timeout_ms = 60 * 60 * 1000;
+    return client_call_status(&client, FRAME_JOIN_GROUP, &request.base);
+}
+
+static void members_have_so_much_room(void **state)
+{
+    (void)state;
+    unsigned admitted = 0;
+    while (admitted < MEMBERS && join_with_long_names(admitted) == 0)
+        admitted++;
+    assert_in_range(admitted * MEMBER_BYTES, MEMBERS_BYTES_MAX / 10 * 9, MEMBERS_BYTES_MAX);
+    assert_int_equal(join_with_long_names(admitted), ERR_GROUP_FULL);
+    assert_non_null(strstr(client.message, "no room"));
+    assert_int_equal(join_with_long_names(0), 0);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -144,7 +226,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_large_group_is_deleted),
         TEST(most_offsets_of_a_large_group_are_deleted),
+        TEST(a_member_that_joins_ends_a_deletion),
+        TEST(a_deletion_that_is_cut_short_can_be_repeated),
         TEST(a_large_group_expires),
+        TEST(members_have_so_much_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
