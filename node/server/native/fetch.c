@@ -13,6 +13,7 @@ enum {
 struct fetch_call {
     struct request *request;
     uint64_t group_id;
+    size_t max_bytes;
     struct fetch_req fetch;
     bool done;
 };
@@ -29,11 +30,22 @@ static void respond_fetched(struct request *r, struct fetch_req *req)
     request_respond_payload(r, &response.base, req->read.slices, req->read.n);
 }
 
+/* A first batch comes whole, and the request was not charged for that. */
+static int check_excess(const struct fetch_call *call, struct fetch_req *req)
+{
+    int status = req->read.size > call->max_bytes ? request_check_output(call->request) : 0;
+    for (unsigned i = 0; status != 0 && i < req->read.n; i++)
+        slice_unref(&req->read.slices[i]);
+    return status;
+}
+
 static void on_fetched(struct fetch_req *req, int status)
 {
     struct fetch_call *call = req->data;
     struct request *r = call->request;
     call->done = true;
+    if (status == 0)
+        status = check_excess(call, req);
     if (status == 0)
         respond_fetched(r, req);
     else
@@ -78,6 +90,7 @@ void native_fetch(struct request *r, const ProtobufCMessage *message)
     struct fetch_call *call = request_state(r, sizeof(*call));
     call->request = r;
     call->group_id = partition_group_id(partition);
+    call->max_bytes = max_bytes;
     call->fetch.data = call;
     r->cancel = on_gone;
     charge_answer(r, max_bytes);

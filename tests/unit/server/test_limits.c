@@ -177,6 +177,21 @@ static void described_groups_do_not_pile_up(void **state)
     assert_answers_do_not_pile_up(*state, FRAME_DESCRIBE_GROUP, &request.base);
 }
 
+/* A batch is sent whole, however little was asked for. */
+static void batches_larger_than_asked_for_do_not_pile_up(void **state)
+{
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(*state, 0, &c);
+    create_topic(&c, "large", 1, 1, id);
+    assert_int_equal(produce(&c, id, 0, "b", 40000, -1, NULL), 0);
+    client_close(&c);
+    Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.max_bytes = 1;
+    assert_answers_do_not_pile_up(*state, FRAME_FETCH, &request.base);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +200,7 @@ int main(void)
         cmocka_unit_test(who_does_not_read_is_waited_for),
         cmocka_unit_test(fetched_offsets_do_not_pile_up),
         cmocka_unit_test(described_groups_do_not_pile_up),
+        cmocka_unit_test(batches_larger_than_asked_for_do_not_pile_up),
     };
     return cmocka_run_group_tests(tests, set_up, fleet_tear_down);
 }
