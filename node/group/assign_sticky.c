@@ -20,8 +20,7 @@ struct sticky {
     uint32_t subscriber_count;
     uint32_t *quota;   /* by member, of those who own some */
     uint64_t *by_load; /* loads and members, to be sorted */
-    bool *tried;       /* by member: levelling */
-    bool *settled;
+    bool *settled;     /* by member: levelling */
 };
 
 static uint32_t *held(const struct sticky *s, uint32_t member, uint32_t topic)
@@ -224,45 +223,39 @@ static uint32_t choose(const struct sticky *s, uint32_t topic, uint32_t from, ui
     return chosen;
 }
 
-static bool move_one(struct sticky *s, uint32_t from, uint32_t to)
+/* A topic of which `from` has more than its subscriber `to`. False: there is none. */
+static bool find_surplus(struct sticky *s, uint32_t from, uint32_t to, uint32_t *topic)
 {
     const struct assign_member *m = &s->problem->members[to];
     uint32_t *least = &s->least[from];
     while (*least < s->problem->topic_count && *held(s, from, *least) == 0)
         (*least)++;
     for (size_t i = position_of(m, *least); i < m->topic_count; i++) {
-        uint32_t topic = m->topics[i];
-        if (*held(s, from, topic) <= *held(s, to, topic))
-            continue;
-        uint32_t partition = choose(s, topic, from, to);
-        take(s, topic, partition);
-        give(s, topic, partition, to);
-        return true;
+        if (*held(s, from, m->topics[i]) > *held(s, to, m->topics[i])) {
+            *topic = m->topics[i];
+            return true;
+        }
     }
     return false;
 }
 
-/* The most loaded member that has not been tried and has two more than `to`. */
-static int32_t most_loaded(const struct sticky *s, uint32_t to)
-{
-    int32_t best = ASSIGN_NOBODY;
-    for (uint32_t m = 0; m < s->problem->member_count; m++)
-        if (!s->tried[m] && s->load[m] >= s->load[to] + 2 &&
-            (best == ASSIGN_NOBODY || s->load[m] > s->load[best]))
-            best = (int32_t)m;
-    return best;
-}
-
+/* Of those who have two more than `to`, and something for it, the most loaded gives it one. */
 static bool relieve(struct sticky *s, uint32_t to)
 {
-    int32_t from;
-    memset(s->tried, 0, s->problem->member_count * sizeof(s->tried[0]));
-    while ((from = most_loaded(s, to)) != ASSIGN_NOBODY) {
-        if (move_one(s, (uint32_t)from, to))
-            return true;
-        s->tried[from] = true;
+    int32_t from = ASSIGN_NOBODY;
+    uint32_t topic = 0, to_beat = s->load[to] + 1;
+    for (uint32_t m = 0; m < s->problem->member_count; m++) {
+        if (s->load[m] > to_beat && find_surplus(s, m, to, &topic)) {
+            from = (int32_t)m;
+            to_beat = s->load[m];
+        }
     }
-    return false;
+    if (from == ASSIGN_NOBODY)
+        return false;
+    uint32_t partition = choose(s, topic, (uint32_t)from, to);
+    take(s, topic, partition);
+    give(s, topic, partition, to);
+    return true;
 }
 
 /* The least loaded member that could still be relieved of being so. */
@@ -309,7 +302,6 @@ void assign_sticky(struct assign_problem *p)
         .subscribers = memory_alloc(members * sizeof(uint32_t)),
         .quota = memory_zalloc(members * sizeof(uint32_t)),
         .by_load = memory_alloc(members * sizeof(uint64_t)),
-        .tried = memory_zalloc(members * sizeof(bool)),
         .settled = memory_zalloc(members * sizeof(bool)),
     };
     bool racks = has_racks(p);
@@ -324,6 +316,5 @@ void assign_sticky(struct assign_problem *p)
     free(s.subscribers);
     free(s.quota);
     free(s.by_load);
-    free(s.tried);
     free(s.settled);
 }

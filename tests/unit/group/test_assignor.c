@@ -12,13 +12,13 @@
 
 #include <cmocka.h>
 
-enum { MEMBERS = 120, TOPICS = 1000, PARTITIONS = 4000 };
+enum { MEMBERS = 120, CROWD = 3000, TOPICS = 1000, PARTITIONS = 4000 };
 
 struct group {
     struct assign_topic topics[TOPICS];
-    struct assign_member members[MEMBERS];
-    uint32_t subscriptions[MEMBERS][TOPICS];
-    char names[MEMBERS][16];
+    struct assign_member members[CROWD];
+    uint32_t subscriptions[CROWD][TOPICS];
+    char names[CROWD][16];
     int32_t owner[PARTITIONS];
     struct assign_problem problem;
 };
@@ -275,6 +275,25 @@ static void test_takes_little_processor_time(void **state)
     }
 }
 
+/* Half of them could use more, and none of the others has anything for them. Seconds when each is asked in a
+ * search of its own. */
+static void test_members_who_can_get_nothing_cost_little(void **state)
+{
+    (void)state;
+    const uint32_t counts[] = {CROWD, 1};
+    struct group *g = group_create(2, counts);
+    for (uint32_t i = 0; i < CROWD; i++) {
+        add_member(g, "");
+        g->subscriptions[i][0] = i % 2;
+        g->members[i].topic_count = 1;
+    }
+    double ms = measure(g);
+    printf("%.2f ms\n", ms);
+    assert_int_equal(load_of(g, 0, &g->topics[0]), 2);
+    assert_true(ms < 2000);
+    free(g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -286,6 +305,7 @@ int main(void)
         cmocka_unit_test(test_round_robin),
         cmocka_unit_test(test_names),
         cmocka_unit_test(test_takes_little_processor_time),
+        cmocka_unit_test(test_members_who_can_get_nothing_cost_little),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
