@@ -54,8 +54,8 @@ struct consensus_options {
     uint64_t entry_memory_bytes;       /* per group: entries that the core keeps in memory, default 8 MiB */
     uint64_t entry_memory_total_bytes; /* likewise, of all groups; default 256 MiB */
     uint64_t inflight_bytes;           /* per group: proposed and not yet committed, default 32 MiB */
-    uint64_t link_queue_bytes; /* per peer: bytes waiting for the socket before messages are dropped, default
-                                  64 MiB */
+    uint64_t link_queue_bytes; /* per peer: once so many wait for the socket, messages are dropped; the last
+                                  one may go beyond. Default 64 MiB */
     uint64_t catchup_bytes_per_s; /* of all catch-ups of this node together, default 100 MiB/s */
     uint32_t max_batch_bytes;     /* largest entry accepted from a peer */
     unsigned guards;              /* GUARD_ALL, except in the simulator */

@@ -380,11 +380,12 @@ static void reserve_slices(struct peer *p, unsigned n)
     p->slices = memory_realloc(p->slices, p->capacity * sizeof *p->slices);
 }
 
-/* Who leads is told once: it is never dropped for want of room. */
-static int send_error(struct peer *p, uint16_t type, size_t size)
+/* While there is any room, a frame of any size goes: else the largest would never, and large ones not on a
+ * busy link. Who leads is told once: it is never dropped for want of room. */
+static int send_error(struct peer *p, uint16_t type)
 {
     bool greeting = type == FRAME_PEER_HELLO && p->state == PEER_GREETING;
-    bool is_full = p->queued_bytes + size > p->consensus->options.link_queue_bytes;
+    bool is_full = p->queued_bytes >= p->consensus->options.link_queue_bytes;
     if (p->blocked || (p->state != PEER_UP && !greeting))
         return ERR_CLOSED;
     return is_full && type != FRAME_PEER_LEADERS ? ERR_OVERLOADED : 0;
@@ -406,7 +407,7 @@ static unsigned char *add_frame(struct peer *p, const struct frame_head *head, c
     for (unsigned i = 0; i < n; i++)
         payload_size += payload[i].size;
     size_t size = FRAME_HEAD_SIZE + head->header_length + payload_size;
-    if (send_error(p, head->type, size) != 0) {
+    if (send_error(p, head->type) != 0) {
         drop_payload(payload, n);
         p->consensus->counts.messages_dropped +=
             head->type == FRAME_PEER_RAFT || head->type == FRAME_PEER_BEATS;
@@ -467,7 +468,7 @@ int peer_send_beat(struct peer *p, const void *beat, size_t size)
         p->beats_size = rv == 0 ? size : 0;
         return rv;
     }
-    int rv = send_error(p, FRAME_PEER_BEATS, size);
+    int rv = send_error(p, FRAME_PEER_BEATS);
     if (rv != 0) {
         p->consensus->counts.messages_dropped++;
         return rv;

@@ -25,7 +25,7 @@ static void test_a_full_link_tells_it_too(void **state)
 {
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
-    leader->options.link_queue_bytes = 1;
+    leader->options.link_queue_bytes = 0;
     leaders_announce(leader, ELSEWHERE, 1, 5);
     sim_run_for(simulated.sim, 100ull * MS);
     for (unsigned i = 1; i < NODES; i++)
