@@ -233,6 +233,13 @@ int env_free_space(struct env *env, const char *path, uint64_t *bytes)
     return env->ops->free_space(env, path, bytes);
 }
 
+/* ---- memory ---- */
+
+uint64_t env_memory_bytes(struct env *env)
+{
+    return env->ops->memory_bytes(env);
+}
+
 /* ---- streams ---- */
 
 int env_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,

@@ -146,6 +146,11 @@ int env_dir_remove(struct env *env, const char *path); /* a directory with its f
 /* Free bytes of the file system that holds `path`. */
 int env_free_space(struct env *env, const char *path, uint64_t *bytes);
 
+/* ---- memory ---- */
+
+/* Of the machine, or what the process's control group may use of it. 0: not known. */
+uint64_t env_memory_bytes(struct env *env);
+
 /* ---- streams ---- */
 
 struct env_stream;

@@ -268,12 +268,20 @@ static void destroy(struct env *env)
     free(e);
 }
 
+static uint64_t memory_bytes(struct env *env)
+{
+    (void)env;
+    uint64_t total = uv_get_total_memory(), allowed = uv_get_constrained_memory();
+    return allowed != 0 && allowed < total ? allowed : total;
+}
+
 static const struct env_ops ops = {
     .now_ns = now_ns,
     .clock_ns = clock_ns,
     .wall_ms = wall_ms,
     .random = random_number,
     .random_bytes = random_bytes,
+    .memory_bytes = memory_bytes,
     .work = work,
     .post = post,
     .file_open = posix_file_open,

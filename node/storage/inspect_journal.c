@@ -1,5 +1,6 @@
 #include "node/base/memory.h"
 #include "node/storage/inspect_internal.h"
+#include "node/storage/journal.h"
 #include "node/storage/journal_format.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -162,7 +163,7 @@ static void show_journal(struct inspect *in, const struct journal_file *f, const
 
 static int read_journal(struct inspect *in, struct journal_file *f)
 {
-    int status = segment_read_file(in->env, f->path, 1 << 30, &f->content);
+    int status = segment_read_file(in->env, f->path, journal_read_max(in->env), &f->content);
     return status != 0 && status != ERR_NOT_FOUND ? inspect_failed(in, status, f->path) : status;
 }
 

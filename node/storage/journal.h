@@ -32,6 +32,8 @@ struct journal_options {
  * message that names the position and says what to do). */
 int journal_open(const struct journal_options *options, struct journal **journal, char *message,
                  size_t message_size);
+/* The largest file that is read, by the memory there is; a larger one is ERR_TOO_LARGE. */
+size_t journal_read_max(struct env *env);
 /* Waits for a running sync, then calls `closed`. */
 void journal_close(struct journal *j, void (*closed)(void *data), void *data);
 

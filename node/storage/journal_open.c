@@ -8,7 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { JOURNAL_READ_MAX = 1 << 30 };
+enum {
+    MIB = 1 << 20,
+    ALWAYS_READ_BYTES = 1 << 30,
+    /* A start holds both copies, and the state made of one. A rewrite takes more than that, so a journal that
+     * a machine has written is not too large for it. */
+    MEMORY_PER_BYTE = JOURNAL_COPIES + 1,
+};
 
 /* ---- new files ---- */
 
@@ -71,6 +77,13 @@ static int journal_create_files(struct journal *j)
 
 /* ---- reading ---- */
 
+size_t journal_read_max(struct env *env)
+{
+    uint64_t fits = env_memory_bytes(env) / MEMORY_PER_BYTE;
+
+    return fits > ALWAYS_READ_BYTES ? (size_t)fits : ALWAYS_READ_BYTES;
+}
+
 /* What a copy holds. */
 struct found {
     struct journal_copy *copy;
@@ -80,7 +93,7 @@ struct found {
     uint64_t next_round;
     bool torn;  /* behind them stands a part of another */
     int status; /* not 0: it can't be used, and the problem says why */
-    char problem[96];
+    char problem[128];
 };
 
 __attribute__((format(printf, 3, 4))) static int found_fail(struct found *f, int status, const char *format,
@@ -94,14 +107,24 @@ __attribute__((format(printf, 3, 4))) static int found_fail(struct found *f, int
     return status;
 }
 
+static int found_too_large(struct found *f, uint64_t size)
+{
+    uint64_t mib = (size + MIB - 1) / MIB;
+
+    return found_fail(f, ERR_TOO_LARGE,
+                      "has %" PRIu64 " MiB, too much to be read here: give the node at least %" PRIu64
+                      " MiB of memory",
+                      mib, mib * MEMORY_PER_BYTE);
+}
+
 static int found_read(struct found *f)
 {
     uint64_t size;
     int status = env_file_size(f->copy->file, &size);
 
     bytes_clear(&f->content);
-    if (status == 0 && size > JOURNAL_READ_MAX)
-        status = ERR_TOO_LARGE;
+    if (status == 0 && size > journal_read_max(f->copy->journal->options.env))
+        return found_too_large(f, size);
     if (status == 0 && size > 0) {
         ssize_t n = env_file_read(f->copy->file, bytes_extend(&f->content, (size_t)size), (size_t)size, 0);
         status = n < 0 ? (int)n : 0;

@@ -470,12 +470,19 @@ static void process_destroy(struct env *env)
     process_end(p, false);
 }
 
+static uint64_t memory_bytes(struct env *env)
+{
+    (void)env;
+    return 0; /* a run must not depend on the machine */
+}
+
 static const struct env_ops process_ops = {
     .now_ns = now_ns,
     .clock_ns = now_ns,
     .wall_ms = wall_ms,
     .random = random_number,
     .random_bytes = random_bytes,
+    .memory_bytes = memory_bytes,
     .work = work,
     .post = post,
     .file_open = sim_file_open,

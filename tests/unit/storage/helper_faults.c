@@ -137,7 +137,8 @@ static int fault_size(struct env_file *file, uint64_t *size)
 {
     struct fault_file *f = fault_file(file);
 
-    return f->real->ops->size(f->real, size);
+    *size = f->faults->claimed_size;
+    return *size != 0 ? 0 : f->real->ops->size(f->real, size);
 }
 
 static int fault_lock(struct env_file *file)
@@ -186,11 +187,19 @@ static int fault_dir_sync(struct env *env, const char *path)
     return faults->real->dir_sync(env, path);
 }
 
+static uint64_t fault_memory_bytes(struct env *env)
+{
+    struct faults *faults = (struct faults *)(uintptr_t)env->ops;
+
+    return faults->memory_bytes != 0 ? faults->memory_bytes : faults->real->memory_bytes(env);
+}
+
 void faults_install(struct faults *f, struct env *env)
 {
     f->real = env->ops;
     f->ops = *env->ops;
     f->ops.file_open = fault_open;
     f->ops.dir_sync = fault_dir_sync;
+    f->ops.memory_bytes = fault_memory_bytes;
     env->ops = &f->ops;
 }

@@ -32,6 +32,8 @@ struct faults {
     _Atomic uint64_t bytes_read;
     _Atomic bool hold_syncs; /* syncs wait until it is false again */
     struct misread misread;
+    uint64_t claimed_size; /* of every file, which still ends where it does when it is read; 0: its own */
+    uint64_t memory_bytes; /* of the machine; 0: its own */
 };
 
 void faults_install(struct faults *f, struct env *env);
