@@ -14,6 +14,7 @@ enum {
     COMPACT_FACTOR = 4,
     OUTLIVED_MOST = 256 * 1024 * 1024, /* a start reads all of it into memory */
     ALLOCATE_STEP = 256 * 1024,
+    FRAME_BYTES = 1 << 30, /* its size is told in 32 bits */
 };
 static const uint64_t lazy_ns = NS_PER_S;
 static const uint64_t retry_ns = 200 * NS_PER_MS;
@@ -77,24 +78,45 @@ static bool journal_is_outgrown(const struct journal *j)
     return size > least && size > most && size > j->compact_after;
 }
 
-static void journal_encode_round(struct journal *j)
+static void journal_add_frame(struct journal *j, const struct bytes *body)
 {
-    struct bytes body;
-
-    if (!j->round.compacts) {
-        journal_frame_encode(&j->round.image, j->next_round, &j->taken);
-        return;
-    }
     struct bytes frame;
-    bytes_init(&body);
+
     bytes_init(&frame);
-    journal_encode_state(j, &body); /* has what is taken already */
-    journal_frame_encode(&frame, j->next_round, &body);
-    bytes_clear(&j->round.image);
-    journal_header_encode(&j->round.image, j->next_round, j->options.owner);
+    journal_frame_encode(&frame, j->next_round + j->round.frames++, body);
     bytes_append(&j->round.image, frame.data, frame.size);
     bytes_close(&frame);
+}
+
+/* The state has what is taken already. Behind several frames stands an empty one: else damage in the last of
+ * them would look like a torn tail, and be cut. */
+static void journal_encode_file(struct journal *j)
+{
+    const struct journal_entry *next = j->groups;
+    struct bytes body;
+
+    bytes_init(&body);
+    bytes_clear(&j->round.image);
+    journal_header_encode(&j->round.image, j->next_round, j->options.owner);
+    j->round.frames = 0;
+    do {
+        next = journal_encode_groups(next, j->options.frame_bytes, &body);
+        journal_add_frame(j, &body);
+        bytes_clear(&body);
+    } while (next != NULL);
+    if (j->round.frames > 1)
+        journal_add_frame(j, &body);
     bytes_close(&body);
+}
+
+static void journal_encode_round(struct journal *j)
+{
+    if (j->round.compacts) {
+        journal_encode_file(j);
+        return;
+    }
+    journal_frame_encode(&j->round.image, j->next_round, &j->taken);
+    j->round.frames = 1;
 }
 
 static void journal_start_round(struct journal *j)
@@ -104,7 +126,7 @@ static void journal_start_round(struct journal *j)
     j->taken = j->pending;
     j->pending = empty;
     bytes_clear(&j->pending);
-    j->round.compacts = j->outdated || journal_is_outgrown(j);
+    j->round.compacts = j->outdated || j->taken.size > j->options.frame_bytes || journal_is_outgrown(j);
     j->round.position = j->position;
     j->round.sequence = j->sequence;
     journal_encode_round(j);
@@ -187,7 +209,7 @@ static void journal_round_succeeded(struct journal *j)
         LOG(j->options.logger, LOG_INFO, "disk has room again: the journal goes on", "");
     j->no_room = false;
     j->durable = j->round.sequence;
-    j->next_round++;
+    j->next_round += j->round.frames;
     if (j->round.compacts) {
         j->outdated = false;
         j->position = j->round.image.size;
@@ -294,6 +316,8 @@ int journal_open(const struct journal_options *options, struct journal **journal
     struct journal *j = memory_zalloc(sizeof(*j));
 
     j->options = *options;
+    if (j->options.frame_bytes == 0)
+        j->options.frame_bytes = FRAME_BYTES;
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
         j->copies[i].journal = j;
         j->copies[i].path = path_with_suffix(options->path, journal_copy_suffix[i]);

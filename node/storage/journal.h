@@ -19,8 +19,9 @@ struct journal;
 struct journal_options {
     struct env *env;
     struct logger *logger;
-    const char *path; /* "<data>/journal" */
-    uint64_t owner;   /* data_dir_owner; 0: not told */
+    const char *path;   /* "<data>/journal" */
+    uint64_t owner;     /* data_dir_owner; 0: not told */
+    size_t frame_bytes; /* a frame ends with the group that fills it; 0: 1 GiB */
     /* On the loop, after durable() has moved. */
     void (*durable)(void *data, uint64_t sequence);
     /* On the loop, once. */

@@ -1,4 +1,5 @@
 #include "node/storage/journal_format.h"
+#include "node/base/assert.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <string.h>
@@ -101,6 +102,7 @@ static uint32_t frame_crc(const unsigned char *frame, size_t body_size)
 
 void journal_frame_encode(struct bytes *frame, uint64_t round, const struct bytes *body)
 {
+    ASSERT(body->size <= UINT32_MAX);
     bytes_clear(frame);
     bytes_put_u32(frame, FRAME_MAGIC);
     bytes_put_u32(frame, (uint32_t)body->size);

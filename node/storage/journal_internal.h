@@ -28,6 +28,7 @@ struct journal_copy {
 struct journal_round {
     bool compacts;      /* writes the whole state to new files instead of appending */
     struct bytes image; /* what to write */
+    unsigned frames;    /* in it: each has a round's number */
     uint64_t position;
     uint64_t sequence; /* durable when it is done */
     unsigned jobs;     /* that run */
@@ -65,7 +66,9 @@ struct journal {
 
 /* journal_state.c: the table of groups. */
 void journal_apply(struct journal *j, const struct journal_record *record);
-void journal_encode_state(const struct journal *j, struct bytes *out);
+/* From `e` on, until `out` has `enough` bytes. Returns the group to go on with; NULL: that was all. */
+const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
+                                                  struct bytes *out);
 void journal_free_state(struct journal *j);
 
 /* journal_open.c */

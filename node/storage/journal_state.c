@@ -113,10 +113,12 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
         journal_record_encode(out, JOURNAL_FETCHED, e->group_id, numbers, 16);
 }
 
-void journal_encode_state(const struct journal *j, struct bytes *out)
+const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
+                                                  struct bytes *out)
 {
-    for (const struct journal_entry *e = j->groups; e != NULL; e = e->hh.next)
+    for (; e != NULL && out->size < enough; e = e->hh.next)
         encode_group(out, e);
+    return e;
 }
 
 void journal_free_state(struct journal *j)
