@@ -202,6 +202,13 @@ static void serve_delete_records(struct controller_request *r)
 
 static void serve(struct controller_request *r)
 {
+    char reason[sizeof r->message];
+    int rc = request_check_size(r->request, reason, sizeof reason);
+    if (rc != 0) {
+        (void)controller_refuse(r, rc, "%s", reason);
+        answer_now(r);
+        return;
+    }
     switch (r->request->request_case) {
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:

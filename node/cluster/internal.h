@@ -213,6 +213,12 @@ void controller_close(struct cluster *c);
 void controller_step(struct cluster *c);
 bool controller_knows_all_nodes(const struct cluster *c); /* of the static list */
 
+/* ---- request_size.c ---- */
+
+/* 0, or the error with a reason. Asked before a request is sent, and again by the controller: the sender may
+ * run an older version. */
+int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
+
 /* ---- forward.c ---- */
 
 /* status 0 with the controller's answer, or the last error without one. `uncertain`: an earlier attempt may

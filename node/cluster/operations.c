@@ -259,6 +259,14 @@ void operations_close(struct cluster *c)
 
 /* ---- starting ---- */
 
+static void on_refused(struct env_timer *timer)
+{
+    struct operation *o = container_of(timer, struct operation, timer);
+    char reason[sizeof o->op->message];
+    memcpy(reason, o->op->message, sizeof reason);
+    finish(o, o->op->status, "%s", reason);
+}
+
 static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind kind, const char *name,
                   const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   void (*cb)(struct cluster_op *op), struct operation *o)
@@ -266,7 +274,6 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     timeout_ms = timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS;
     op->cb = cb;
     op->private_ = o;
-    op->status = 0;
     op->message[0] = '\0';
     o->cluster = c;
     o->op = op;
@@ -274,6 +281,11 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     (void)snprintf(o->name, sizeof o->name, "%s", name);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     queue_push(&c->operations, &o->node);
+    op->status = request_check_size(request, op->message, sizeof op->message);
+    if (op->status != 0) {
+        env_timer_start(c->env, &o->timer, 0, on_refused); /* never from inside */
+        return;
+    }
     request_send(c, request, timeout_ms, on_answer, o);
 }
 

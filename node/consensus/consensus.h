@@ -106,7 +106,8 @@ void consensus_forget_deleted(struct consensus *c, bool (*is_deleted)(const void
                               const void *data);
 
 /* Sends an administrative request to a peer; `cb` gets 0 and the answer's header, or an error (also when the
- * link breaks: the outcome is then unknown). Times out after `timeout_ms`. */
+ * link breaks: the outcome is then unknown). Times out after `timeout_ms`. Returns ERR_TOO_LARGE for what
+ * no frame can carry. */
 struct forward_req {
     void *data;
     void (*cb)(struct forward_req *req, int status, const void *header, size_t size); /* private from here */

@@ -39,6 +39,8 @@ int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req 
     Flotilla__PeerForward message = FLOTILLA__PEER_FORWARD__INIT;
     message.type = type;
     message.header = (ProtobufCBinaryData){size, (void *)header};
+    if (protobuf_c_message_get_packed_size(&message.base) > FRAME_MAX_HEADER_SIZE)
+        return ERR_TOO_LARGE; /* the peer would close the link */
     int rv = peer_send(p, FRAME_PEER_FORWARD, 0, req->correlation, &message.base, NULL, 0);
     if (rv != 0)
         return rv;

@@ -2,6 +2,7 @@
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/base/memory.h"
+#include "node/cluster/group0.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -143,6 +144,113 @@ static void wrong_requests_are_explained(void **state)
     cluster_drain_node(cluster_of(f, 3), &o.op, 9, true, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_NOT_FOUND);
+}
+
+/* Neither as a new topic nor as a change of "t" do the settings leave node 1, which is not the controller. */
+static void assert_refused_here(struct fixture *f, const struct cluster_config_entry *config, size_t count,
+                                const char *says)
+{
+    struct operation o[2] = {0};
+    uint64_t forwarded = f->world.next_ticket;
+    cluster_create_topic(cluster_of(f, 1), &o[0].op, "new", 1, 1, config, count, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o[1].op, "t", 0, config, count, 0, on_done);
+    assert_false(o[0].is_done || o[1].is_done);
+    RUN_UNTIL(f, o[0].is_done && o[1].is_done);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(o[i].op.status, ERR_INVALID_CONFIG);
+        assert_non_null(strstr(o[i].op.message, says));
+    }
+    assert_int_equal(f->world.next_ticket, forwarded);
+}
+
+static void repeated_settings_do_not_fill_the_log(void **state)
+{
+    struct fixture *f = *state;
+    struct cluster_config_entry config[65];
+    for (size_t i = 0; i < 65; i++) {
+        config[i] = (struct cluster_config_entry){"retention.ms", i % 2 == 0 ? "9223372036854775807" : NULL};
+    }
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    struct operation o = {0};
+    cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, config, 64, 0, on_done);
+    RUN_UNTIL(f, o.is_done);
+    assert_int_equal(o.op.status, 0);
+    for (size_t i = 0; i < 65; i++) {
+        config[i].value = "1";
+    }
+    assert_refused_here(f, config, 65, "at most 64");
+}
+
+static void long_texts_are_not_forwarded(void **state)
+{
+    struct fixture *f = *state;
+    char zeros[1000] = {0};
+    memset(zeros, '0', sizeof zeros - 1);
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    assert_refused_here(f, &(struct cluster_config_entry){"retention.ms", zeros}, 1, "retention.ms");
+    assert_refused_here(f, &(struct cluster_config_entry){zeros, "1"}, 1, "unknown setting");
+
+    struct operation o[3] = {0};
+    const struct cluster_config_entry reset = {zeros, NULL};
+    uint64_t forwarded = f->world.next_ticket;
+    assert_int_equal(create_on(f, 1, zeros, 1, 1), ERR_INVALID_TOPIC);
+    cluster_alter_topic(cluster_of(f, 1), &o[0].op, "t", 0, &reset, 1, 0, on_done);
+    cluster_alter_topic(cluster_of(f, 1), &o[1].op, zeros, 2, NULL, 0, 0, on_done);
+    cluster_delete_topic(cluster_of(f, 1), &o[2].op, zeros, 0, on_done);
+    RUN_UNTIL(f, o[0].is_done && o[1].is_done && o[2].is_done);
+    assert_int_equal(o[0].op.status, ERR_INVALID_CONFIG);
+    assert_int_equal(o[1].op.status, ERR_UNKNOWN_TOPIC);
+    assert_int_equal(o[2].op.status, ERR_UNKNOWN_TOPIC);
+    assert_int_equal(f->world.next_ticket, forwarded);
+}
+
+struct raw_forward {
+    struct forward_req req;
+    bool is_done;
+    int status; /* of the way, or else the controller's */
+};
+
+static void on_raw_answer(struct forward_req *req, int status, const void *header, size_t size)
+{
+    struct raw_forward *raw = container_of(req, struct raw_forward, req);
+    raw->is_done = true;
+    raw->status = status;
+    if (status == 0) {
+        Flotilla__ControllerAnswer *answer = flotilla__controller_answer__unpack(NULL, size, header);
+        raw->status = answer->error;
+        flotilla__controller_answer__free_unpacked(answer, NULL);
+    }
+}
+
+/* Alters "t" as a node of an older version does, which sends whatever it is asked. */
+static void forward_retention(struct fixture *f, struct raw_forward *raw, char *value)
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__AlterTopicPlan plan = FLOTILLA__ALTER_TOPIC_PLAN__INIT;
+    Flotilla__TopicConfigRecord record = FLOTILLA__TOPIC_CONFIG_RECORD__INIT, *set = &record;
+    uint8_t packed[256];
+    record.name = (char *)"retention.ms";
+    record.value = value;
+    plan.name = (char *)"t";
+    plan.n_set = 1;
+    plan.set = &set;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
+    request.alter_topic = &plan;
+    size_t size = flotilla__controller_request__pack(&request, packed);
+    assert_int_equal(
+        consensus_forward(fake_node(&f->world, 1), 2, &raw->req, 1, packed, size, 2000, on_raw_answer), 0);
+}
+
+static void the_controller_refuses_long_values_too(void **state)
+{
+    struct fixture *f = *state;
+    struct raw_forward raw = {0};
+    char zeros[100] = {0};
+    memset(zeros, '0', sizeof zeros - 1);
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    forward_retention(f, &raw, zeros);
+    RUN_UNTIL(f, raw.is_done);
+    assert_int_equal(raw.status, ERR_INVALID_CONFIG);
 }
 
 /* The answer is what it would be, on every node, and nothing has happened. */
@@ -422,6 +530,9 @@ int main(void)
         WITH_CLUSTER(done_means_done_here),
         WITH_CLUSTER(a_node_without_its_metadata_replica_does_not_wait),
         WITH_CLUSTER(wrong_requests_are_explained),
+        WITH_CLUSTER(repeated_settings_do_not_fill_the_log),
+        WITH_CLUSTER(long_texts_are_not_forwarded),
+        WITH_CLUSTER(the_controller_refuses_long_values_too),
         WITH_CLUSTER(only_checking_changes_nothing),
         WITH_CLUSTER(a_lost_answer_is_asked_for_again),
         WITH_CLUSTER(a_late_deletion_spares_the_next_topic_of_that_name),

@@ -1,5 +1,6 @@
 /* Three real nodes in one process, over loopback TCP and real files. */
 #include "helper_cluster.h"
+#include "proto/frame.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -359,6 +360,12 @@ static void test_forward(void **state)
     assert_string_equal(echoed.answer, "hello");
     assert_true(run_until(&cluster, forward_done, &silent, WAIT_MS));
     assert_int_equal(silent.status, ERR_TIMED_OUT);
+    /* The peer would close the link over it: with what is wrapped around it, no frame has room. */
+    void *large = calloc(1, FRAME_MAX_HEADER_SIZE);
+    int rv =
+        consensus_forward(c, 2, &cut.req, FORWARD_SILENCE, large, FRAME_MAX_HEADER_SIZE, 2000, on_answer);
+    free(large);
+    assert_int_equal(rv, ERR_TOO_LARGE);
     /* The link breaks: the outcome is unknown, and known at once. */
     assert_int_equal(consensus_forward(c, 3, &cut.req, FORWARD_SILENCE, "x", 1, 60000, on_answer), 0);
     stop(&cluster.nodes[2], false);
