@@ -8,11 +8,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum {
+    PLACING_MAX = 256,
+    /* The other half is for the commit: an answer after the attempt's end reaches nobody. */
+    PLACING_WAIT_MAX_MS = ATTEMPT_TIMEOUT_MS / 2,
+};
+
 /* ---- answers ---- */
 
 static void finish(struct controller_request *r, int status)
 {
-    queue_remove(&r->node);
     if (status == 0) {
         r->answer(r->data, 0, &r->reply);
     } else {
@@ -35,17 +40,17 @@ int controller_refuse(struct controller_request *r, int error, const char *forma
 
 /* ---- proposing ---- */
 
-static bool needs_placement(const struct controller_request *r)
+bool controller_needs_placement(const Flotilla__ControllerRequest *request)
 {
-    return r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
-           r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
+    return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
 }
 
 static void on_applied(struct group0_proposal *p, int status)
 {
     struct controller_request *r = p->data;
     struct cluster *c = r->cluster;
-    bool placed = needs_placement(r);
+    bool placed = controller_needs_placement(r->request);
     r->reply.version = p->version;
     r->reply.first_producer_id = p->first_producer_id;
     if (status == 0 && p->result != 0) {
@@ -94,16 +99,55 @@ static bool propose_planned(struct controller_request *r)
     return proposed;
 }
 
+/* ---- waiting for the turn ---- */
+
+static struct controller_request *first_waiting(struct controller *controller)
+{
+    return QUEUE_ENTRY(queue_first(&controller->placing), struct controller_request, node);
+}
+
+static struct controller_request *take_waiting(struct controller *controller)
+{
+    struct controller_request *r = first_waiting(controller);
+    queue_remove(&r->node);
+    controller->placing_count--;
+    return r;
+}
+
+/* Who still wants it asks again; kept, it would be made once for each attempt, and also when given up. */
+static void send_back_overdue(struct cluster *c)
+{
+    struct controller *controller = &c->controller;
+    uint64_t now = env_now_ns(c->env);
+    while (!queue_empty(&controller->placing) &&
+           now - first_waiting(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
+        finish(take_waiting(controller), ERR_OVERLOADED);
+    }
+}
+
+static void wait_for_turn(struct controller_request *r)
+{
+    struct cluster *c = r->cluster;
+    send_back_overdue(c);
+    if (c->controller.placing_count == PLACING_MAX) {
+        finish(r, ERR_OVERLOADED);
+        return;
+    }
+    r->queued_ns = env_now_ns(c->env);
+    queue_push(&c->controller.placing, &r->node);
+    c->controller.placing_count++;
+    controller_place_next(c);
+}
+
 /* A new cluster's nodes come into the tables one after the other: a topic that were placed before the last
  * one would have too few replicas for good. */
 void controller_place_next(struct cluster *c)
 {
     struct controller *controller = &c->controller;
+    send_back_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
            !queue_empty(&controller->placing)) {
-        struct controller_request *r =
-            QUEUE_ENTRY(queue_first(&controller->placing), struct controller_request, node);
-        queue_remove(&r->node);
+        struct controller_request *r = take_waiting(controller);
         /* Set first: an answer may bring the next request from inside. */
         controller->is_placing = true;
         controller->is_placing = propose_planned(r);
@@ -212,8 +256,7 @@ static void serve(struct controller_request *r)
     switch (r->request->request_case) {
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
-        queue_push(&r->cluster->controller.placing, &r->node);
-        controller_place_next(r->cluster);
+        wait_for_turn(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         serve_delete(r);
@@ -262,9 +305,8 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
 
 void controller_close(struct cluster *c)
 {
-    struct queue *placing = &c->controller.placing;
-    while (!queue_empty(placing)) {
-        finish(QUEUE_ENTRY(queue_first(placing), struct controller_request, node), ERR_NOT_LEADER);
+    while (!queue_empty(&c->controller.placing)) {
+        finish(take_waiting(&c->controller), ERR_NOT_LEADER);
     }
 }
 

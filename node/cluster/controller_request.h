@@ -8,6 +8,7 @@
 
 struct controller_request {
     struct queue node; /* while it waits for its turn to place */
+    uint64_t queued_ns;
     struct cluster *cluster;
     Flotilla__ControllerRequest *request;
     Flotilla__ControllerAnswer reply;

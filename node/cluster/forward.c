@@ -5,9 +5,10 @@
 #include <stdlib.h>
 
 enum {
-    /* Of one attempt: a frozen controller must not eat the whole time of the request. */
-    ATTEMPT_TIMEOUT_MS = 2000,
     RETRY_PAUSE_MS = 25,
+    /* The controller places one at a time, so more gain nothing. The others wait here, where there is one
+       copy of each. */
+    PLACING_ATTEMPTS_MAX = 8,
 };
 
 struct request {
@@ -17,8 +18,10 @@ struct request {
     uint64_t deadline_ns;
     struct env_timer timer; /* the next attempt, or the deadline */
     struct forward_req forward;
+    bool needs_placement;
     bool is_attempting;
-    bool is_due; /* scratch of requests_step */
+    bool is_pausing; /* after an attempt that failed */
+    bool is_due;     /* scratch of requests_step */
     bool uncertain;
     int last_error;
     uint32_t tried_node; /* of the last attempt */
@@ -32,10 +35,20 @@ static void request_free(struct request *r)
     free(r);
 }
 
+/* The attempt is over, or given up: the next request may go. */
+static void make_room(struct request *r)
+{
+    if (r->is_attempting && r->needs_placement) {
+        r->cluster->placing_attempts--;
+        cluster_wake(r->cluster);
+    }
+}
+
 /* Tells the asker; the struct stays while an attempt is under way. */
 static void complete(struct request *r, int status, const Flotilla__ControllerAnswer *answer)
 {
     struct cluster *c = r->cluster;
+    make_room(r);
     queue_remove(&r->node);
     env_timer_stop(c->env, &r->timer);
     r->cluster = NULL;
@@ -59,10 +72,13 @@ static void on_timer(struct env_timer *timer)
 {
     struct request *r = container_of(timer, struct request, timer);
     struct cluster *c = r->cluster;
-    if (env_now_ns(c->env) >= r->deadline_ns) {
+    uint64_t now = env_now_ns(c->env);
+    if (now >= r->deadline_ns) {
         give_up(r);
         return;
     }
+    r->is_pausing = false;
+    env_timer_start(c->env, &r->timer, r->deadline_ns - now, on_timer);
     cluster_wake(c);
 }
 
@@ -94,17 +110,19 @@ static void on_attempt_failed(struct request *r, int error)
         complete(r, error, NULL);
         return;
     }
+    r->is_pausing = true;
     wait_ns(r, RETRY_PAUSE_MS * NS_PER_MS);
 }
 
 static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer)
 {
     struct request *r = data;
-    r->is_attempting = false;
     if (r->cluster == NULL) {
         request_free(r);
         return;
     }
+    make_room(r);
+    r->is_attempting = false;
     if (status != 0) {
         on_attempt_failed(r, status);
         return;
@@ -128,6 +146,7 @@ static void attempt(struct request *r, uint32_t controller)
 {
     struct cluster *c = r->cluster;
     r->is_attempting = true;
+    c->placing_attempts += r->needs_placement ? 1 : 0;
     wait_ns(r, UINT64_MAX);
     if (controller == c->self.id) {
         controller_serve(c, r->packed.data, r->packed.size, on_answer, r);
@@ -144,8 +163,9 @@ static void attempt(struct request *r, uint32_t controller)
 /* Attempts that pause go on at once when another node has become the controller. */
 static void step(struct request *r, uint32_t controller)
 {
-    bool is_pausing = r->last_error != 0 && r->tried_node == controller && env_timer_running(&r->timer);
-    if (r->is_attempting || is_pausing) {
+    bool is_pausing = r->is_pausing && r->tried_node == controller;
+    bool has_room = !r->needs_placement || r->cluster->placing_attempts < PLACING_ATTEMPTS_MAX;
+    if (r->is_attempting || is_pausing || !has_room) {
         return;
     }
     r->tried_node = controller;
@@ -184,6 +204,7 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
     size_t size = flotilla__controller_request__get_packed_size(request);
     flotilla__controller_request__pack(request, bytes_extend(&r->packed, size));
     r->cluster = c;
+    r->needs_placement = controller_needs_placement(request);
     r->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     r->done = done;
     r->data = data;

@@ -15,6 +15,8 @@
 enum {
     STATIC_NODES_MAX = 7,
     OPERATION_TIMEOUT_MS = 15000, /* where the caller names none */
+    /* Of one attempt: a frozen controller must not eat the whole time of the request. */
+    ATTEMPT_TIMEOUT_MS = 2000,
 };
 
 /* What the leadership policy remembers of a group that this node leads. */
@@ -97,6 +99,7 @@ struct leadership {
 struct controller {
     struct queue
         placing; /* requests that need a place for partitions: one at a time, so that each sees the last */
+    unsigned placing_count;
     bool is_placing;     /* the first of them is proposed */
     uint64_t since_ns;   /* controller since; 0: not */
     bool is_registering; /* a static node is on its way into the tables */
@@ -150,8 +153,9 @@ struct cluster {
     struct membership membership;
     struct readiness readiness;
     struct id_range ids;
-    struct queue requests;   /* forward.c */
-    struct queue operations; /* operations.c */
+    struct queue requests;     /* forward.c */
+    unsigned placing_attempts; /* of these, under way to the controller's queue or in it */
+    struct queue operations;   /* operations.c */
     struct env_task turn;
     struct cluster_metrics *metrics;
     int start_status;
@@ -200,9 +204,12 @@ void hand_over_step(struct cluster *c);
 typedef void (*controller_answer_cb)(void *data, int status, const Flotilla__ControllerAnswer *answer);
 
 /* Serves a packed ControllerRequest. Answers exactly once, perhaps from inside: `status` 0 with an answer
- * (valid during the call only), or ERR_NOT_LEADER (not done), ERR_OUTCOME_UNKNOWN, ... without. */
+ * (valid during the call only), or ERR_NOT_LEADER or ERR_OVERLOADED (not done), ERR_OUTCOME_UNKNOWN, ...
+ * without. */
 void controller_serve(struct cluster *c, const void *request, size_t size, controller_answer_cb answer,
                       void *data);
+/* Whether the request must wait for its turn: those are served one commit at a time. */
+bool controller_needs_placement(const Flotilla__ControllerRequest *request);
 /* Goes on with requests that wait for their turn to place partitions. */
 void controller_place_next(struct cluster *c);
 /* Answers what waits; what is proposed is answered when group 0 closes. */

@@ -210,6 +210,9 @@ static void explain_failure(struct operation *o, int status)
     case ERR_NOT_LEADER:
         finish(o, ERR_LEADER_NOT_AVAILABLE, "no controller answers: is a majority of the nodes in reach?");
         break;
+    case ERR_OVERLOADED:
+        finish(o, status, "too many changes wait for the controller, and this one was not made: try again");
+        break;
     case ERR_TIMED_OUT:
         finish(o, status, "%s",
                "no answer from the controller, is a majority of the nodes in reach? "

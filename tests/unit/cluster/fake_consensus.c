@@ -83,6 +83,7 @@ static void forward_free(struct fake_forward *f)
 {
     queue_remove(&f->node);
     env_task_cancel(&f->world->env.env, &f->task);
+    env_timer_stop(&f->world->env.env, &f->timer);
     bytes_close(&f->bytes);
     free(f);
 }
@@ -514,6 +515,14 @@ static void on_forward_answered(struct env_task *task)
     bytes_close(&answer);
 }
 
+static void on_forward_timeout(struct env_timer *timer)
+{
+    struct fake_forward *f = container_of(timer, struct fake_forward, timer);
+    struct forward_req *req = f->req;
+    forward_free(f);
+    req->cb(req, ERR_TIMED_OUT, NULL, 0);
+}
+
 static void on_forward_arrived(struct env_task *task)
 {
     struct fake_forward *f = container_of(task, struct fake_forward, task);
@@ -542,7 +551,6 @@ int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req 
                       const void *header, size_t size, uint64_t timeout_ms,
                       void (*cb)(struct forward_req *req, int status, const void *header, size_t size))
 {
-    (void)timeout_ms;
     if (!consensus_peer_up(c, node_id)) {
         return ERR_UNREACHABLE;
     }
@@ -559,6 +567,7 @@ int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req 
     req->cb = cb;
     queue_push(&c->world->forwards, &f->node);
     env_defer(&c->world->env.env, &f->task, on_forward_arrived);
+    env_timer_start(&c->world->env.env, &f->timer, timeout_ms * 1000000, on_forward_timeout);
     return 0;
 }
 

@@ -72,6 +72,7 @@ struct fake_forward {
     bool is_answered;
     int status;
     struct env_task task;
+    struct env_timer timer;
 };
 
 struct fake_world {

@@ -336,6 +336,97 @@ static void a_deletion_is_given_up_in_time(void **state)
     assert_non_null(strstr(o.op.message, "may or may not have been made"));
 }
 
+/* Each node is asked for `count` changes of "t" at once. */
+static struct operation *alter_many(struct fixture *f, unsigned count)
+{
+    static const struct cluster_config_entry set = {"retention.ms", "1000"};
+    struct operation *many = memory_zalloc(NODES * count * sizeof *many);
+    for (unsigned i = 0; i < NODES * count; i++) {
+        cluster_alter_topic(cluster_of(f, i % NODES + 1), &many[i].op, "t", 0, &set, 1, 600000, on_done);
+    }
+    return many;
+}
+
+static void assert_all_succeed(struct fixture *f, struct operation *many, unsigned count)
+{
+    f->world.hold_commits = false;
+    fake_world_commit(&f->world);
+    for (unsigned i = 0; i < NODES * count; i++) {
+        RUN_UNTIL(f, many[i].is_done);
+        assert_int_equal(many[i].op.status, 0);
+    }
+    free(many);
+}
+
+static void requests_do_not_multiply_while_the_controller_is_stuck(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    uint64_t before = f->world.last;
+    f->world.hold_commits = true;
+    struct operation *many = alter_many(f, 100);
+    fake_world_run(&f->world, 21000);
+    assert_all_succeed(f, many, 100);
+    /* The one that was proposed all the while is made twice. */
+    assert_in_range(f->world.last - before, NODES * 100, NODES * 100 + 1);
+}
+
+/* Also when a commit is so slow that not all who wait get their turn within an attempt. */
+static void each_of_many_requests_is_committed_once(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    uint64_t before = f->world.last;
+    uint64_t forwarded = f->world.next_ticket;
+    f->world.hold_commits = true;
+    struct operation *many = alter_many(f, 100);
+    for (unsigned i = 0; i < NODES * 100; i++) {
+        fake_world_run(&f->world, 150);
+        f->world.committed = f->world.last;
+        fake_world_commit(&f->world);
+    }
+    assert_all_succeed(f, many, 100);
+    assert_int_equal(f->world.last - before, NODES * 100);
+    assert_in_range(f->world.next_ticket - forwarded, 200, 2000); /* nor are they sent over and over */
+}
+
+static void what_was_given_up_while_it_waited_is_not_made(void **state)
+{
+    struct fixture *f = *state;
+    struct operation first = {0}, local = {0}, remote = {0};
+    f->world.hold_commits = true;
+    cluster_create_topic(cluster_of(f, 1), &first.op, "first", 1, 3, NULL, 0, 0, on_done);
+    fake_world_run(&f->world, 10);
+    cluster_create_topic(cluster_of(f, 2), &local.op, "local", 1, 3, NULL, 0, 500, on_done);
+    cluster_create_topic(cluster_of(f, 3), &remote.op, "remote", 1, 3, NULL, 0, 500, on_done);
+    fake_world_run(&f->world, 5000);
+    assert_true(local.is_done && remote.is_done);
+    f->world.hold_commits = false;
+    fake_world_commit(&f->world);
+    RUN_UNTIL(f, first.is_done);
+    assert_int_equal(first.op.status, 0); /* its first copy made the topic, a later one is answered */
+    fake_world_run(&f->world, 1000);
+    assert_null(topic_on(f, 2, "local"));
+    assert_null(topic_on(f, 2, "remote"));
+}
+
+static void the_controller_lets_only_so_many_wait(void **state)
+{
+    struct fixture *f = *state;
+    static struct raw_forward raw[1000];
+    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
+    f->world.hold_commits = true;
+    for (unsigned i = 0; i < 1000; i++) {
+        forward_retention(f, &raw[i], (char *)"1000");
+    }
+    RUN_UNTIL(f, raw[999].is_done);
+    assert_int_equal(raw[999].status, ERR_OVERLOADED);
+    f->world.hold_commits = false;
+    fake_world_commit(&f->world);
+    RUN_UNTIL(f, raw[100].is_done);
+    assert_int_equal(raw[100].status, 0);
+}
+
 static void requests_follow_the_controller(void **state)
 {
     struct fixture *f = *state;
@@ -537,6 +628,10 @@ int main(void)
         WITH_CLUSTER(a_lost_answer_is_asked_for_again),
         WITH_CLUSTER(a_late_deletion_spares_the_next_topic_of_that_name),
         WITH_CLUSTER(a_deletion_is_given_up_in_time),
+        WITH_CLUSTER(requests_do_not_multiply_while_the_controller_is_stuck),
+        WITH_CLUSTER(each_of_many_requests_is_committed_once),
+        WITH_CLUSTER(what_was_given_up_while_it_waited_is_not_made),
+        WITH_CLUSTER(the_controller_lets_only_so_many_wait),
         WITH_CLUSTER(requests_follow_the_controller),
         WITH_CLUSTER(without_a_controller_an_operation_ends_in_time),
         WITH_CLUSTER(a_topic_without_leaders_times_out_but_stands),
