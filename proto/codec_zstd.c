@@ -76,7 +76,7 @@ int zstd_frame_decompress(const void *data, size_t size, size_t max_size, struct
         return ERR_OUT_OF_MEMORY;
 
     if (zstd_one_shot_size(data, size, max_size, &content_size)) {
-        bytes_reserve(out, content_size);
+        bytes_reserve(out, content_size + 1); /* so that an empty frame has a place too */
         size_t n = ZSTD_decompressDCtx(context, out->data + out->size, content_size, data, size);
         if (ZSTD_isError(n))
             rc = ERR_CORRUPT;
