@@ -101,6 +101,21 @@ bool cluster_tables_current(const struct cluster *c);
  */
 bool cluster_tables_left_behind(const struct cluster *c);
 
+/* ---- wall-clock time ---- */
+
+/* Returns the wall-clock time of the majority of nodes, in milliseconds since the epoch; without a majority,
+ * the best estimate. Use it instead of env_wall_ms for every time that is stored or compared with a stored or
+ * client-supplied one. It may jump. */
+int64_t cluster_time_ms(const struct cluster *c);
+/* Returns true if a majority of nodes confirms this node's wall clock. While it is false, nothing may be
+ * deleted or expired because of its age, and no record may be rejected because of its timestamp. */
+bool cluster_clock_trusted(const struct cluster *c);
+/* Returns true if this node's wall clock is known to be wrong or contested, which an operator must fix. A
+ * clock that is only unconfirmed (after a start, or in a minority) is neither trusted nor skewed. */
+bool cluster_clock_skewed(const struct cluster *c);
+/* Returns how far this node's wall clock is ahead of the other nodes (negative: behind); 0 if unknown. */
+int64_t cluster_clock_offset_ms(const struct cluster *c);
+
 /* ---- operations ----
  *
  * Each calls back exactly once, never from inside, and is forwarded to the controller when this node is not

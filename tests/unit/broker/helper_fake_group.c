@@ -314,6 +314,16 @@ uint32_t cluster_self(const struct cluster *c)
     return FAKE_SELF;
 }
 
+int64_t cluster_time_ms(const struct cluster *c)
+{
+    return ((const struct fixture *)c)->env.wall_ms;
+}
+
+bool cluster_clock_trusted(const struct cluster *c)
+{
+    return !((const struct fixture *)c)->cluster.clock_untrusted;
+}
+
 uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch)
 {
     const struct fixture *f = (const struct fixture *)c;

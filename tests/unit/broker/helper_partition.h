@@ -13,6 +13,7 @@ struct fake_cluster {
     unsigned stopped;
     unsigned failed;
     uint64_t forgotten; /* group id */
+    bool clock_untrusted;
 };
 
 /* One node with one partition, "orders/3", which it leads unless told otherwise. */
