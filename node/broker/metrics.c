@@ -112,10 +112,7 @@ static double is_leader(void *data)
 /* Only the leader knows. */
 static double is_under_replicated(void *data)
 {
-    const struct group *group = partition_group(data);
-    unsigned replicas;
-    group_replicas(group, &replicas);
-    return group_is_ready_leader(group) && group_in_sync_count(group) < replicas ? 1 : 0;
+    return group_under_replicated(partition_group(data)) ? 1 : 0;
 }
 
 static double bytes_in_flight(void *data)

@@ -87,6 +87,7 @@ static void copy_peers(struct cluster *c, const struct cluster_options *options)
             .id = options->peers[i].id,
             .host = memory_strdup(options->peers[i].host),
             .port = options->peers[i].port,
+            .lost_ns = env_now_ns(c->env),
         };
     }
     c->peer_count = options->peer_count;
@@ -359,10 +360,30 @@ bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
     return node_id == c->self.id || consensus_peer_up(c->options.consensus, node_id);
 }
 
-bool cluster_node_lost_lately(struct cluster *c, uint32_t node_id, uint64_t within_ns)
+bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 {
     const struct peer_state *peer = cluster_peer_state(c, node_id);
-    return peer != NULL && peer->lost_ns != 0 && env_now_ns(c->env) - peer->lost_ns < within_ns;
+    if (cluster_node_alive(c, node_id) || !cluster_tables_current(c) ||
+        consensus_in_sync(c->options.consensus, METADATA_GROUP_ID, node_id)) {
+        return false;
+    }
+    return peer == NULL || env_now_ns(c->env) - peer->lost_ns >= for_ns;
+}
+
+unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
+                         uint32_t ids[PARTITION_REPLICAS_MAX])
+{
+    unsigned count = 0;
+    if (!cluster_node_alive(c, cluster_leader(c, partition->group_id, NULL))) {
+        return 0;
+    }
+    for (unsigned i = 0; i < partition->replica_count; i++) {
+        uint32_t id = partition->replicas[i];
+        if (cluster_node_alive(c, id) && consensus_in_sync(c->options.consensus, partition->group_id, id)) {
+            ids[count++] = id;
+        }
+    }
+    return count;
 }
 
 void cluster_roll_call(struct cluster *c, struct roll_call_req *req, void (*cb)(struct roll_call_req *req))

@@ -86,14 +86,25 @@ uint32_t cluster_controller(const struct cluster *c);
 /* The leader of a partition and its epoch, as far as this node knows; 0: nobody. */
 uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch);
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id); /* itself, or its link is up */
-/* Its link was up until so long ago, and is down. */
-bool cluster_node_lost_lately(struct cluster *c, uint32_t node_id, uint64_t within_ns);
+/* Returns true if the node is known to have been down for at least `for_ns`. A node that is cut off from the
+ * controller cannot know this, and neither can one whose peers still reach the node. */
+bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);
+/* Writes the node ids of the partition's in-sync replicas, in replica order, and returns their number: the
+ * replicas that the leader reports as caught up and that this node reaches. 0 while there is no leader. */
+unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
+                         uint32_t ids[PARTITION_REPLICAS_MAX]);
 /* Afterwards what is said of leaders and nodes takes into account every node that had died before
  * (consensus_roll_call). */
 void cluster_roll_call(struct cluster *c, struct roll_call_req *req, void (*cb)(struct roll_call_req *req));
 /* All replicas that the tables place here run and have caught up; for /readyz. `reason` says what is
  * missing. Leaders that move don't change it. */
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
+/* Returns true once this node's metadata has been current since the node started, and has the addresses of
+ * the running nodes; it then stays true. Before that, the metadata is the last snapshot, which is empty or
+ * arbitrarily old and must not be shown to clients. */
+bool cluster_metadata_loaded(const struct cluster *c);
+/* Returns true if the partition was created after this node loaded its metadata. */
+bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition);
 /* Whether what is missing in this node's tables is missing in the cluster, as far as anybody can tell: not
  * after a start or in a minority, before a controller has been heard of and what it announced is applied. */
 bool cluster_tables_current(const struct cluster *c);

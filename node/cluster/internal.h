@@ -108,8 +108,10 @@ struct controller {
 
 struct membership {
     bool is_registering;
-    uint64_t version;       /* of the tables in which the last registration stands */
-    uint64_t not_before_ns; /* after a refusal */
+    uint64_t version;            /* of the tables in which the last registration stands */
+    uint64_t not_before_ns;      /* after a refusal */
+    bool is_loaded;              /* see cluster_metadata_loaded */
+    uint64_t first_new_group_id; /* the next Raft group id at that time */
 };
 
 struct readiness {
@@ -131,7 +133,7 @@ struct peer_state {
     char *host;
     uint16_t port;
     uint64_t up_since_ns; /* 0: down */
-    uint64_t lost_ns;     /* when it went down; 0: it has never been up */
+    uint64_t lost_ns;     /* when it went down, or when this node started */
 };
 
 enum cluster_phase { CLUSTER_STARTING, CLUSTER_RUNNING, CLUSTER_STOPPED, CLUSTER_CLOSING, CLUSTER_CLOSED };
@@ -251,6 +253,7 @@ void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
 void operations_step(struct cluster *c);
 void operations_close(struct cluster *c);
 void membership_step(struct cluster *c);
+void membership_check_loaded(struct cluster *c);
 void ids_init(struct id_range *ids);
 void ids_step(struct cluster *c);
 void ids_close(struct cluster *c);

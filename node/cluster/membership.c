@@ -1,9 +1,12 @@
-/* Keeps this node's record in the tables as it is: addresses, ports, rack, software. */
+/* Keeps this node's record in the tables as it is: addresses, ports, rack, software. Also decides when the
+ * metadata is complete enough to be shown to clients. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <string.h>
 
 static const uint64_t refused_pause_ns = 5000 * NS_PER_MS;
+/* How long a connected peer that has never registered may delay this node's service. */
+static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool is_registered(const struct cluster *c)
 {
@@ -34,8 +37,48 @@ static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *
     }
 }
 
+static bool has_own_address(const struct cluster *c)
+{
+    const struct node_meta *node = metadata_node(c->group0.metadata, c->self.id);
+    return node != NULL && strcmp(node->client_host, c->self.client_host) == 0 &&
+           node->client_port == c->self.client_port && node->kafka_port == c->self.kafka_port;
+}
+
+/* In a new cluster the nodes register one after the other. */
+static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
+{
+    const struct node_meta *node = metadata_node(c->group0.metadata, peer->id);
+    return (node == NULL || node->client_port == 0) && peer->up_since_ns != 0 &&
+           env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
+}
+
+void membership_check_loaded(struct cluster *c)
+{
+    if (c->membership.is_loaded || !cluster_tables_current(c) || !has_own_address(c)) {
+        return;
+    }
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        if (awaits_registration(c, &c->peers[i])) {
+            return;
+        }
+    }
+    c->membership.is_loaded = true;
+    c->membership.first_new_group_id = metadata_next_group_id(c->group0.metadata);
+}
+
+bool cluster_metadata_loaded(const struct cluster *c)
+{
+    return c->membership.is_loaded;
+}
+
+bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition)
+{
+    return c->membership.is_loaded && partition->group_id >= c->membership.first_new_group_id;
+}
+
 void membership_step(struct cluster *c)
 {
+    membership_check_loaded(c);
     if (c->membership.is_registering || cluster_controller(c) == 0 || is_registered(c) ||
         metadata_version(c->group0.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {

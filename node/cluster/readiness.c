@@ -163,8 +163,8 @@ bool cluster_ready(struct cluster *c, char *reason, size_t reason_size)
     if (!keeps_up(c->group0.group, &c->readiness.tables_caught_up)) {
         return not_ready(reason, reason_size, "the metadata is catching up");
     }
-    if (metadata_node(m, c->self.id) == NULL ||
-        metadata_node(m, c->self.id)->client_port != c->self.client_port) {
+    membership_check_loaded(c);
+    if (!cluster_metadata_loaded(c)) {
         return not_ready(reason, reason_size, "this node is not registered yet");
     }
     if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {

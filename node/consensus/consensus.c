@@ -13,6 +13,7 @@ static void on_tick(struct env_timer *timer)
     struct consensus *c = container_of(timer, struct consensus, tick);
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
     ticks_run(&c->ticks, env_now_ms(c->options.env));
+    leaders_resend_dropped(c);
 }
 
 static void set_defaults(struct consensus_options *o)

@@ -101,6 +101,9 @@ void consensus_block_peers(struct consensus *c, const uint32_t *node_ids, unsign
 
 /* Who leads `group_id` as far as this node knows, its own groups or a peer's word; 0: nobody. */
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t group_id, uint64_t *term);
+/* Returns true if the group's leader reports the node's replica as caught up (in_sync.c); false for all nodes
+ * while no leader is known. Works on every node, with or without a replica of the group. */
+bool consensus_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id);
 /* Forgets who led the groups that were deleted, as `is_deleted` says. */
 void consensus_forget_deleted(struct consensus *c, bool (*is_deleted)(const void *data, uint64_t group_id),
                               const void *data);

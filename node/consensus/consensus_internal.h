@@ -16,6 +16,8 @@
 #include "node/consensus/ticks.h"
 #include "proto/arena.h"
 
+enum { IN_SYNC_MAX = 7 }; /* no partition has more replicas */
+
 /* Who leads a group, as far as this node knows (leaders.c). */
 struct leadership {
     UT_hash_handle hh;
@@ -23,6 +25,8 @@ struct leadership {
     uint64_t group_id;
     uint64_t term;
     uint32_t node_id;
+    uint32_t in_sync_count;
+    uint32_t in_sync[IN_SYNC_MAX]; /* node ids, as last announced; kept during an election */
 };
 
 /* A request of a peer that awaits its answer from above (forward.c). */
@@ -119,8 +123,14 @@ void consensus_frame(struct consensus *c, uint32_t from, const struct frame *fra
 /* ---- leaders.c ---- */
 
 void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term);
-/* This node became or ceased to be the ready leader: also tells the peers. */
-void leaders_announce(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term);
+/* This node is the ready leader, with these in-sync replicas. Both functions also notify the peers. */
+void leaders_announce(struct consensus *c, uint64_t group_id, uint64_t term, const uint32_t *in_sync,
+                      size_t in_sync_count);
+void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term);
+/* Returns true if the most recent announcement, by any leader, lists the node as in sync. */
+bool leaders_lists_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id);
+/* Repeats all announcements to the peers whose full link has dropped one. */
+void leaders_resend_dropped(struct consensus *c);
 void leaders_send_all(struct consensus *c, struct peer *p);
 /* Peers may know of groups that this node has not heard of yet. More than LEADERS_MAX do not exist. */
 enum { LEADERS_MAX = 1 << 18 };

@@ -102,6 +102,8 @@ static void group_deliver(struct group *g, struct message *message)
     g->current = message;
     g->recv(&g->io, &m);
     g->current = NULL;
+    if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT)
+        in_sync_note_response(g, (unsigned)group_replica_position(g, (uint32_t)m.server_id));
 }
 
 void group_receive(struct group *g, struct message *message)
@@ -126,6 +128,7 @@ void group_tick(struct group *g)
         return;
     election_tick(g);
     repair_tick(g);
+    in_sync_check(g);
     if (!guard_tick_gate(g) && (!g->damaged || g->raft.state == RAFT_LEADER))
         g->tick(&g->io);
     group_after(g);
@@ -176,6 +179,7 @@ static void become_leader(struct group *g)
     if (g->catchup)
         catchup_abort(g, "became leader");
     newcomer_note_leading(g);
+    in_sync_reset(g);
     append_barrier(g);
 }
 
@@ -189,7 +193,7 @@ static void lose_leadership(struct group *g)
     proposals_fail(g);
     read_index_fail(g);
     if (was_ready)
-        leaders_announce(g->consensus, g->id, 0, term);
+        leaders_resign(g->consensus, g->id, term);
 }
 
 static bool advance_role(struct group *g)
@@ -241,7 +245,7 @@ static void tell_role(struct group *g)
         (unsigned long long)term, g->ready, (unsigned long long)raft_last_index((struct raft *)&g->raft),
         (unsigned long long)g->raft.commit_index);
     if (became_ready)
-        leaders_announce(g->consensus, g->id, g->consensus->options.node_id, term);
+        in_sync_start(g);
     if (g->callbacks->role_changed)
         g->callbacks->role_changed(g->data, role, term, g->ready);
 }

@@ -90,6 +90,8 @@ bool group_replica_can_take_over(const struct group *g, uint32_t node_id);
 /* Its log, or the journal, waits for room on the disk. */
 bool group_disk_is_full(const struct group *g);
 unsigned group_in_sync_count(const struct group *g);
+/* Returns true on a ready leader whose published in-sync set (consensus_in_sync) lacks a replica. */
+bool group_under_replicated(const struct group *g);
 /* Not ready = still behind what the leader has announced as committed; for /readyz. */
 bool group_caught_up(const struct group *g);
 /* So far behind that it is being sent files, or damaged and being repaired. */

@@ -102,7 +102,7 @@ void group_stop_core(struct group *g)
     entry_memory_set(g, 0);
     raft_close(&g->raft, on_core_closed); /* synchronous: io_close completes everything at once */
     if (g->lead_term != 0 && g->ready)
-        leaders_announce(g->consensus, g->id, 0, g->lead_term);
+        leaders_resign(g->consensus, g->id, g->lead_term);
     g->lead_term = 0;
     g->barrier_index = 0;
     g->ready = false;

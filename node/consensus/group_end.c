@@ -50,6 +50,7 @@ void group_free(struct group *g)
     free(g->gets);
     free(g->heard_ms);
     free(g->probes);
+    free(g->lags);
     free(g->told_commits);
     free(g->strangers);
     free(g->name);

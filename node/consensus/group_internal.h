@@ -61,6 +61,14 @@ struct probe {
     uint64_t sent_ms; /* the last time */
 };
 
+/* A leader's record of how well one replica keeps up: in_sync.c. */
+struct replica_lag {
+    uint64_t target_index; /* that the replica must reach next */
+    uint64_t target_ms;    /* when the target was set */
+    bool is_member;        /* of the in-sync set */
+    bool is_inherited;     /* a member under the previous leader, not yet confirmed by this one */
+};
+
 enum transfer_state { TRANSFER_NONE, TRANSFER_DRAINING, TRANSFER_SENT, TRANSFER_OVER };
 
 struct catchup; /* catchup.c */
@@ -146,8 +154,9 @@ struct group {
     unsigned send_capacity;
     struct queue outbox; /* struct held_frame */
     unsigned outbox_count;
-    uint64_t *heard_ms;   /* per replica: its last answer to this leader */
-    struct probe *probes; /* per replica */
+    uint64_t *heard_ms;       /* per replica: its last answer to this leader */
+    struct probe *probes;     /* per replica */
+    struct replica_lag *lags; /* per replica */
 
     /* ---- guards ---- */
     uint64_t match; /* G1 */
@@ -322,6 +331,17 @@ void snapshot_cancel(struct group *g);
 uint64_t quorum_match(const struct group *g, uint64_t self);
 /* Whether the entries may be committed before this leader's own disk has them. */
 bool quorum_is_elsewhere(const struct group *g, const struct append_op *op);
+
+/* ---- in_sync.c ---- */
+
+/* This node has won an election. */
+void in_sync_reset(struct group *g);
+/* The leader has become ready: announces its leadership with the first in-sync set. */
+void in_sync_start(struct group *g);
+/* Announces the set again if it has changed. Has no effect unless this node is the ready leader. */
+void in_sync_check(struct group *g);
+/* libraft has processed an AppendEntries response from the replica at `position`. */
+void in_sync_note_response(struct group *g, unsigned position);
 
 /* ---- guards.c ---- */
 

@@ -233,6 +233,7 @@ static struct group *group_create(struct consensus *c, const struct group_option
     g->replica_count = o->replica_count;
     g->heard_ms = memory_zalloc(o->replica_count * sizeof *g->heard_ms);
     g->probes = memory_zalloc(o->replica_count * sizeof *g->probes);
+    g->lags = memory_zalloc(o->replica_count * sizeof *g->lags);
     g->strangers = memory_zalloc(o->replica_count * sizeof *g->strangers);
     if (o->tells_commits)
         g->told_commits = memory_zalloc(o->replica_count * sizeof *g->told_commits);

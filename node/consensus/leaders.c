@@ -1,7 +1,8 @@
-/* Who leads what in the whole cluster: own groups' ready leaders are told to every peer, on connect (all) and
- * on change. A word about a term is never replaced by one about an older term. */
+/* The leader and the in-sync replicas of every Raft group in the cluster. A ready leader announces both to
+ * every peer, on connect and on change. An announcement never replaces one of a newer term. */
 #include "node/consensus/consensus_internal.h"
 #include <stdlib.h>
+#include <string.h>
 
 enum { LEADERS_PER_FRAME = 4096 };
 
@@ -43,12 +44,44 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group_id, uint6
     return l ? l->node_id : 0;
 }
 
-static void add_info(Flotilla__LeaderInfo *info, const struct leadership *l)
+bool leaders_lists_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id)
+{
+    const struct leadership *l = find(c, group_id);
+    for (uint32_t i = 0; l && i < l->in_sync_count; i++)
+        if (l->in_sync[i] == node_id)
+            return true;
+    return false;
+}
+
+bool consensus_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id)
+{
+    uint32_t leader = consensus_leader_of(c, group_id, NULL);
+    return leader != 0 && (node_id == leader || leaders_lists_in_sync(c, group_id, node_id));
+}
+
+/* Records an announcement. Returns NULL if it is outdated. */
+static struct leadership *record(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term,
+                                 const uint32_t *in_sync, size_t count)
+{
+    leaders_set(c, group_id, node_id, term);
+    struct leadership *l = leadership_of(c, group_id);
+    if (l->term != term || l->node_id != node_id)
+        return NULL;
+    if (count > 0) {
+        l->in_sync_count = count < IN_SYNC_MAX ? (uint32_t)count : IN_SYNC_MAX;
+        memcpy(l->in_sync, in_sync, l->in_sync_count * sizeof *in_sync);
+    }
+    return l;
+}
+
+static void add_info(Flotilla__LeaderInfo *info, struct leadership *l)
 {
     flotilla__leader_info__init(info);
     info->group_id = l->group_id;
     info->term = l->term;
     info->node_id = l->node_id;
+    info->in_sync = l->in_sync;
+    info->n_in_sync = l->node_id != 0 ? l->in_sync_count : 0;
 }
 
 struct leaders_frame {
@@ -62,14 +95,14 @@ static void frame_send(struct consensus *c, struct leaders_frame *f, struct peer
     f->message.leaders = f->pointers;
     QUEUE_FOREACH (node, &c->peers) {
         struct peer *p = QUEUE_ENTRY(node, struct peer, node);
-        if ((!only || only == p) && peer_is_up(p))
-            peer_send(p, FRAME_PEER_LEADERS, 0, 0, &f->message.base, NULL, 0);
+        if ((!only || only == p) && peer_is_up(p) &&
+            peer_send(p, FRAME_PEER_LEADERS, 0, 0, &f->message.base, NULL, 0) != 0)
+            p->missed_leaders = true;
     }
     f->message.n_leaders = 0;
 }
 
-static void frame_add(struct consensus *c, struct leaders_frame *f, const struct leadership *l,
-                      struct peer *only)
+static void frame_add(struct consensus *c, struct leaders_frame *f, struct leadership *l, struct peer *only)
 {
     size_t i = f->message.n_leaders++;
     add_info(&f->infos[i], l);
@@ -93,15 +126,24 @@ static void on_announce(struct env_task *task)
     free(f);
 }
 
-void leaders_announce(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term)
+static void publish(struct consensus *c, struct leadership *l)
 {
-    leaders_set(c, group_id, node_id, term);
-    struct leadership *l = leadership_of(c, group_id);
-    if (l->term != term || l->node_id != node_id)
+    if (!l)
         return;
     queue_remove(&l->changed);
     queue_push(&c->changed, &l->changed);
     env_defer(c->options.env, &c->announce, on_announce);
+}
+
+void leaders_announce(struct consensus *c, uint64_t group_id, uint64_t term, const uint32_t *in_sync,
+                      size_t in_sync_count)
+{
+    publish(c, record(c, group_id, c->options.node_id, term, in_sync, in_sync_count));
+}
+
+void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term)
+{
+    publish(c, record(c, group_id, 0, term, NULL, 0));
 }
 
 void leaders_send_all(struct consensus *c, struct peer *p)
@@ -109,6 +151,7 @@ void leaders_send_all(struct consensus *c, struct peer *p)
     struct leaders_frame *f = memory_alloc(sizeof *f);
     flotilla__peer_leaders__init(&f->message);
     struct leadership *l, *next;
+    p->missed_leaders = false;
     HASH_ITER (hh, c->leaders, l, next) {
         if (l->node_id == c->options.node_id)
             frame_add(c, f, l, p);
@@ -116,6 +159,15 @@ void leaders_send_all(struct consensus *c, struct peer *p)
     if (f->message.n_leaders > 0)
         frame_send(c, f, p);
     free(f);
+}
+
+void leaders_resend_dropped(struct consensus *c)
+{
+    QUEUE_FOREACH (node, &c->peers) {
+        struct peer *p = QUEUE_ENTRY(node, struct peer, node);
+        if (p->missed_leaders && peer_is_up(p) && p->queued_bytes < c->options.link_queue_bytes / 2)
+            leaders_send_all(c, p);
+    }
 }
 
 void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLeaders *leaders)
@@ -126,7 +178,7 @@ void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLea
             continue;
         /* Only the leader itself speaks, of itself; a group of our own we know better about when it leads. */
         if (info->node_id == from || info->node_id == 0)
-            leaders_set(c, info->group_id, info->node_id, info->term);
+            record(c, info->group_id, info->node_id, info->term, info->in_sync, info->n_in_sync);
     }
 }
 

@@ -34,8 +34,9 @@ struct peer {
     uint64_t backoff_ms;
     uint64_t at_once_from_ms; /* when a link that breaks may be made anew without a pause again */
     uint64_t heard_ms;
-    bool disk_is_full;  /* as it said in its last answer */
-    uint64_t roll_call; /* the one whose answer is awaited; 0: none */
+    bool disk_is_full;   /* as it said in its last answer */
+    bool missed_leaders; /* the link dropped an announcement of leaders.c */
+    uint64_t roll_call;  /* the one whose answer is awaited; 0: none */
     /* Frames gathered in this turn. */
     struct env_task flush;
     struct slice *slices;

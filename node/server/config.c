@@ -237,6 +237,8 @@ static void complete_hosts(struct node_config *config)
                        : is_wildcard(config->listen_host) ? "127.0.0.1"
                                                           : config->listen_host;
     snprintf(config->advertise_host, sizeof(config->advertise_host), "%s", host);
+    config->advertises_local_address =
+        is_wildcard(config->listen_host) && (is_loopback(host) || is_wildcard(host));
 }
 
 static int check_ports(const struct node_config *config, char *message, size_t message_size)
@@ -272,6 +274,13 @@ int config_complete(struct node_config *config, char *message, size_t message_si
         snprintf(message, message_size,
                  "election-timeout (%" PRIu64 "ms) must be at least twice the heartbeat (%" PRIu64 "ms)",
                  config->election_timeout_ms, config->heartbeat_ms);
+        return ERR_INVALID_CONFIG;
+    }
+    if (is_wildcard(config->advertise_host) && !config->advertises_local_address) {
+        snprintf(
+            message, message_size,
+            "advertise-host is %s, to which no client can connect; set it to this host's name or address",
+            config->advertise_host);
         return ERR_INVALID_CONFIG;
     }
     int rv = check_ports(config, message, message_size);

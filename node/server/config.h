@@ -31,6 +31,9 @@ struct node_config {
     uint16_t http_port;    /* 9392 */
     uint16_t kafka_port;   /* 9092 */
     char advertise_host[256];
+    /* Derived: advertise-host is not set, the node listens on all addresses, and the default is a loopback
+     * address, which remote clients cannot use. */
+    bool advertises_local_address;
     char rack[64];
     enum log_level log_level;
     uint32_t default_partitions;

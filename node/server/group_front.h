@@ -12,5 +12,8 @@ struct group_front;
 struct group_front *group_front_create(struct server *s);
 void group_front_destroy(struct group_front *f); /* NULL is fine */
 struct groups *group_front_groups(struct group_front *f);
+/* Returns false if the lists of consumer groups from all nodes together could be incomplete, because a
+ * partition of the offsets topic with a replica on this node has no coordinator. */
+bool group_front_can_list(const struct server *s);
 
 #endif

@@ -323,9 +323,7 @@ static void log_started(struct node *n)
 static void warn_of_loopback(struct node *n)
 {
     const struct node_config *c = &n->config;
-    bool wildcard = strcmp(c->listen_host, "0.0.0.0") == 0 || strcmp(c->listen_host, "::") == 0;
-    bool loopback = strncmp(c->advertise_host, "127.", 4) == 0 || strcmp(c->advertise_host, "localhost") == 0;
-    if (wildcard && loopback)
+    if (c->advertises_local_address)
         LOG(n->logger, LOG_WARN, "clients on other machines can't use this address: set advertise-host",
             "advertise=%s", c->advertise_host);
 }

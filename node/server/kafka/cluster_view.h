@@ -9,7 +9,7 @@ struct kafka_partition_view {
     int32_t leader_id;    /* -1: nobody */
     int32_t leader_epoch; /* -1: not known */
     int32_t *replicas;    /* in the arena; the first is the preferred leader */
-    int32_t *in_sync;     /* those whose node is reached */
+    int32_t *in_sync;     /* see cluster_in_sync */
     int32_t *offline;
     int32_t replica_count;
     int32_t in_sync_count;

@@ -89,7 +89,7 @@ static void begin(struct admin_item *item, size_t index)
         arena_alloc(&r->arena, (size_t)t->partitions.count * sizeof(*starts));
     size_t count = 0;
     if (topic == NULL || starts == NULL) {
-        admin_refuse(item, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION, NULL);
+        admin_refuse(item, kafka_unknown_topic(r->server), NULL);
         return;
     }
     for (int32_t i = 0; i < t->partitions.count; i++)

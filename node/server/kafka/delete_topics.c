@@ -9,7 +9,8 @@ static void set_by_id(struct admin_item *item, struct kafka_uuid id)
 {
     const struct topic_meta *topic = kafka_topic_by_id(item->call->request->server, id);
     if (topic == NULL)
-        admin_refuse(item, KAFKA_ERR_UNKNOWN_TOPIC_ID, "there is no topic with this id");
+        admin_refuse(item, kafka_unknown_topic_id(item->call->request->server),
+                     "this node knows no topic with this id");
     else
         admin_item_set_topic(item, kafka_string_of(topic->name));
 }

@@ -14,7 +14,7 @@ struct listing {
 static void add_node(void *data, const struct node_meta *node)
 {
     struct listing *l = data;
-    bool alive = cluster_node_alive(l->request->server->cluster, node->id);
+    bool alive = !cluster_node_down_for(l->request->server->cluster, node->id, 0);
     if (node->kafka_port == 0 || (!alive && !l->with_fenced))
         return;
     struct kafka_describe_cluster_response_broker *broker =

@@ -1,4 +1,5 @@
 #include "node/server/kafka/dispatch.h"
+#include "node/server/kafka/metadata_wait.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 
@@ -86,5 +87,5 @@ void kafka_dispatch(struct kafka_request *r)
     else if (rv != 0)
         kafka_refuse(r, "the request is malformed");
     else
-        find_handler(key)(r);
+        kafka_await_metadata(r, find_handler(key));
 }

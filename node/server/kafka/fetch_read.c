@@ -88,6 +88,9 @@ int16_t kafka_fetch_find(struct fetch_item *item, struct partition **partition)
     bool by_id = r->header.api_version >= OLDEST_WITH_IDS;
     const struct topic_meta *topic = by_id ? kafka_topic_by_id(r->server, item->topic->topic_id)
                                            : kafka_topic_by_name(r->server, item->topic->topic);
+    /* Not kafka_unknown_topic: Java's consumer treats LEADER_NOT_AVAILABLE in a fetch as fatal. */
+    if (topic == NULL && !cluster_tables_current(r->server->cluster))
+        return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (topic == NULL && by_id)
         return KAFKA_ERR_UNKNOWN_TOPIC_ID;
     return kafka_find_leader(r->server, topic, item->asked->partition, item->asked->current_leader_epoch,

@@ -1,4 +1,5 @@
 /* ListGroups: those that this node coordinates; a client asks every node. */
+#include "node/server/group_front.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include "proto/error.h"
@@ -93,6 +94,11 @@ void kafka_list_groups(struct kafka_request *r)
     struct kafka_list_groups_response response = kafka_list_groups_response_default;
     const struct kafka_list_groups_request *m = r->message;
     struct listing l = {.request = r};
+    if (!group_front_can_list(r->server)) {
+        response.error_code = KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+        kafka_respond(r, &response);
+        return;
+    }
     bool wants_type = is_in(m->types_filter.items, m->types_filter.count, group_type);
     for (enum classic_state state = CLASSIC_EMPTY; state <= CLASSIC_STABLE; state++)
         l.wants[state] =

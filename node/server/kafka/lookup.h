@@ -17,14 +17,15 @@ int16_t kafka_find_leader(const struct server *s, const struct topic_meta *topic
 /* What to say of a topic or partition that is not in this node's tables, which may be behind the cluster's.
  */
 int16_t kafka_unknown_topic(const struct server *s);
+int16_t kafka_unknown_topic_id(const struct server *s);
 /* The same, where the name may be one that no topic can have. */
 int16_t kafka_missing_topic(struct kafka_request *r, struct kafka_string name);
 
 /* Kafka's code for an error of ours (proto/error.h) from a group's coordinator: there it is the group that
  * has moved, not a partition. */
 int16_t kafka_group_error(int error);
-/* The address at which this client is to reach the node: what the node advertises. One that listens on all
- * addresses and advertises none that others can use is where the client has found it. */
+/* Returns the host at which this client is to reach the node: the advertised one, or for this node, when
+ * `advertises_local_address` is set, the address that the client connected to. */
 struct kafka_string kafka_node_host(const struct kafka_request *r, const struct node_meta *node);
 
 /* The partition in which the group is kept, by its Raft group; 0: there is none yet. */

@@ -48,8 +48,7 @@ struct brokers {
 
 static bool is_named(struct cluster *cluster, const struct node_meta *node)
 {
-    return node->kafka_port != 0 && (cluster_node_alive(cluster, node->id) ||
-                                     cluster_node_lost_lately(cluster, node->id, LOST_NODE_S * NS_PER_S));
+    return node->kafka_port != 0 && !cluster_node_down_for(cluster, node->id, LOST_NODE_S * NS_PER_S);
 }
 
 static void add_broker(void *data, const struct node_meta *node)
@@ -164,7 +163,7 @@ static void answer_topic(struct metadata_call *call, const struct kafka_metadata
     }
     t->name = by_id ? kafka_string_null() : asked->name;
     t->topic_id = asked->topic_id;
-    t->error_code = by_id ? KAFKA_ERR_UNKNOWN_TOPIC_ID : missing_error(call, asked->name);
+    t->error_code = by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, asked->name);
 }
 
 static bool wants_all(const struct kafka_request *r, const struct kafka_metadata_request *m)

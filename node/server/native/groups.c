@@ -2,6 +2,7 @@
 #include "node/server/native/groups.h"
 #include "node/base/memory.h"
 #include "node/base/units.h"
+#include "node/server/group_front.h"
 #include "node/server/native/dispatch.h"
 #include "node/server/native/lookup.h"
 #include "proto/error.h"
@@ -109,6 +110,11 @@ static void list_partition(struct list_call *call, uint64_t group_id)
 void native_list_groups(struct request *r, const ProtobufCMessage *message)
 {
     (void)message;
+    if (!group_front_can_list(r->server)) {
+        request_fail(r, ERR_LEADER_NOT_AVAILABLE,
+                     "some consumer groups have no coordinator: is a majority of the nodes up?");
+        return;
+    }
     struct list_call call = {.request = r};
     const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), OFFSETS_TOPIC);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)

@@ -16,9 +16,15 @@ Flotilla__Status lookup_status(struct server *s, int error, const char *message,
     return status;
 }
 
+const struct topic_meta *lookup_topic(const struct server *s, const char *name)
+{
+    return cluster_metadata_loaded(s->cluster) ? metadata_topic(cluster_metadata(s->cluster), name) : NULL;
+}
+
 int lookup_missing(const struct server *s, int error)
 {
-    return cluster_tables_current(s->cluster) ? error : ERR_LEADER_NOT_AVAILABLE;
+    bool is_certain = cluster_metadata_loaded(s->cluster) && cluster_tables_current(s->cluster);
+    return is_certain ? error : ERR_LEADER_NOT_AVAILABLE;
 }
 
 void lookup_fail(struct request *r, int error, const char *message, uint64_t group_id)

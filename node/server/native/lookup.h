@@ -10,6 +10,8 @@ Flotilla__Status lookup_status(struct server *s, int error, const char *message,
  * while they may be behind the cluster's. Nobody must be told that a topic is not there because a node has
  * just started. */
 int lookup_missing(const struct server *s, int error);
+/* Returns the topic to describe to a client; NULL if it is missing or the metadata is not loaded yet. */
+const struct topic_meta *lookup_topic(const struct server *s, const char *name);
 /* The replica of a topic's partition, which this node leads and serves; NULL: the request has been dealt
  * with. Either it has been answered, with who leads, or it waits until that is known and its handler is
  * called again (server/parking.h). */

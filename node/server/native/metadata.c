@@ -97,7 +97,7 @@ static void add_topics(struct metadata_answer *a, const Flotilla__MetadataReques
         return;
     }
     for (size_t i = 0; i < m->n_topics && !a->full; i++) {
-        const struct topic_meta *topic = metadata_topic(tables, m->topics[i]);
+        const struct topic_meta *topic = lookup_topic(a->request->server, m->topics[i]);
         if (topic != NULL)
             add_known_topic(a, topic);
         else if (take_room(a, 1))

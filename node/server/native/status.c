@@ -24,8 +24,8 @@ static Flotilla__NodeStatus *node_status(Flotilla__ClusterStatusResponse *respon
 
 static bool under_replicated(struct server *s, const struct partition_meta *p)
 {
-    struct partition *partition = broker_partition(s->broker, p->group_id);
-    return partition != NULL && group_in_sync_count(partition_group(partition)) < p->replica_count;
+    uint32_t in_sync[PARTITION_REPLICAS_MAX];
+    return cluster_in_sync(s->cluster, p, in_sync) < p->replica_count;
 }
 
 static void count_partition(struct cluster_count *count, const struct partition_meta *p)
@@ -130,21 +130,14 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
     return true;
 }
 
-/* The answering node's own replica; who is in sync is known to the leader only. */
-static void fill_replica(Flotilla__PartitionStatus *status, const struct partition *p,
-                         const struct partition_meta *meta, uint32_t *in_sync)
+/* Describes the replica on this node. */
+static void fill_replica(Flotilla__PartitionStatus *status, const struct partition *p)
 {
     const struct group *group = partition_group(p);
     status->log_start_offset = partition_start_offset(p);
     status->high_watermark = partition_high_watermark(p);
     status->end_offset = partition_end_offset(p);
     status->size_bytes = log_size_bytes(group_log(group));
-    if (!group_is_ready_leader(group))
-        return;
-    status->in_sync = in_sync;
-    for (unsigned i = 0; i < meta->replica_count; i++)
-        if (group_replica_in_sync(group, meta->replicas[i]))
-            in_sync[status->n_in_sync++] = meta->replicas[i];
 }
 
 static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta)
@@ -159,10 +152,12 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     memcpy(ids, meta->replicas, meta->replica_count * sizeof(*ids));
     status->replicas = ids;
     status->n_replicas = meta->replica_count;
+    status->in_sync = ids + meta->replica_count;
+    status->n_in_sync = cluster_in_sync(r->server->cluster, meta, status->in_sync);
     status->log_start_offset = status->high_watermark = status->end_offset = -1;
     const struct partition *p = broker_partition(r->server->broker, meta->group_id);
     if (p != NULL)
-        fill_replica(status, p, meta, ids + meta->replica_count);
+        fill_replica(status, p);
     return status;
 }
 
@@ -184,7 +179,7 @@ static bool fill_partitions(struct request *r, const struct topic_meta *topic,
 void native_describe_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DescribeTopicRequest *m = (const Flotilla__DescribeTopicRequest *)message;
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), m->name);
+    const struct topic_meta *topic = lookup_topic(r->server, m->name);
     if (topic == NULL) {
         char text[300];
         bool invalid = topic_name_check(m->name) != 0;

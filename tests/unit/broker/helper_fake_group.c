@@ -115,6 +115,10 @@ unsigned group_in_sync_count(const struct group *g)
 {
     return of_group(g)->in_sync;
 }
+bool group_under_replicated(const struct group *g)
+{
+    return group_is_ready_leader(g) && of_group(g)->in_sync < of_group(g)->replicas;
+}
 const uint32_t *group_replicas(const struct group *g, unsigned *count)
 {
     *count = of_group(g)->replicas;

@@ -475,6 +475,12 @@ bool consensus_peer_up(const struct consensus *c, uint32_t node_id)
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
+bool consensus_in_sync(const struct consensus *c, uint64_t group, uint32_t node_id)
+{
+    uint32_t leader = consensus_leader_of(c, group, NULL);
+    return leader != 0 && (node_id == leader || consensus_peer_up(c, node_id));
+}
+
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t *term)
 {
     struct fake_leader *leader = leader_of(c->world, group);

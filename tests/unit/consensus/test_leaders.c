@@ -26,7 +26,7 @@ static void test_a_full_link_tells_it_too(void **state)
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
     leader->options.link_queue_bytes = 0;
-    leaders_announce(leader, ELSEWHERE, 1, 5);
+    leaders_announce(leader, ELSEWHERE, 5, NULL, 0);
     sim_run_for(simulated.sim, 100ull * MS);
     for (unsigned i = 1; i < NODES; i++)
         assert_int_equal(consensus_leader_of(cluster->nodes[i].consensus, ELSEWHERE, NULL), 1);
@@ -43,8 +43,8 @@ static void test_deleted_groups_are_forgotten(void **state)
     const uint64_t deleted = ELSEWHERE;
     struct consensus *c = cluster->nodes[0].consensus;
     unsigned known = HASH_COUNT(c->leaders);
-    leaders_announce(c, deleted, 1, 5);
-    leaders_announce(c, deleted + 1, 1, 5);
+    leaders_announce(c, deleted, 5, NULL, 0);
+    leaders_announce(c, deleted + 1, 5, NULL, 0);
     consensus_forget_deleted(c, is_elsewhere, &deleted);
     assert_int_equal(HASH_COUNT(c->leaders), known + 1);
     assert_int_equal(consensus_leader_of(c, deleted, NULL), 0);
