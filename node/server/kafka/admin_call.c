@@ -19,6 +19,7 @@ struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
     }
     struct admin_call *call = kafka_request_state(r, sizeof(*call));
     call->request = r;
+    call->began_ms = env_now_ms(r->server->env);
     call->items = items;
     call->count = count;
     memset(items, 0, count * sizeof(*items));
@@ -122,9 +123,11 @@ void admin_item_done(struct cluster_op *op)
     begin_some(call);
 }
 
-uint64_t admin_timeout_ms(int32_t timeout_ms)
+uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms)
 {
-    if (timeout_ms <= 0)
-        return DEFAULT_TIMEOUT_MS;
-    return timeout_ms < MAX_TIMEOUT_MS ? (uint64_t)timeout_ms : MAX_TIMEOUT_MS;
+    uint64_t total_ms = timeout_ms > 0 ? (uint64_t)timeout_ms : DEFAULT_TIMEOUT_MS;
+    if (total_ms > MAX_TIMEOUT_MS)
+        total_ms = MAX_TIMEOUT_MS;
+    uint64_t elapsed_ms = env_now_ms(call->request->server->env) - call->began_ms;
+    return elapsed_ms < total_ms ? total_ms - elapsed_ms : 1;
 }

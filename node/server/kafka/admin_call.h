@@ -21,6 +21,7 @@ struct admin_call {
     size_t count;
     size_t next; /* not begun yet */
     unsigned pending;
+    uint64_t began_ms;
     void *context; /* of the handler */
     /* Calls one of the cluster's operations with admin_item_done, or admin_refuse. */
     void (*begin)(struct admin_item *item, size_t index);
@@ -41,7 +42,8 @@ void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *it
                     void (*answer)(struct admin_call *call));
 void admin_item_done(struct cluster_op *op);
 
-/* A client's timeout within what the cluster's operations allow. */
-uint64_t admin_timeout_ms(int32_t timeout_ms);
+/* Returns the timeout for an operation that begins now: the remainder of the request's `timeout_ms`, which
+ * all its items share. At least 1. */
+uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms);
 
 #endif

@@ -35,7 +35,7 @@ static void begin(struct admin_item *item, size_t index)
     const struct kafka_create_partitions_request *m = r->message;
     item->op.only_check = m->validate_only;
     cluster_alter_topic(r->server->cluster, &item->op, item->name, (uint32_t)m->topics.items[index].count,
-                        NULL, 0, admin_timeout_ms(m->timeout_ms), admin_item_done);
+                        NULL, 0, admin_time_left_ms(item->call, m->timeout_ms), admin_item_done);
 }
 
 static void answer(struct admin_call *call)

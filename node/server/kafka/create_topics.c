@@ -40,7 +40,7 @@ static void begin(struct admin_item *item, size_t index)
     uint32_t replicas = asked->replication_factor == BY_DEFAULT ? 0 : (uint32_t)asked->replication_factor;
     item->op.only_check = m->validate_only;
     cluster_create_topic(call->request->server->cluster, &item->op, item->name, partitions, replicas,
-                         c.entries, c.count, admin_timeout_ms(m->timeout_ms), admin_item_done);
+                         c.entries, c.count, admin_time_left_ms(item->call, m->timeout_ms), admin_item_done);
 }
 
 /* ---- answering ---- */

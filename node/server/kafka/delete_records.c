@@ -97,7 +97,7 @@ static void begin(struct admin_item *item, size_t index)
             starts[count++] = (struct cluster_partition_start){
                 (uint32_t)t->partitions.items[i].partition_index, t->partitions.items[i].low_watermark};
     cluster_delete_records(r->server->cluster, &item->op, topic->id, starts, count,
-                           admin_timeout_ms(m->timeout_ms), admin_item_done);
+                           admin_time_left_ms(item->call, m->timeout_ms), admin_item_done);
 }
 
 static void answer(struct admin_call *call)

@@ -37,7 +37,8 @@ static void begin(struct admin_item *item, size_t index)
     const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster), item->name);
     if (topic != NULL)
         memcpy(item->op.topic_id, topic->id, sizeof(item->op.topic_id)); /* for the answer */
-    cluster_delete_topic(cluster, &item->op, item->name, admin_timeout_ms(m->timeout_ms), admin_item_done);
+    cluster_delete_topic(cluster, &item->op, item->name, admin_time_left_ms(item->call, m->timeout_ms),
+                         admin_item_done);
 }
 
 static struct kafka_string asked_name(const struct admin_call *call, size_t index)

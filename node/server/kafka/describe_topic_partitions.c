@@ -142,9 +142,9 @@ void kafka_describe_topic_partitions(struct kafka_request *r)
     }
     struct description d = {
         .request = r, .response = kafka_describe_topic_partitions_response_default, .from = m->cursor};
-    d.room = m->response_partition_limit > 0 && m->response_partition_limit < PARTITIONS_MAX
-                 ? m->response_partition_limit
-                 : PARTITIONS_MAX;
+    d.room = m->response_partition_limit < PARTITIONS_MAX ? m->response_partition_limit : PARTITIONS_MAX;
+    if (d.room < 1)
+        d.room = 1; /* the cursor must advance */
     d.full = !collect_names(&d, m);
     if (!d.full) {
         d.response.topics.items =

@@ -116,13 +116,17 @@ static void wait(struct fetch_call *call)
     }
 }
 
+/* A waiting fetch holds no records, so it reads once more before it responds. */
+static void expire(struct fetch_call *call)
+{
+    call->expired = true;
+    if (call->reading == 0)
+        read_all(call);
+}
+
 static void on_deadline(struct env_timer *timer)
 {
-    struct fetch_call *call = container_of(timer, struct fetch_call, deadline);
-    call->expired = true;
-    if (call->reading > 0)
-        return;
-    read_all(call);
+    expire(container_of(timer, struct fetch_call, deadline));
 }
 
 /* ---- reading ---- */
@@ -156,10 +160,7 @@ static void on_gone(struct kafka_request *r)
 
 static void on_end_wait(struct kafka_request *r)
 {
-    struct fetch_call *call = r->state;
-    call->expired = true;
-    if (call->reading == 0)
-        answer(call);
+    expire(r->state);
 }
 
 static bool prepare(struct fetch_call *call, const struct kafka_fetch_request *m)
@@ -215,6 +216,7 @@ static void set_limits(struct fetch_call *call, const struct kafka_fetch_request
     size_t max_bytes = m->max_bytes > 0 ? (size_t)m->max_bytes : 1;
     size_t min_bytes = m->min_bytes > 0 ? (size_t)m->min_bytes : 0;
     size_t portion = quota_portion(&call->request->server->kafka->fetch_quota.table);
+    call->request_max_bytes = max_bytes;
     call->max_bytes = min_size(min_size(max_bytes, ANSWER_MAX_BYTES), portion);
     call->min_bytes = min_size(min_bytes, call->max_bytes);
     kafka_request_charge(call->request, min_size(call->max_bytes, FETCH_MAX_CHARGE));

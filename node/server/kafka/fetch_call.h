@@ -24,7 +24,9 @@ struct fetch_item {
 struct fetch_call {
     struct kafka_request *request;
     struct kafka_fetch_response response;
-    size_t max_bytes, min_bytes;
+    size_t request_max_bytes; /* the client's limit: only the first batch of the response may exceed it */
+    size_t max_bytes;         /* the same, or this node's if that is lower: no read begins beyond it */
+    size_t min_bytes;
     struct env_timer deadline;
     struct env_timer again;
     struct env_task look;
@@ -39,6 +41,7 @@ struct fetch_call {
     struct queue reads;    /* struct fetch_read */
     size_t reserved_bytes; /* that they may bring */
     size_t size;           /* of all pieces, which the server's fetched_bytes counts, too */
+    size_t discarded_bytes; /* read in this pass, but over a limit of the request */
     unsigned piece_count;
 
     unsigned count;

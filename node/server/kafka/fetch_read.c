@@ -1,9 +1,14 @@
 /* A pass over the partitions of a fetch: some are read at once, in the request's order, within the bounds of
  * the partition, of the answer and of this node. A read reserves all that it may bring; what it does not use,
- * the partitions behind it get. */
+ * the partitions behind it get.
+ *
+ * Only the first batch of a response may exceed max_bytes or partition_max_bytes (KIP-74). The log returns at
+ * least one batch of any size, so the first read runs alone, and a later read that is too large is discarded.
+ */
 #include "node/base/memory.h"
 #include "node/server/kafka/fetch_call.h"
 #include "node/server/kafka/lookup.h"
+#include "proto/batch.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +16,8 @@
 enum {
     READS_AT_ONCE = 4,
     READ_MAX_BYTES = 1024 * 1024,
+    /* Ends a pass, which could otherwise read and discard one large batch from every partition. */
+    DISCARD_MAX_BYTES = 1024 * 1024,
     /* Of one answer: small batches must not make it too long a list. */
     ANSWER_MAX_PIECES = 2048,
     /* Readers of old data take turns, many of them long ones: what is there by then is the answer. */
@@ -131,7 +138,7 @@ static bool has_taken_long(const struct fetch_call *call)
 
 static size_t answer_room(const struct fetch_call *call, size_t used)
 {
-    if (has_taken_long(call))
+    if (has_taken_long(call) || call->discarded_bytes >= DISCARD_MAX_BYTES)
         return 0;
     size_t limit = server_fetch_bytes(call->request->server, call->max_bytes);
     return used < limit && call->piece_count < ANSWER_MAX_PIECES ? limit - used : 0;
@@ -141,6 +148,15 @@ static size_t item_room(const struct fetch_item *item)
 {
     int32_t max_bytes = item->asked->partition_max_bytes > 0 ? item->asked->partition_max_bytes : 1;
     return item->answer->records.size < max_bytes ? (size_t)(max_bytes - item->answer->records.size) : 0;
+}
+
+/* Returns true if `size` more bytes for this item would break a limit that the client has set. */
+static bool exceeds_request_limits(const struct fetch_item *item, size_t size)
+{
+    const struct fetch_call *call = item->call;
+    if (call->size == 0 || size == 0)
+        return false;
+    return size > item_room(item) || call->size + call->reserved_bytes + size > call->request_max_bytes;
 }
 
 static void on_read(struct fetch_req *fetch, int status);
@@ -171,8 +187,9 @@ static bool has_nothing_to_read(const struct partition *p, int64_t offset)
     return offset >= partition_high_watermark(p) && offset <= partition_end_offset(p);
 }
 
-/* False: only what other reads have reserved is missing, so that it must be tried again after one of them. */
-static bool read_item(struct fetch_item *item, int64_t offset)
+/* False: only what other reads have reserved is missing, so that it must be tried again after one of them.
+ * `batch_bytes` is the expected size of the batch at `offset`, or 0. */
+static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_bytes)
 {
     struct fetch_call *call = item->call;
     struct partition *partition;
@@ -181,6 +198,10 @@ static bool read_item(struct fetch_item *item, int64_t offset)
         fail_item(item, error);
     if (error != KAFKA_ERR_NONE || has_nothing_to_read(partition, offset))
         return true;
+    if (exceeds_request_limits(item, batch_bytes)) {
+        call->full = true;
+        return true;
+    }
     size_t room = min_size(answer_room(call, call->size + call->reserved_bytes), item_room(item));
     if (room > 0) {
         begin_read(item, partition, offset, min_size(room, READ_MAX_BYTES));
@@ -192,6 +213,21 @@ static bool read_item(struct fetch_item *item, int64_t offset)
     return true;
 }
 
+static void discard(struct fetch_call *call, struct log_read_req *read)
+{
+    for (unsigned i = 0; i < read->n; i++)
+        slice_unref(&read->slices[i]);
+    call->discarded_bytes += read->size;
+    call->full = true;
+}
+
+/* Estimates the next batch of a partition by the first one of this read, so that a partition that has reached
+ * its limit does not cost a discarded read in every fetch. */
+static size_t estimate_next_batch(const struct log_read_req *read)
+{
+    return BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));
+}
+
 static void on_read(struct fetch_req *fetch, int status)
 {
     struct fetch_read *read = container_of(fetch, struct fetch_read, fetch);
@@ -200,22 +236,27 @@ static void on_read(struct fetch_req *fetch, int status)
     call->reading--;
     call->reserved_bytes -= read->reserved_bytes;
     queue_remove(&read->node);
-    if (status != 0)
+    if (status != 0) {
         fail_item(item, kafka_error_from(status));
-    else
+    } else if (exceeds_request_limits(item, fetch->read.size)) {
+        discard(call, &fetch->read);
+    } else {
         add_pieces(item, &fetch->read);
-    bool moved = status == 0 && fetch->read.n > 0 && fetch->read.next_offset > read->offset;
-    if (moved && call->request->connection != NULL && !read_item(item, fetch->read.next_offset))
-        call->full = true;
+        bool moved = fetch->read.n > 0 && fetch->read.next_offset > read->offset;
+        if (moved && call->request->connection != NULL &&
+            !read_item(item, fetch->read.next_offset, estimate_next_batch(&fetch->read)))
+            call->full = true;
+    }
     free(read);
     read_on(call);
 }
 
 static void read_on(struct fetch_call *call)
 {
-    while (call->reading < READS_AT_ONCE && call->next < call->count && call->request->connection != NULL) {
+    unsigned reads_max = call->size > 0 ? READS_AT_ONCE : 1;
+    while (call->reading < reads_max && call->next < call->count && call->request->connection != NULL) {
         struct fetch_item *item = &call->items[call->next];
-        if (!read_item(item, item->asked->fetch_offset))
+        if (!read_item(item, item->asked->fetch_offset, 0))
             return;
         call->next++;
     }
@@ -228,6 +269,7 @@ void kafka_fetch_read(struct fetch_call *call)
     kafka_fetch_drop_pieces(call);
     call->failed = false;
     call->full = false;
+    call->discarded_bytes = 0;
     call->next = 0;
     call->began_ms = env_now_ms(call->request->server->env);
     for (unsigned i = 0; i < call->count; i++) {

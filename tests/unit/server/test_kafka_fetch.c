@@ -78,7 +78,7 @@ static unsigned fetch_from(unsigned first, int32_t min_bytes)
     struct kafka_fetch_request request = kafka_fetch_request_default;
     struct kafka_fetch_response response;
     unsigned with_records = 0;
-    p.partition_max_bytes = 1; /* the first batch */
+    p.partition_max_bytes = 2000; /* the first batch only */
     for (unsigned i = first; i < TOPICS; i++) {
         topics[i] = kafka_fetch_request_topic_default;
         topics[i].topic = kafka_string_of(names[i]);
