@@ -82,14 +82,18 @@ static void finish(struct fetch_req *req, int status)
 
 /* ---- waiting ---- */
 
-static void on_timeout(struct env_timer *timer)
+void partition_fetch_expire(struct fetch_req *req)
 {
-    struct fetch_req *req = container_of(timer, struct fetch_req, timer);
     req->expired = true;
     if (req->state != FETCH_WAITING)
         return;
     partition_unwatch(&req->watcher);
     read_more(req);
+}
+
+static void on_timeout(struct env_timer *timer)
+{
+    partition_fetch_expire(container_of(timer, struct fetch_req, timer));
 }
 
 static void on_moved(struct partition_watcher *w, int status)

@@ -172,6 +172,8 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
                      size_t min_bytes, uint64_t max_wait_ns,
                      size_t (*room)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status));
+/* Ends the wait as if max_wait_ns were over; calls back later. Only while the callback is still due. */
+void partition_fetch_expire(struct fetch_req *req);
 /* Calls back with ERR_CANCELED and no slices, later. Only while the callback is still due. */
 void partition_fetch_cancel(struct fetch_req *req);
 /* Memory of fetches that are reading, or have read and not called back yet. A fetch that waits holds none. */

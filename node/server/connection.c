@@ -81,15 +81,10 @@ void connection_finish(struct connection *c)
     if (!connection_is_open(c))
         return;
     c->state = CONNECTION_FINISHING;
-    if (c->paused)
+    if (c->paused && !c->input_ended)
         env_stream_read_resume(c->stream);
     env_timer_start(c->server->env, &c->timer, CONNECTION_FINISH_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
     connection_flush_later(c); /* notices when there is nothing to send */
-}
-
-void connection_said_all(struct connection *c)
-{
-    env_timer_start(c->server->env, &c->timer, CONNECTION_LINGER_MS * NS_PER_MS, on_finish_timeout);
 }
 
 void connection_fail(struct connection *c, int error, const char *message)
@@ -113,6 +108,72 @@ void connection_drain(struct connection *c)
 {
     c->protocol->end_streams(c, ERR_SHUTTING_DOWN);
     finish_when_drained(c);
+}
+
+/* ---- a leaving client ---- */
+
+static void restart_stall_timer(struct connection *c)
+{
+    env_timer_start(c->server->env, &c->timer, CONNECTION_STALL_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
+}
+
+static void report_input_error(struct connection *c)
+{
+    char message[96];
+    if (c->input_error == ERR_OVERLOADED)
+        snprintf(message, sizeof(message),
+                 "this node's memory for requests (clients-bytes) is used up; try again later");
+    else if (c->input_error == ERR_TOO_LARGE)
+        snprintf(message, sizeof(message), "the frame is longer than this node accepts");
+    else
+        snprintf(message, sizeof(message), "these bytes are not a frame of the %s protocol",
+                 c->protocol->language);
+    connection_fail(c, c->input_error, message);
+}
+
+static void begin_leaving(struct connection *c)
+{
+    restart_stall_timer(c);
+    connection_flush_later(c); /* closes it if nothing is pending */
+    c->protocol->end_waits(c);
+}
+
+void connection_output_drained(struct connection *c)
+{
+    if (c->state == CONNECTION_FINISHING) {
+        if (c->input_ended)
+            connection_close(c);
+        else
+            env_timer_start(c->server->env, &c->timer, CONNECTION_LINGER_MS * NS_PER_MS, on_finish_timeout);
+    } else if (c->request_count == 0) {
+        if (c->input_ended)
+            connection_close(c);
+        else if (c->input_error != 0)
+            report_input_error(c);
+    }
+}
+
+void connection_output_failed(struct connection *c)
+{
+    if (c->state == CONNECTION_FINISHING) {
+        connection_close(c);
+    } else if (!c->output_failed) {
+        c->output_failed = true;
+        begin_leaving(c);
+    }
+}
+
+/* Reading stops while complete frames are unparsed, so the input holds at most a part of one by now. */
+static void end_input(struct connection *c, int reason)
+{
+    LOG(c->server->logger, LOG_DEBUG, "client connection ended", "peer=%s reason=%s",
+        env_stream_peer(c->stream), error_name(reason));
+    c->input_ended = true;
+    frame_input_close(&c->input);
+    if (connection_is_open(c))
+        begin_leaving(c);
+    else
+        connection_flush_later(c);
 }
 
 /* ---- input ---- */
@@ -142,7 +203,7 @@ size_t connection_room(const struct connection *c, size_t wanted)
 
 static bool must_wait(const struct connection *c)
 {
-    return c->held || load(c) > limit(c);
+    return c->held || c->input_error != 0 || load(c) > limit(c);
 }
 
 /* The loop's clock stands still during a turn. */
@@ -171,17 +232,19 @@ static void refuse_foreign(struct connection *c, const char *protocol)
     connection_close(c);
 }
 
+static void stop_parsing(struct connection *c, int error)
+{
+    c->input_error = error;
+    frame_input_close(&c->input);
+    pause_reading(c);
+    begin_leaving(c);
+}
+
 static void refuse_bytes(struct connection *c, int error)
 {
-    char message[96];
-    if (error == ERR_TOO_LARGE)
-        snprintf(message, sizeof(message), "the frame is longer than this node accepts");
-    else
-        snprintf(message, sizeof(message), "these bytes are not a frame of the %s protocol",
-                 c->protocol->language);
     LOG_REFUSAL(c, "closed a connection that sent a bad frame", "peer=%s port=%s error=%s",
                 env_stream_peer(c->stream), c->protocol->door, error_name(error));
-    connection_fail(c, error, message);
+    stop_parsing(c, error);
 }
 
 /* Waiting would not help: everybody's half frames would wait for each other. */
@@ -189,9 +252,7 @@ static void refuse_large_frame(struct connection *c)
 {
     LOG_REFUSAL(c, "closed a connection with a large frame: clients-bytes is used up", "peer=%s",
                 env_stream_peer(c->stream));
-    connection_fail(c, ERR_OVERLOADED,
-                    "this node's memory for requests (clients-bytes) is used up; try again later");
-    frame_input_close(&c->input);
+    stop_parsing(c, ERR_OVERLOADED);
 }
 
 /* False: it has had its share of the turn, and there may be more. */
@@ -280,9 +341,7 @@ static void on_read(void *data, ssize_t n)
 {
     struct connection *c = data;
     if (n < 0) {
-        LOG(c->server->logger, LOG_DEBUG, "client connection ended", "peer=%s reason=%s",
-            env_stream_peer(c->stream), error_name((int)n));
-        connection_close(c);
+        end_input(c, (int)n);
         return;
     }
     c->server->counters.received_bytes += (uint64_t)n;
@@ -301,7 +360,7 @@ static void on_read(void *data, ssize_t n)
 
 static void resume(struct connection *c)
 {
-    if (!connection_is_open(c) || must_wait(c))
+    if (!connection_is_open(c) || c->input_ended || must_wait(c))
         return;
     c->paused = false;
     process_input(c); /* frames that came before the pause */
@@ -374,5 +433,9 @@ void connection_request_done(struct connection *c)
     /* Half the limit, so that reading does not stop and go with every answer. */
     if (c->paused && connection_is_open(c) && load(c) <= limit(c) / 2)
         env_defer(c->server->env, &c->resume, on_resume);
+    if (connection_is_open(c) && connection_is_leaving(c)) {
+        restart_stall_timer(c);
+        connection_flush_later(c);
+    }
     finish_when_drained(c);
 }

@@ -5,6 +5,12 @@
  *
  * Reading stops while more than connection-bytes of requests are unanswered, or of answers are unsent. What a
  * front door adds stands in its connection_protocol; its connections embed this struct as their first member.
+ *
+ * Every request that was received complete is served, however the connection ends. When the input ends (the
+ * client closed its side, a reset, a bad frame), pending requests still run and their responses are sent.
+ * When a write fails, responses are discarded and reading continues until the input ends, too. In both cases
+ * the client is "leaving": its requests no longer wait for records or for other clients.
+ *
  * Internal to this room. */
 #ifndef SERVER_CONNECTION_H
 #define SERVER_CONNECTION_H
@@ -14,6 +20,9 @@
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
     CONNECTION_LINGER_MS = 250,
+    /* Closes the connection of a leaving client if no request and no write completes for this long. Longer
+     * than the longest delay of a quota. */
+    CONNECTION_STALL_TIMEOUT_MS = 30000,
     /* Of a loop turn, for one connection's requests, before the next in line has its turn. */
     CONNECTION_SHARE_MS = 2,
 };
@@ -45,6 +54,8 @@ struct connection_protocol {
     void (*output_ready)(struct connection *c);
     /* The node stops: ends what would go on for ever. */
     void (*end_streams)(struct connection *c, int error);
+    /* The client is leaving: completes the requests that wait for records or for other clients. */
+    void (*end_waits)(struct connection *c);
     /* The connection is gone: requests under way lose it. */
     void (*detach)(struct connection *c);
 };
@@ -56,12 +67,14 @@ struct connection {
     struct queue node;
     enum connection_state state;
     struct frame_input input;
-    struct env_timer timer; /* for the greeting, then for finishing */
+    struct env_timer timer; /* for the greeting, a leaving client, or finishing */
 
     /* input */
     unsigned request_count; /* unanswered */
     size_t charged_bytes;   /* of them */
     unsigned small_reads;   /* in a row, that ended within a frame */
+    int input_error;        /* why the input cannot be parsed any further; reported after the last response */
+    bool input_ended;       /* the stream has no more bytes */
     bool paused;
     bool held;
     bool parsing;
@@ -74,6 +87,7 @@ struct connection {
     struct buf *out_buf; /* where small frames are encoded back to back */
     size_t out_used;
     size_t unsent_bytes; /* gathered, or with the kernel still to take them */
+    bool output_failed;  /* a write failed: further output is discarded */
     struct env_task flush;
     struct env_timer next_turn; /* runs while more is gathered than goes out in one */
     struct queue writes;        /* struct connection_write */
@@ -116,8 +130,10 @@ unsigned char *connection_gather_space(struct connection *c, size_t size);
 /* The gathered output goes out at the end of this turn; a finishing connection with nothing left to send
  * closes then. */
 void connection_flush_later(struct connection *c);
-/* Everything a finishing connection had to say is with the kernel. */
-void connection_said_all(struct connection *c);
+/* Reports to connection.c that no output is left. May close the connection. */
+void connection_output_drained(struct connection *c);
+/* Reports to connection.c that a write failed. May close the connection. */
+void connection_output_failed(struct connection *c);
 /* For connection.c: forgets what is gathered. */
 void connection_drop_output(struct connection *c);
 
@@ -130,6 +146,13 @@ void connection_drop_output(struct connection *c);
 static inline bool connection_is_open(const struct connection *c)
 {
     return c->state == CONNECTION_NEW || c->state == CONNECTION_OPEN;
+}
+
+/* Returns true if no further request or no further response can pass: a new request must not wait for records
+ * or for other clients. */
+static inline bool connection_is_leaving(const struct connection *c)
+{
+    return c->input_ended || c->input_error != 0 || c->output_failed;
 }
 
 #endif

@@ -49,8 +49,9 @@ static void on_written(struct env_write *req, int status)
     if (c->state == CONNECTION_CLOSED)
         return;
     if (status != 0) {
-        connection_close(c);
-        return;
+        connection_output_failed(c);
+        if (c->state == CONNECTION_CLOSED)
+            return;
     }
     if (c->state == CONNECTION_FINISHING) {
         connection_flush_later(c);
@@ -99,7 +100,16 @@ static void write_gathered(struct connection *c)
         slice_unref(&w->slices[i]);
     queue_remove(&w->node);
     free(w);
-    connection_close(c);
+    connection_close(c); /* the stream is closed already */
+}
+
+/* Counts as written, so that requests that were held back by unsent output begin. */
+static void discard_gathered(struct connection *c)
+{
+    connection_drop_output(c);
+    connection_flush_later(c);
+    connection_request_done(c);
+    c->protocol->output_ready(c);
 }
 
 static void on_next_turn(struct env_timer *timer)
@@ -112,10 +122,14 @@ static void on_flush(struct env_task *task)
     struct connection *c = container_of(task, struct connection, flush);
     if (c->state == CONNECTION_CLOSED)
         return;
+    if (c->out_count > 0 && c->output_failed) {
+        discard_gathered(c);
+        return;
+    }
     if (c->out_count > 0)
         write_gathered(c);
-    else if (c->state == CONNECTION_FINISHING && queue_empty(&c->writes))
-        connection_said_all(c);
+    else if (queue_empty(&c->writes))
+        connection_output_drained(c);
     buf_unref(c->out_buf); /* an idle connection holds none */
     c->out_buf = NULL;
     if (c->out_count > 0)

@@ -96,6 +96,8 @@ static bool step(struct kafka_connection *c, struct share *share)
         return false;
     }
     kafka_request_begin(first(&c->waiting));
+    if (c->running_others > 0 && connection_is_leaving(&c->base))
+        kafka_request_end_waits(c);
     return true;
 }
 
@@ -175,6 +177,11 @@ static void end_streams(struct connection *base, int error)
         unmute(c);
 }
 
+static void end_waits(struct connection *base)
+{
+    kafka_request_end_waits(kafka_of(base));
+}
+
 static void detach(struct connection *base)
 {
     struct kafka_connection *c = kafka_of(base);
@@ -193,5 +200,6 @@ const struct connection_protocol kafka_protocol = {
     .say_why = say_why,
     .output_ready = output_ready,
     .end_streams = end_streams,
+    .end_waits = end_waits,
     .detach = detach,
 };

@@ -28,7 +28,7 @@ struct kafka_request {
     unsigned answer_count;
     /* The connection is gone: end early what waits for nothing else. May be NULL. */
     void (*cancel)(struct kafka_request *r);
-    /* The node stops: answer now what waits for something to happen. May be NULL. */
+    /* The node stops or the client is leaving: stop waiting and respond. May be called again; may be NULL. */
     void (*end_wait)(struct kafka_request *r);
     struct arena arena; /* the decoded message, and what the handler builds. Last: it is reused */
 };

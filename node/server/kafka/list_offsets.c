@@ -164,6 +164,13 @@ static unsigned count_items(const struct kafka_list_offsets_request *m)
     return others + (searches < SEARCHES_UNDER_WAY ? searches : SEARCHES_UNDER_WAY);
 }
 
+/* A leaving client gets the searches that have begun, and REQUEST_TIMED_OUT for the rest of a long list. */
+static void end_wait(struct kafka_request *r)
+{
+    struct list_call *call = r->state;
+    call->may_search = false;
+}
+
 void kafka_list_offsets(struct kafka_request *r)
 {
     const struct kafka_list_offsets_request *m = r->message;
@@ -177,5 +184,6 @@ void kafka_list_offsets(struct kafka_request *r)
     }
     for (unsigned i = 0; i < count; i++)
         put_spare(call, &call->items[i]);
+    r->end_wait = end_wait;
     go_on(call);
 }

@@ -66,6 +66,13 @@ static void on_gone(struct request *r)
         partition_fetch_cancel(&call->fetch);
 }
 
+static void on_end_wait(struct request *r)
+{
+    struct fetch_call *call = r->state;
+    if (!call->done)
+        partition_fetch_expire(&call->fetch);
+}
+
 /* The answer counts against the connection's bound, so that many fetches of a slow reader can't pile up; a
  * fetch that waits for records must not use the bound up alone, though. */
 static void charge_answer(struct request *r, size_t max_bytes)
@@ -85,7 +92,7 @@ void native_fetch(struct request *r, const ProtobufCMessage *message)
     max_bytes = server_fetch_bytes(r->server, max_bytes < FETCH_MAX_BYTES ? max_bytes : FETCH_MAX_BYTES);
     size_t min_bytes = m->min_bytes < max_bytes ? m->min_bytes : max_bytes;
     uint64_t wait_ms = m->max_wait_ms < FETCH_MAX_WAIT_MS ? m->max_wait_ms : FETCH_MAX_WAIT_MS;
-    if (!server_may_wait(r->server, r->held_bytes))
+    if (!server_may_wait(r->server, r->held_bytes) || connection_is_leaving(&r->connection->base))
         wait_ms = 0;
     struct fetch_call *call = request_state(r, sizeof(*call));
     call->request = r;
@@ -93,6 +100,7 @@ void native_fetch(struct request *r, const ProtobufCMessage *message)
     call->max_bytes = max_bytes;
     call->fetch.data = call;
     r->cancel = on_gone;
+    r->end_wait = on_end_wait;
     charge_answer(r, max_bytes);
     partition_fetch(partition, &call->fetch, m->offset, max_bytes, min_bytes, wait_ms * NS_PER_MS, room,
                     on_fetched);

@@ -55,6 +55,12 @@ static void end_streams(struct connection *base, int error)
     subscription_end_all(native_of(base), error);
 }
 
+static void end_waits(struct connection *base)
+{
+    subscription_close_all(native_of(base));
+    request_end_waits(native_of(base));
+}
+
 static void detach(struct connection *base)
 {
     subscription_close_all(native_of(base));
@@ -72,6 +78,7 @@ const struct connection_protocol native_protocol = {
     .say_why = say_why,
     .output_ready = output_ready,
     .end_streams = end_streams,
+    .end_waits = end_waits,
     .detach = detach,
 };
 

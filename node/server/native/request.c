@@ -127,6 +127,15 @@ void request_park(struct request *r, uint64_t group_id)
     parking_add(r->server, &r->parked, group_id);
 }
 
+void request_end_waits(struct native_connection *c)
+{
+    QUEUE_FOREACH (node, &c->requests) {
+        struct request *r = QUEUE_ENTRY(node, struct request, node);
+        if (r->end_wait != NULL)
+            r->end_wait(r);
+    }
+}
+
 void request_detach_all(struct native_connection *c)
 {
     while (!queue_empty(&c->requests)) {
@@ -157,6 +166,7 @@ void request_drop_state(struct request *r)
 {
     free(r->state);
     r->state = NULL;
+    r->end_wait = NULL;
 }
 
 void *request_array(struct request *r, size_t count, size_t size)

@@ -27,6 +27,8 @@ struct request {
     struct parked parked;
     /* The connection is gone: end early what waits for nothing else. May be NULL. */
     void (*cancel)(struct request *r);
+    /* The client is leaving: stop waiting. Must not end the request from inside. May be NULL. */
+    void (*end_wait)(struct request *r);
     struct arena arena; /* the unpacked message, and what the handler builds; until the request ends. Last: it
                            is reused */
 };
@@ -60,6 +62,8 @@ void request_answer_early(struct request *r, int error, const char *message);
  * not have taken anything from the request. */
 void request_park(struct request *r, uint64_t group_id);
 
+/* Calls `end_wait` of the connection's pending requests. */
+void request_end_waits(struct native_connection *c);
 /* Of a connection that closes. */
 void request_detach_all(struct native_connection *c);
 /* An ERROR frame; correlation 0 when it concerns the whole connection. */

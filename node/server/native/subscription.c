@@ -135,7 +135,7 @@ static void read_next(struct subscription *s)
 static void pump(struct subscription *s)
 {
     struct native_connection *c = s->connection;
-    if (!has_work(s) || !native_is_open(c))
+    if (!has_work(s) || !native_is_open(c) || connection_is_leaving(&c->base))
         return;
     if (window_open(c) && queue_empty(&c->push_waiting)) {
         read_next(s);

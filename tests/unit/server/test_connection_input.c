@@ -103,6 +103,7 @@ static const struct connection_protocol protocol = {.door = "test",
                                                     .next_frame = next_frame,
                                                     .foreign = foreign,
                                                     .say_why = say_why,
+                                                    .end_waits = detach,
                                                     .detach = detach};
 
 /* ---- what the tests do ---- */
@@ -230,6 +231,7 @@ static void half_a_large_frame_does_not(void **state)
     struct client *c = connect_client();
     server.unsent_bytes = MANY + 1;
     receive(c, bytes, size - 1);
+    env_run_once(server.env, false);
     assert_true(c->refused);
     free(bytes);
 }
