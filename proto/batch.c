@@ -205,12 +205,12 @@ void batch_control_encode(struct bytes *out, const struct batch_control *control
     batch_seal(out->data + start, &header);
 }
 
-void batch_start_encode(struct bytes *out, uint64_t index, uint64_t term, int64_t next_offset,
-                        int64_t start_offset)
+void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
+                          int64_t next_offset, int64_t offset)
 {
     unsigned char payload[8];
-    store_be64(payload, (uint64_t)start_offset);
-    const struct batch_control control = {.type = BATCH_CONTROL_START,
+    store_be64(payload, (uint64_t)offset);
+    const struct batch_control control = {.type = type,
                                           .index = index,
                                           .term = term,
                                           .next_offset = next_offset,
@@ -232,10 +232,11 @@ static bool batch_control_payload_ok(struct batch_control *control)
     case BATCH_CONTROL_CHANGE:
         return true;
     case BATCH_CONTROL_START:
-        if (control->payload_size != sizeof control->start_offset)
+    case BATCH_CONTROL_EXPIRE_PRODUCERS:
+        if (control->payload_size != sizeof control->offset)
             return false;
-        control->start_offset = (int64_t)load_be64(control->payload);
-        return control->start_offset >= 0 && control->start_offset <= control->next_offset;
+        control->offset = (int64_t)load_be64(control->payload);
+        return control->offset >= 0 && control->offset <= control->next_offset;
     default:
         return false;
     }

@@ -18,9 +18,9 @@
  *       57    4 recordCount
  *       61      records               compressed as a whole by the codec
  *
- * A *control batch* stores an entry of Raft's own (barrier, configuration), or says where the log begins from
- * now on. It is never served to a client.
- * Its record count is 0, its lastOffsetDelta -1, its producer id -1, and its body, big-endian, is:
+ * A *control batch* stores an entry of Raft's own (barrier, configuration), or a command of the partition's
+ * leader: where the log begins from now on, or which idempotent producers expire. It is never served to a
+ * client. Its record count is 0, its lastOffsetDelta -1, its producer id -1, and its body, big-endian, is:
  *
  *       61    2 type                  enum batch_control_type
  *       63    2 version               0
@@ -28,7 +28,8 @@
  *       73    8 term                  Raft term of this entry
  *       81    8 nextOffset            offset that the next data batch will take (equals baseOffset)
  *       89      payload               opaque bytes of the consensus core; START: the offset (8) of the first
- *                                     record kept, at most nextOffset
+ *                                     record kept; EXPIRE_PRODUCERS: an offset (8); producers whose last
+ *                                     batch begins below it expire. Both are at most nextOffset.
  *
  * Every term begins with a control batch (the leader's barrier), so the fields that the CRC leaves out of the
  * data batches that follow it - epoch and base offset - are checked against a CRC-covered copy when a log is
@@ -45,11 +46,16 @@ enum {
     BATCH_HEADER_SIZE = 61,
     BATCH_LENGTH_OFFSET = 12,     /* size of baseOffset and batchLength: batchLength counts what follows */
     BATCH_CONTROL_BODY_SIZE = 28, /* of a control batch, before its payload */
-    BATCH_START_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
+    BATCH_COMMAND_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
 };
 
 enum batch_codec { BATCH_NONE = 0, BATCH_GZIP = 1, BATCH_SNAPPY = 2, BATCH_LZ4 = 3, BATCH_ZSTD = 4 };
-enum batch_control_type { BATCH_CONTROL_BARRIER = 1, BATCH_CONTROL_CHANGE = 2, BATCH_CONTROL_START = 3 };
+enum batch_control_type {
+    BATCH_CONTROL_BARRIER = 1,
+    BATCH_CONTROL_CHANGE = 2,
+    BATCH_CONTROL_START = 3,
+    BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
+};
 
 struct batch_header {
     int64_t base_offset;
@@ -94,6 +100,14 @@ static inline int64_t batch_next_offset(const struct batch_header *h)
     return (int64_t)((uint64_t)h->base_offset + (uint64_t)(int64_t)h->last_offset_delta + 1);
 }
 
+/* Compares two sequence numbers of one producer. They wrap from INT32_MAX to 0, so `a` is before `b` if `b`
+ * is less than half of the range ahead (serial number arithmetic, RFC 1982). */
+static inline bool sequence_is_before(int32_t a, int32_t b)
+{
+    uint32_t ahead = ((uint32_t)b - (uint32_t)a) & INT32_MAX;
+    return ahead != 0 && ahead <= INT32_MAX / 2;
+}
+
 /* Whether `data` (whole batch, header->size bytes) matches its CRC. */
 bool batch_crc_ok(const void *data, const struct batch_header *header);
 
@@ -119,13 +133,19 @@ struct batch_control {
     int64_t next_offset;
     const unsigned char *payload; /* into the batch */
     size_t payload_size;
-    int64_t start_offset; /* of a BATCH_CONTROL_START, when decoded */
+    int64_t offset; /* the argument of a command, when decoded */
 };
+/* Returns true for the types that a leader proposes and the state machine applies. The other types store
+ * libraft's own entries. */
+static inline bool batch_control_is_command(enum batch_control_type type)
+{
+    return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS;
+}
 /* Appends a whole control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
-/* A BATCH_CONTROL_START. */
-void batch_start_encode(struct bytes *out, uint64_t index, uint64_t term, int64_t next_offset,
-                        int64_t start_offset);
+/* Appends a command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
+void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
+                          int64_t next_offset, int64_t offset);
 /* `data` is a whole batch whose CRC has been checked. Returns 0 or ERR_CORRUPT. */
 int batch_control_decode(const void *data, size_t size, struct batch_control *control);
 

@@ -71,7 +71,9 @@ enum error_class {
     X(INVALID_GROUP, -52, BAD_ARGUMENT, "invalid group name: 1 to 255 bytes")                                \
     X(MIXED_PROTOCOLS, -53, BAD_ARGUMENT, "the group has members of the other protocol")                     \
     X(GROUP_FULL, -54, RETRIABLE, "the group has as many members as it may have")                            \
-    X(NOT_A_FILE, -55, FATAL, "not a regular file")
+    X(NOT_A_FILE, -55, FATAL, "not a regular file")                                                          \
+    X(EARLIER_BATCH_MISSING, -56, RETRIABLE, "an earlier batch of this producer must be retried first")      \
+    X(TOO_MANY_PRODUCERS, -57, RETRIABLE, "the limit on idempotent producers is reached")
 
 enum error_code {
     ERROR_OK = 0,

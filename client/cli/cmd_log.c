@@ -65,6 +65,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "barrier";
     case BATCH_CONTROL_START:
         return "start";
+    case BATCH_CONTROL_EXPIRE_PRODUCERS:
+        return "expire-producers";
     default:
         return "configuration";
     }

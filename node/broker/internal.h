@@ -3,6 +3,7 @@
 #define BROKER_INTERNAL_H
 
 #include "node/base/hash.h"
+#include "node/base/log_limit.h"
 #include "node/broker/metrics.h"
 #include "node/broker/partition.h"
 #include "node/broker/producer_state.h"
@@ -14,6 +15,7 @@ struct broker {
     struct cluster *cluster;
     struct partition *by_group;
     size_t in_flight_bytes; /* proposed by produce requests and not yet committed */
+    size_t producer_count;  /* entries in the producer tables of all replicas */
     size_t reading_bytes;   /* of fetches */
     uint64_t written_ns;    /* when a record was last stored here in this life; 0: not yet */
     struct queue completed; /* produce requests whose callback is due */
@@ -22,6 +24,7 @@ struct broker {
     struct queue searches;                  /* by time: list_offset_req that wait */
     unsigned searching;
     struct env_timer retention;
+    struct log_limit producer_log_limit;
     struct scrub scrub;
     struct broker_metrics metrics;
 };
@@ -53,6 +56,8 @@ struct partition {
     uint64_t refused_answer; /* the last for want of room or of a leader, by its place among the answers */
     int refusal;             /* and its error */
     struct producer_table *producers;
+    struct proposal expiry_proposal;
+    bool expiry_is_proposed;
     const struct partition_state_machine *machine; /* NULL: none */
     void *state;
 
@@ -121,6 +126,14 @@ bool fetch_fail_turns(struct partition *p, unsigned most); /* fetch.c */
 
 /* Gives the answers that are due. */
 void produce_complete_due(struct broker *b);
+
+/* ---- producer_limits.c ---- */
+
+/* Returns 0 if the leader may add a producer to this partition's table, else ERR_TOO_MANY_PRODUCERS with the
+ * reason in `message`. */
+int producers_admit(struct partition *p, char *message, size_t message_size);
+/* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
+void producers_expire_idle(struct partition *p);
 
 /* ---- retention.c ---- */
 

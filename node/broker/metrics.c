@@ -51,6 +51,11 @@ static double in_flight_bytes(void *data)
     return (double)((const struct broker *)data)->in_flight_bytes;
 }
 
+static double producer_state_bytes(void *data)
+{
+    return (double)(((const struct broker *)data)->producer_count * PRODUCER_ENTRY_BYTES);
+}
+
 void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metrics *registry)
 {
     struct metric *next = m->metrics;
@@ -64,6 +69,12 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
                             durability_labels[i], &m->acks[i]);
     metrics_add_counter(registry, next++, "flotilla_produce_duplicates_total",
                         "Repeats of a batch that was in the log already", "", &m->duplicates);
+    metrics_add_gauge(registry, next++, "flotilla_producer_state_bytes",
+                      "Memory for the sequences of idempotent producers, in all replicas of this node", "",
+                      producer_state_bytes, b);
+    metrics_add_counter(registry, next++, "flotilla_producers_expired_total",
+                        "Idle idempotent producers that were removed from a replica of this node", "",
+                        &m->producers_expired);
     metrics_add_counter(registry, next++, "flotilla_fetches_total", "Fetch requests", "", &m->fetches);
     metrics_add_counter(registry, next++, "flotilla_fetch_waits_total",
                         "Fetches that had to wait for records", "", &m->fetch_waits);

@@ -31,11 +31,12 @@ struct error_counters {
 };
 void error_counters_add(struct error_counters *e, int code);
 
-enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 6 };
+enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 8 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
     uint64_t acks[PRODUCE_DURABILITIES]; /* answers by the durability they stand for */
     uint64_t duplicates;
+    uint64_t producers_expired;
     uint64_t fetches;
     uint64_t fetch_waits;
     struct error_counters produce_errors;

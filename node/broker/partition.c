@@ -76,7 +76,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
 {
     struct partition *p = data;
     (void)index;
-    producer_table_apply(p->producers, header);
+    producer_table_apply(p->producers, header, env_now_ns(p->broker->env));
     if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
@@ -86,11 +86,13 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     wake_later(p);
 }
 
-static void on_start_moved(void *data, int64_t start_offset)
+static void on_command(void *data, enum batch_control_type type, int64_t offset)
 {
     struct partition *p = data;
-    if (start_offset > p->start_offset)
-        p->start_offset = start_offset;
+    if (type == BATCH_CONTROL_EXPIRE_PRODUCERS)
+        p->broker->metrics.producers_expired += producer_table_expire(p->producers, offset);
+    else if (offset > p->start_offset)
+        p->start_offset = offset;
     wake_later(p);
 }
 
@@ -144,7 +146,7 @@ static void on_failed(void *data, int status, const char *message)
 
 static const struct group_callbacks group_feeds_partition = {
     .apply = on_apply,
-    .start_moved = on_start_moved,
+    .command = on_command,
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
     .restore = on_restore,
@@ -165,7 +167,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
     p->found_offset = INT64_MAX; /* not known yet */
-    p->producers = producer_table_create(b->options.producer_expiry_ms);
+    p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
     queue_init(&p->turns);
     queue_init(&p->watchers);
     if (strcmp(topic->name, OFFSETS_TOPIC) == 0)

@@ -37,12 +37,13 @@ struct broker_options {
     struct metrics *metrics;
     struct consensus *consensus;
     struct data_dir *data_dir;
-    struct journal *journal;     /* an erased replica's record is taken out of it */
-    uint64_t cache_bytes;        /* tail cache per partition */
-    uint64_t produce_bytes;      /* proposed and not yet committed, whole node; over it: ERR_OVERLOADED */
-    uint64_t producer_expiry_ms; /* default a day; the same on every node (see producer_state.h) */
-    uint64_t retention_check_ms; /* 0: never */
-    uint64_t scrub_interval_ms;  /* 0: never */
+    struct journal *journal;       /* an erased replica's record is taken out of it */
+    uint64_t cache_bytes;          /* tail cache per partition */
+    uint64_t produce_bytes;        /* proposed and not yet committed, whole node; over it: ERR_OVERLOADED */
+    uint64_t producer_expiry_ms;   /* idle time after which an idempotent producer expires */
+    uint64_t producer_state_bytes; /* producer tables of the whole node; see producer_limits.c */
+    uint64_t retention_check_ms;   /* 0: never */
+    uint64_t scrub_interval_ms;    /* 0: never */
     uint64_t scrub_bytes_per_s;
     const struct partition_state_machine *offsets; /* for OFFSETS_TOPIC; may be NULL */
 };
@@ -86,13 +87,23 @@ enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 /* A record may claim to be from at most this far in the future (the node's clock decides). */
 enum { PRODUCE_TIMESTAMP_AHEAD_MAX_MS = 60 * 60 * 1000 };
 
+/* The base sequences of the first and the last batch that a producer has sent before, in the same epoch, to
+ * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
+ * were rejected with a retriable error. */
+struct unacked_sequences {
+    bool any; /* false: there are none */
+    int32_t first;
+    int32_t last;
+};
+
 struct produce_req {
     void *data;
-    int64_t base_offset;        /* results; -1 on an error */
-    int64_t log_append_time_ms; /* -1: not used */
-    int durability;             /* the acks this answer stands for */
-    bool duplicate;             /* a repeat of a batch that is in the log, or on its way into it, already */
-    char message[160];          /* on an error: what and why, or "" */
+    struct unacked_sequences earlier; /* set by the caller, or left zero */
+    int64_t base_offset;              /* results; -1 on an error */
+    int64_t log_append_time_ms;       /* -1: not used */
+    int durability;                   /* the acks this answer stands for */
+    bool duplicate;    /* a repeat of a batch that is in the log, or on its way into it, already */
+    char message[160]; /* on an error: what and why, or "" */
     void (*cb)(struct produce_req *req, int status); /* private from here */
     struct queue node;
     int acks;
@@ -104,10 +115,9 @@ struct produce_req {
  * is proposed, so that the caller can free the request. A repeat of a batch that is not committed yet waits
  * for it.
  *
- * Errors that leave a gap in a producer's pipeline (ERR_OVERLOADED, ERR_NOT_ENOUGH_REPLICAS, ERR_READ_ONLY)
- * make its later batches fail with ERR_OUT_OF_ORDER_SEQUENCE until the refused one has been repeated. An
- * unknown producer may begin with any sequence, so a client keeps one batch in flight until its first one has
- * been acknowledged. */
+ * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
+ * `earlier` explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a producer may fail
+ * with ERR_TOO_MANY_PRODUCERS (retriable). */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 

@@ -292,6 +292,10 @@ static int refuse_sequence(struct produce_req *req, int status, const struct bat
     case ERR_FENCED_PRODUCER:
         return refuse(req, status, "producer %lld has epoch %d by now, this batch has %d",
                       (long long)header->producer_id, found->epoch, header->producer_epoch);
+    case ERR_EARLIER_BATCH_MISSING:
+        return refuse(req, status,
+                      "producer %lld: an earlier batch was rejected and must be retried before sequence %d",
+                      (long long)header->producer_id, header->base_sequence);
     case ERR_OUT_OF_ORDER_SEQUENCE:
         return refuse(req, status, "producer %lld: the next sequence is %d, this batch has %d",
                       (long long)header->producer_id, found->expected_sequence, header->base_sequence);
@@ -301,6 +305,20 @@ static int refuse_sequence(struct produce_req *req, int status, const struct bat
     }
 }
 
+/* Returns true if the batch would overtake an earlier one of its connection that the producer will retry. A
+ * Kafka client takes ERR_OUT_OF_ORDER_SEQUENCE for lost data and starts a new epoch, in which it stores its
+ * unacknowledged batches a second time (docs/decisions/0026). */
+static bool overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
+                              const struct producer_check *found)
+{
+    if (!earlier->any || !sequence_is_before(earlier->first, sequence))
+        return false;
+    if (verdict == PRODUCER_FIRST)
+        return true;
+    return verdict == ERR_OUT_OF_ORDER_SEQUENCE && sequence_is_before(found->expected_sequence, sequence) &&
+           !sequence_is_before(earlier->last, found->expected_sequence);
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
@@ -308,7 +326,14 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return propose(p, req, batch, header);
     struct producer_check found;
     int verdict = producer_table_check(p->producers, header, &found);
+    if (overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) &&
+        !env_sabotaged(p->broker->env, SABOTAGE_REJECTION_FORGOTTEN))
+        verdict = ERR_EARLIER_BATCH_MISSING;
     switch (verdict) {
+    case PRODUCER_FIRST: {
+        int status = producers_admit(p, req->message, sizeof req->message);
+        return status != 0 ? status : propose(p, req, batch, header);
+    }
     case PRODUCER_APPEND:
         return propose(p, req, batch, header);
     case PRODUCER_DUPLICATE:
@@ -319,7 +344,8 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         await_durability(container_of(found.pending, struct in_flight, sequence), req);
         return 0;
     default:
-        return verdict == ERR_OUT_OF_ORDER_SEQUENCE && follows_refused(p)
+        return (verdict == ERR_OUT_OF_ORDER_SEQUENCE || verdict == ERR_EARLIER_BATCH_MISSING) &&
+                       follows_refused(p)
                    ? refuse_as_well(p, req)
                    : refuse_sequence(req, verdict, header, &found);
     }

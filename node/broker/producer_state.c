@@ -14,16 +14,18 @@ struct producer {
     struct producer_batch batches[PRODUCER_BATCHES]; /* oldest first */
     struct queue pending;                            /* in the order proposed */
     struct queue by_age;                             /* in the table's list while count > 0 */
+    uint64_t applied_ns;                             /* of its last batch, on this replica */
     UT_hash_handle hh;
 };
+_Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
 
 struct producer_table {
     struct producer *producers;
-    struct queue
-        by_age; /* longest silent first, so `timestamp_ms` of the last batches rises along the list */
+    struct queue by_age; /* in the order of their last batches */
     size_t committed;
-    int64_t clock_ms;
-    uint64_t expiry_ms;
+    size_t *node_count;
+    int64_t inherited_ids;
+    int64_t max_expired_id;
 };
 
 static int32_t sequence_after(int32_t sequence)
@@ -37,18 +39,19 @@ static int32_t last_sequence_of(const struct batch_header *header)
     return (int32_t)(last & INT32_MAX);
 }
 
-struct producer_table *producer_table_create(uint64_t expiry_ms)
+struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count)
 {
     struct producer_table *t = memory_zalloc(sizeof *t);
     queue_init(&t->by_age);
-    t->clock_ms = INT64_MIN;
-    t->expiry_ms = expiry_ms;
+    t->node_count = node_count;
+    t->inherited_ids = inherited_ids;
+    t->max_expired_id = -1;
     return t;
 }
 
 void producer_table_destroy(struct producer_table *t)
 {
-    producer_table_clear(t);
+    producer_table_reset(t, -1);
     ASSERT(t->producers == NULL);
     free(t);
 }
@@ -70,6 +73,7 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
     queue_init(&producer->pending);
     queue_init(&producer->by_age);
     HASH_ADD(hh, t->producers, id, sizeof producer->id, producer);
+    ++*t->node_count;
     return producer;
 }
 
@@ -78,6 +82,7 @@ static void producer_release(struct producer_table *t, struct producer *producer
     if (producer->count > 0 || !queue_empty(&producer->pending))
         return;
     HASH_DEL(t->producers, producer);
+    --*t->node_count;
     free(producer);
 }
 
@@ -134,6 +139,11 @@ static const struct producer_batch *find_committed(const struct producer *produc
     return NULL;
 }
 
+static bool may_have_unknown_batches(const struct producer_table *t, int64_t id)
+{
+    return id < t->inherited_ids || id <= t->max_expired_id;
+}
+
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found)
 {
@@ -142,7 +152,9 @@ int producer_table_check(struct producer_table *t, const struct batch_header *he
         return ERR_INVALID_ARGUMENT;
     struct producer *producer = producer_find(t, header->producer_id);
     if (producer == NULL)
-        return PRODUCER_APPEND;
+        return header->base_sequence == 0 || may_have_unknown_batches(t, header->producer_id)
+                   ? PRODUCER_FIRST
+                   : ERR_OUT_OF_ORDER_SEQUENCE;
 
     int32_t last_sequence;
     producer_position(producer, &found->epoch, &last_sequence);
@@ -185,7 +197,7 @@ void producer_table_end(struct producer_table *t, struct producer_pending *pendi
 /* ---- applying ---- */
 
 static void producer_append(struct producer_table *t, struct producer *producer, int16_t epoch,
-                            const struct producer_batch *batch)
+                            const struct producer_batch *batch, uint64_t now_ns)
 {
     if (producer->count == 0)
         t->committed++;
@@ -199,40 +211,56 @@ static void producer_append(struct producer_table *t, struct producer *producer,
         producer->count--;
     }
     producer->batches[producer->count++] = *batch;
+    producer->applied_ns = now_ns;
     queue_remove(&producer->by_age);
     queue_push(&t->by_age, &producer->by_age);
 }
 
-static bool is_expired(const struct producer_table *t, const struct producer *producer)
-{
-    int64_t last_ms = producer->batches[producer->count - 1].timestamp_ms;
-    return (uint64_t)t->clock_ms - (uint64_t)last_ms > t->expiry_ms;
-}
-
-static void expire(struct producer_table *t)
-{
-    while (!queue_empty(&t->by_age)) {
-        struct producer *oldest = QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age);
-        if (t->committed <= PRODUCERS_MAX && !is_expired(t, oldest))
-            return;
-        producer_forget(t, oldest);
-    }
-}
-
-void producer_table_apply(struct producer_table *t, const struct batch_header *header)
+void producer_table_apply(struct producer_table *t, const struct batch_header *header, uint64_t now_ns)
 {
     if (header->producer_id < 0)
         return;
-    if (header->max_timestamp_ms > t->clock_ms)
-        t->clock_ms = header->max_timestamp_ms;
     struct producer_batch batch = {
         .base_sequence = header->base_sequence,
         .last_sequence = last_sequence_of(header),
         .base_offset = header->base_offset,
-        .timestamp_ms = t->clock_ms,
+        .timestamp_ms = header->max_timestamp_ms,
     };
-    producer_append(t, producer_find_or_create(t, header->producer_id), header->producer_epoch, &batch);
-    expire(t);
+    producer_append(t, producer_find_or_create(t, header->producer_id), header->producer_epoch, &batch,
+                    now_ns);
+}
+
+/* ---- expiry ---- */
+
+static int64_t last_offset_of(const struct producer *producer)
+{
+    return producer->batches[producer->count - 1].base_offset;
+}
+
+int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns)
+{
+    int64_t below = 0;
+    QUEUE_FOREACH (node, &t->by_age) {
+        const struct producer *producer = QUEUE_ENTRY(node, struct producer, by_age);
+        if (now_ns - producer->applied_ns < idle_ns)
+            break;
+        below = last_offset_of(producer) + 1;
+    }
+    return below;
+}
+
+size_t producer_table_expire(struct producer_table *t, int64_t offset)
+{
+    size_t before = t->committed;
+    while (!queue_empty(&t->by_age)) {
+        struct producer *oldest = QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age);
+        if (last_offset_of(oldest) >= offset)
+            break;
+        if (oldest->id > t->max_expired_id)
+            t->max_expired_id = oldest->id;
+        producer_forget(t, oldest);
+    }
+    return before - t->committed;
 }
 
 /* ---- snapshots ---- */
@@ -253,36 +281,38 @@ void producer_table_each(const struct producer_table *t,
     }
 }
 
-void producer_table_clear(struct producer_table *t)
+int64_t producer_table_max_expired_id(const struct producer_table *t)
+{
+    return t->max_expired_id;
+}
+
+void producer_table_reset(struct producer_table *t, int64_t max_expired_id)
 {
     while (!queue_empty(&t->by_age))
         producer_forget(t, QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age));
-    t->clock_ms = INT64_MIN;
+    t->max_expired_id = max_expired_id;
 }
 
 static bool batch_is_sane(const struct producer_batch *batch)
 {
-    return batch->base_sequence >= 0 && batch->last_sequence >= 0 && batch->base_offset >= 0;
+    return batch->base_sequence >= 0 && batch->last_sequence >= 0 && batch->base_offset >= 0 &&
+           batch->base_offset < INT64_MAX;
 }
 
 int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch,
-                        const struct producer_batch *batches, unsigned count)
+                        const struct producer_batch *batches, unsigned count, uint64_t now_ns)
 {
     if (producer_id < 0 || epoch < 0 || count == 0 || count > PRODUCER_BATCHES)
         return ERR_CORRUPT;
     struct producer *known = producer_find(t, producer_id);
     if (known != NULL && known->count > 0)
         return ERR_CORRUPT;
-    int64_t clock_ms = t->clock_ms;
     for (unsigned i = 0; i < count; i++)
-        if (!batch_is_sane(&batches[i]) || (i > 0 && batches[i].timestamp_ms < batches[i - 1].timestamp_ms))
+        if (!batch_is_sane(&batches[i]))
             return ERR_CORRUPT;
-    if (batches[count - 1].timestamp_ms < clock_ms)
-        return ERR_CORRUPT;
 
     struct producer *producer = producer_find_or_create(t, producer_id);
     for (unsigned i = 0; i < count; i++)
-        producer_append(t, producer, epoch, &batches[i]);
-    t->clock_ms = batches[count - 1].timestamp_ms;
+        producer_append(t, producer, epoch, &batches[i], now_ns);
     return 0;
 }

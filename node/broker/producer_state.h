@@ -5,10 +5,13 @@
  * in log order: it is derived from the log and the same everywhere. Beside it stands, on the leader only, the
  * list of batches that are proposed and not yet committed ("pending").
  *
- * Expiry is derived from the log too. The table has a clock of its own: the greatest timestamp of the
- * idempotent batches applied so far. A producer whose last batch was applied when the clock stood more than
- * `expiry_ms` earlier is forgotten; so is the longest silent one when there are more than PRODUCERS_MAX. A
- * producer's own record timestamps don't matter: sending last year's events doesn't make it expire.
+ * Producers expire through the log as well: every replica calls producer_table_expire for the leader's
+ * committed command. Record timestamps play no part. The table notes when this replica applied each
+ * producer's last batch, which only serves a leader to choose that command (producer_limits.c).
+ *
+ * A producer that is not in the table must begin at sequence 0, unless its earlier batches may be unknown
+ * here: it may have expired, or have written to a deleted topic of the same name. Both hold only for producer
+ * ids below a limit that the table keeps; those may begin anywhere, as in Kafka.
  *
  * Pure: no I/O, no clock, no log. */
 #ifndef BROKER_PRODUCER_STATE_H
@@ -22,14 +25,15 @@
 
 enum {
     PRODUCER_BATCHES = 5,
-    PRODUCERS_MAX = 16384, /* per partition: bounds memory and the snapshot */
+    PRODUCER_ENTRY_BYTES =
+        256, /* memory per producer and replica, with the overhead of heap and hash table */
 };
 
 struct producer_batch {
     int32_t base_sequence;
     int32_t last_sequence;
     int64_t base_offset;
-    int64_t timestamp_ms; /* of the table's clock when it was applied; never goes back from batch to batch */
+    int64_t timestamp_ms; /* its maximum timestamp, for the response to a duplicate under LogAppendTime */
 };
 
 struct producer_table;
@@ -44,12 +48,15 @@ struct producer_pending {
     int32_t last_sequence;
 };
 
-struct producer_table *producer_table_create(uint64_t expiry_ms);
+/* `inherited_ids` is the topic's inherited_producer_ids. The table keeps its number of entries added to
+ * `*node_count`, which must outlive it. */
+struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count);
 /* No batch may be pending. */
 void producer_table_destroy(struct producer_table *t);
 
 enum producer_verdict {
-    PRODUCER_APPEND = 0, /* the next batch, or the first of an unknown producer or a new epoch */
+    PRODUCER_APPEND = 0, /* the next batch, or the first of a new epoch */
+    PRODUCER_FIRST,      /* acceptable, and its producer needs a new entry */
     PRODUCER_DUPLICATE,  /* committed already: `batch` says where */
     PRODUCER_REPEAT,     /* proposed already: `pending` */
 };
@@ -57,7 +64,7 @@ enum producer_verdict {
 struct producer_check {
     struct producer_batch batch;
     struct producer_pending *pending;
-    /* For messages: what was expected instead. */
+    /* After an error: the expected values. */
     int16_t epoch;
     int32_t expected_sequence;
 };
@@ -67,14 +74,22 @@ struct producer_check {
  */
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found);
-/* The batch, judged PRODUCER_APPEND, has been proposed. */
+/* The batch, judged PRODUCER_APPEND or PRODUCER_FIRST, has been proposed. */
 void producer_table_begin(struct producer_table *t, const struct batch_header *header,
                           struct producer_pending *pending);
 /* It is committed (and has been applied), or its outcome will never be known here. */
 void producer_table_end(struct producer_table *t, struct producer_pending *pending);
 
-/* A committed data batch, in log order. Batches without a producer id are ignored. */
-void producer_table_apply(struct producer_table *t, const struct batch_header *header);
+/* A committed data batch, in log order. Batches without a producer id are ignored. `now_ns` is monotonic. */
+void producer_table_apply(struct producer_table *t, const struct batch_header *header, uint64_t now_ns);
+
+/* ---- expiry ---- */
+
+/* Returns the offset for producer_table_expire that removes the producers that have been idle for `idle_ns`
+ * or longer, or 0 if there are none. Idle time begins again when the table is loaded. */
+int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns);
+/* Removes the producers whose last batch begins below `offset`, and returns their number. */
+size_t producer_table_expire(struct producer_table *t, int64_t offset);
 
 /* ---- snapshots ---- */
 
@@ -85,11 +100,13 @@ void producer_table_each(const struct producer_table *t,
                          void (*each)(void *data, int64_t producer_id, int16_t epoch,
                                       const struct producer_batch *batches, unsigned count),
                          void *data);
-/* Forgets all committed state. */
-void producer_table_clear(struct producer_table *t);
+/* Returns the highest id of any expired producer, or -1. */
+int64_t producer_table_max_expired_id(const struct producer_table *t);
+/* Removes all committed state, and sets the value above. */
+void producer_table_reset(struct producer_table *t, int64_t max_expired_id);
 /* `count` is 1 to PRODUCER_BATCHES. ERR_CORRUPT when the values can't be a table's: the bytes come from a
  * disk. */
 int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch,
-                        const struct producer_batch *batches, unsigned count);
+                        const struct producer_batch *batches, unsigned count, uint64_t now_ns);
 
 #endif

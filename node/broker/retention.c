@@ -57,7 +57,8 @@ static void propose_start(struct partition *p, int64_t wanted)
 {
     if (wanted <= p->start_offset || p->start_is_proposed)
         return;
-    p->start_is_proposed = group_propose_start(p->group, &p->start_proposal, wanted, on_proposed) == 0;
+    p->start_is_proposed =
+        group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START, wanted, on_proposed) == 0;
 }
 
 void retention_follow(struct partition *p)
@@ -85,6 +86,7 @@ static void retain(void *data, struct partition *p)
 {
     (void)data;
     partition_retain(p);
+    producers_expire_idle(p);
 }
 
 void broker_retain(struct broker *b)

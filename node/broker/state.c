@@ -70,6 +70,8 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     state.producers = e.producer_pointers;
     state.n_producers = env_sabotaged(p->broker->env, SABOTAGE_PRODUCERS_FORGOTTEN) ? 0 : e.producer_count;
+    state.max_expired_producer_id = producer_table_max_expired_id(p->producers);
+    state.tracks_expired_producers = true;
     state.log_start_offset = p->start_offset;
     state.application.data = application.data;
     state.application.len = application.size;
@@ -80,7 +82,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     encoder_close(&e);
 }
 
-static int decode_producer(struct producer_table *t, const Flotilla__ProducerRecord *record)
+static int decode_producer(struct producer_table *t, const Flotilla__ProducerRecord *record, uint64_t now_ns)
 {
     struct producer_batch batches[PRODUCER_BATCHES];
     if (record->n_batches > PRODUCER_BATCHES || record->producer_epoch > INT16_MAX ||
@@ -96,23 +98,31 @@ static int decode_producer(struct producer_table *t, const Flotilla__ProducerRec
         };
     }
     return producer_table_load(t, record->producer_id, (int16_t)record->producer_epoch, batches,
-                               (unsigned)record->n_batches);
+                               (unsigned)record->n_batches, now_ns);
 }
 
-static int decode_producers(struct producer_table *t, const Flotilla__PartitionState *state)
+/* In a snapshot of version 0.1.0 any producer may have expired, unless it lists none: that version expired
+ * producers only when it added another. */
+static int64_t max_expired_id(const Flotilla__PartitionState *state)
 {
-    if (state->n_producers > PRODUCERS_MAX)
-        return ERR_CORRUPT;
+    if (state->tracks_expired_producers)
+        return state->max_expired_producer_id;
+    return state->n_producers > 0 ? INT64_MAX : -1;
+}
+
+static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)
+{
+    producer_table_reset(p->producers, max_expired_id(state));
     int status = 0;
     for (size_t i = 0; i < state->n_producers && status == 0; i++)
-        status = decode_producer(t, state->producers[i]);
+        status = decode_producer(p->producers, state->producers[i], env_now_ns(p->broker->env));
     return status;
 }
 
 static void clear(struct partition *p)
 {
     p->start_offset = 0;
-    producer_table_clear(p->producers);
+    producer_table_reset(p->producers, -1);
     if (p->machine != NULL)
         p->machine->restore(p->state, NULL, 0);
 }
@@ -125,7 +135,7 @@ int partition_state_decode(struct partition *p, const void *data, size_t size)
     Flotilla__PartitionState *state = flotilla__partition_state__unpack(NULL, size, data);
     if (state == NULL)
         return ERR_CORRUPT;
-    int status = state->log_start_offset >= 0 ? decode_producers(p->producers, state) : ERR_CORRUPT;
+    int status = state->log_start_offset >= 0 ? decode_producers(p, state) : ERR_CORRUPT;
     p->start_offset = state->log_start_offset;
     if (status == 0 && p->machine != NULL)
         status = p->machine->restore(p->state, state->application.data, state->application.len);

@@ -278,6 +278,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     strcpy(topic->meta.name, record->name); /* its length has been checked */
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
+    topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     topic_config_defaults(&topic->meta.config);
     rc = read_settings(&topic->meta, record);
     if (rc != 0) {

@@ -51,6 +51,9 @@ struct topic_meta {
     char **config_names; /* only what differs from the defaults, in name order */
     char **config_values;
     size_t config_count;
+    /* Producers with lower ids may have written to a deleted topic of this name. Kafka clients continue their
+     * sequences in such a case, so these producers need not begin at 0. */
+    int64_t inherited_producer_ids;
     uint64_t changed; /* the first version of the tables that shows it as it is now, or a later one */
 };
 

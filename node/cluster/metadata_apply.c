@@ -1,6 +1,7 @@
 /* The commands of group 0. Each function checks everything first and changes the tables only when all of it
  * holds, so that a command that no longer fits leaves the same tables, and the same answer, on every node. */
 #include "node/cluster/metadata_tables.h"
+#include "proto/crc32c.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -24,6 +25,31 @@ static int apply_register_node(struct metadata *m, const Flotilla__RegisterNode 
     return command->node == NULL ? ERR_INVALID_ARGUMENT : tables_put_node(m, command->node, true);
 }
 
+static uint32_t name_hash(const char *name)
+{
+    return crc32c(0, name, strlen(name));
+}
+
+static void remember_deletion(struct deleted_topics *deleted, const char *name, int64_t next_producer_id)
+{
+    if (deleted->count == DELETED_TOPICS_MAX) {
+        deleted->inherited_producer_ids = deleted->list[0].next_producer_id;
+        memmove(deleted->list, deleted->list + 1, --deleted->count * sizeof deleted->list[0]);
+    }
+    deleted->list[deleted->count++] = (struct deleted_topic){name_hash(name), next_producer_id};
+}
+
+static int64_t inherited_producer_ids(const struct deleted_topics *deleted, const char *name)
+{
+    uint32_t hash = name_hash(name);
+    for (size_t i = deleted->count; i-- > 0;) {
+        if (deleted->list[i].name_hash == hash) {
+            return deleted->list[i].next_producer_id;
+        }
+    }
+    return deleted->inherited_producer_ids;
+}
+
 static int apply_create_topic(struct metadata *m, const Flotilla__CreateTopic *command)
 {
     const Flotilla__TopicRecord *topic = command->topic;
@@ -37,7 +63,9 @@ static int apply_create_topic(struct metadata *m, const Flotilla__CreateTopic *c
         return ERR_TOPIC_EXISTS;
     }
     if (rc == 0) {
-        rc = tables_add_topic(m, topic);
+        Flotilla__TopicRecord record = *topic;
+        record.inherited_producer_ids = inherited_producer_ids(&m->deleted_topics, topic->name);
+        rc = tables_add_topic(m, &record);
     }
     if (rc == 0) {
         m->next_group_id = next;
@@ -51,6 +79,7 @@ static int apply_delete_topic(struct metadata *m, const Flotilla__DeleteTopic *c
     if (topic == NULL) {
         return ERR_UNKNOWN_TOPIC;
     }
+    remember_deletion(&m->deleted_topics, topic->meta.name, m->next_producer_id);
     tables_remove_topic(m, topic);
     return 0;
 }

@@ -66,6 +66,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.name = topic->name;
     pack->record.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, topic->id};
     pack->record.internal = topic->internal;
+    pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
     fill_config(pack, topic);
 }
@@ -76,6 +77,25 @@ static void topic_pack_free(struct topic_pack *pack)
     free(pack->partition_list);
     free(pack->config);
     free(pack->config_list);
+}
+
+struct deleted_pack {
+    Flotilla__DeletedTopic records[DELETED_TOPICS_MAX];
+    Flotilla__DeletedTopic *list[DELETED_TOPICS_MAX];
+};
+
+static void fill_deleted(Flotilla__MetadataSnapshot *snapshot, struct deleted_pack *pack,
+                         const struct deleted_topics *deleted)
+{
+    for (size_t i = 0; i < deleted->count; i++) {
+        flotilla__deleted_topic__init(&pack->records[i]);
+        pack->records[i].name_hash = deleted->list[i].name_hash;
+        pack->records[i].next_producer_id = deleted->list[i].next_producer_id;
+        pack->list[i] = &pack->records[i];
+    }
+    snapshot->n_deleted_topics = deleted->count;
+    snapshot->deleted_topics = pack->list;
+    snapshot->inherited_producer_ids = deleted->inherited_producer_ids;
 }
 
 void metadata_snapshot(const struct metadata *m, struct bytes *out)
@@ -100,6 +120,8 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.nodes = node_list;
     snapshot.n_topics = m->topic_count;
     snapshot.topics = topic_list;
+    struct deleted_pack deleted;
+    fill_deleted(&snapshot, &deleted, &m->deleted_topics);
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
     for (size_t i = 0; i < m->topic_count; i++) {
@@ -124,6 +146,20 @@ static int check_group_ids(const struct metadata *m, const Flotilla__TopicRecord
     return 0;
 }
 
+static int read_deleted(struct deleted_topics *deleted, const Flotilla__MetadataSnapshot *snapshot)
+{
+    if (snapshot->n_deleted_topics > DELETED_TOPICS_MAX) {
+        return ERR_CORRUPT;
+    }
+    deleted->count = snapshot->n_deleted_topics;
+    deleted->inherited_producer_ids = snapshot->inherited_producer_ids;
+    for (size_t i = 0; i < deleted->count; i++) {
+        const Flotilla__DeletedTopic *record = snapshot->deleted_topics[i];
+        deleted->list[i] = (struct deleted_topic){record->name_hash, record->next_producer_id};
+    }
+    return 0;
+}
+
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
     if (snapshot->next_group_id <= METADATA_GROUP_ID || snapshot->next_producer_id < 0) {
@@ -144,7 +180,7 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
             return ERR_CORRUPT;
         }
     }
-    return 0;
+    return read_deleted(&m->deleted_topics, snapshot);
 }
 
 void metadata_swap(struct metadata *a, struct metadata *b)

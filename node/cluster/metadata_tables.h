@@ -11,6 +11,7 @@ enum {
     TOPIC_CONFIG_VALUE_MAX = 1024,
     NODE_TEXT_MAX = 255,
     PRODUCER_ID_BLOCK_MAX = 1000000,
+    DELETED_TOPICS_MAX = 256,
 };
 
 struct topic_entry {
@@ -25,11 +26,23 @@ struct group_entry {
     UT_hash_handle by_group;
 };
 
+/* The source of a new topic's inherited_producer_ids. A hash collision or an overflow of the list can only
+ * make that value too high, which relaxes a check and never rejects a producer. */
+struct deleted_topics {
+    struct deleted_topic {
+        uint32_t name_hash;
+        int64_t next_producer_id;
+    } list[DELETED_TOPICS_MAX]; /* oldest first */
+    size_t count;
+    int64_t inherited_producer_ids; /* for all names: of the last entry that was dropped from the list */
+};
+
 struct metadata {
     uint64_t version;
     uint64_t deleted;       /* the version in which topics were last deleted, or a later one */
     uint64_t next_group_id; /* all ids ever used are below it */
     int64_t next_producer_id;
+    struct deleted_topics deleted_topics;
     struct node_meta **nodes; /* in id order */
     size_t node_count;
     struct topic_entry **topics; /* in name order */

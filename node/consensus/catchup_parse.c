@@ -16,7 +16,7 @@ static int parse_control(struct parser *p, const struct slice *whole, size_t at,
     if (p->next_offset >= 0 && control.next_offset != p->next_offset)
         return ERR_CORRUPT;
     entry->term = control.term;
-    if (control.type == BATCH_CONTROL_START) {
+    if (batch_control_is_command(control.type)) {
         entry->kind = LOG_DATA;
         entry->bytes = slice_sub(*whole, at, size);
         return 0;

@@ -15,14 +15,14 @@ static void bound_memory(struct group *g, size_t size)
         raft_set_snapshot_threshold(&g->raft, 1); /* checked at the end of the loop that applies this entry */
 }
 
-/* What is before the start can be deleted as far as a snapshot goes, which an idle group would never make. */
-static void apply_start(struct group *g, const struct slice *bytes)
+/* A command frees nothing on disk until a snapshot covers it, and an idle Raft group would never take one. */
+static void apply_command(struct group *g, const struct slice *bytes)
 {
     struct batch_control control;
     int rv = batch_control_decode(bytes->data, bytes->size, &control);
     ASSERT(rv == 0);
-    if (g->callbacks->start_moved)
-        g->callbacks->start_moved(g->data, control.start_offset);
+    if (g->callbacks->command)
+        g->callbacks->command(g->data, control.type, control.offset);
     raft_set_snapshot_threshold(&g->raft, 1); /* as in bound_memory */
 }
 
@@ -39,7 +39,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     if (index <= g->apply_floor)
         return 0;
     if (batch_is_control(&header))
-        apply_start(g, &ref->bytes);
+        apply_command(g, &ref->bytes);
     else
         g->callbacks->apply(g->data, index, &header, &ref->bytes);
     return 0;

@@ -14,8 +14,8 @@ struct group_callbacks {
     /* A committed data batch, in index order, exactly once per process life. `bytes` may be kept by
      * slice_ref. */
     void (*apply)(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes);
-    /* A committed group_propose_start, likewise. NULL where nobody proposes one. */
-    void (*start_moved)(void *data, int64_t start_offset);
+    /* A committed group_propose_command, likewise. NULL for a state machine without commands. */
+    void (*command)(void *data, enum batch_control_type type, int64_t offset);
     /* The role changed, or a leader became ready: `ready` says that the barrier of the leader's own term is
      * committed, so that all earlier entries are applied and proposals and "latest" reads may be served. */
     void (*role_changed)(void *data, enum group_role role, uint64_t term, bool ready);
@@ -123,10 +123,10 @@ struct proposal {
  * ERR_REPLICA_FAILED. */
 int group_propose(struct group *g, struct proposal *p, const struct slice *batch,
                   void (*cb)(struct proposal *p, int status));
-/* Proposes that the log begins at `start_offset`, which is committed, for all replicas and all later leaders;
- * an entry that takes no offset. Nothing is trimmed by it. Errors and callback as above. */
-int group_propose_start(struct group *g, struct proposal *p, int64_t start_offset,
-                        void (*cb)(struct proposal *p, int status));
+/* Proposes a command (batch_control_is_command) for the state machines of all replicas: an entry that takes
+ * no offset. `offset` is its argument, at most the committed end offset. Errors and callback as above. */
+int group_propose_command(struct group *g, struct proposal *p, enum batch_control_type type, int64_t offset,
+                          void (*cb)(struct proposal *p, int status));
 
 /* Confirms that this node is still the leader, for reads that must be linearizable ("latest offset" and
  * coordinator state): a heartbeat round of its own (ReadIndex, thesis 6.4). `cb` gets 0, or ERR_NOT_LEADER.

@@ -76,14 +76,14 @@ static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, size
     return total == payload_size ? 0 : ERR_PROTOCOL;
 }
 
-/* Of the control batches only this kind is proposed as a command; the others are made of the core's entries.
+/* Commands are the only control batches on the wire; storage builds the others from libraft's entries.
  */
-static bool moves_start(const struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta,
-                        struct slice bytes)
+static bool is_command(const struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta,
+                       struct slice bytes)
 {
     struct batch_control control;
     return batch_control_decode(bytes.data, bytes.size, &control) == 0 &&
-           control.type == BATCH_CONTROL_START && control.index == d->index && control.term == meta->term;
+           batch_control_is_command(control.type) && control.index == d->index && control.term == meta->term;
 }
 
 static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta, struct slice bytes,
@@ -93,7 +93,7 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
     d->reason = "malformed record batch";
     if (batch_header_decode(bytes.data, bytes.size, d->max_batch_bytes, &header) != 0 ||
         header.size != bytes.size ||
-        (batch_is_control(&header) ? !moves_start(d, meta, bytes) : header.last_offset_delta < 0))
+        (batch_is_control(&header) ? !is_command(d, meta, bytes) : header.last_offset_delta < 0))
         return ERR_CORRUPT;
     d->reason = "record batch fails its checksum";
     if (!batch_crc_ok(bytes.data, &header))

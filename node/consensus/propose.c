@@ -133,16 +133,16 @@ int group_propose(struct group *g, struct proposal *p, const struct slice *batch
     return 0;
 }
 
-int group_propose_start(struct group *g, struct proposal *p, int64_t start_offset,
-                        void (*cb)(struct proposal *p, int status))
+int group_propose_command(struct group *g, struct proposal *p, enum batch_control_type type, int64_t offset,
+                          void (*cb)(struct proposal *p, int status))
 {
     struct bytes encoded;
-    int rv = refusal(g, BATCH_START_SIZE);
+    int rv = refusal(g, BATCH_COMMAND_SIZE);
     if (rv != 0)
         return rv;
     place(g, p, cb);
     bytes_init(&encoded);
-    batch_start_encode(&encoded, p->index, g->lead_term, p->base_offset, start_offset);
+    batch_command_encode(&encoded, type, p->index, g->lead_term, p->base_offset, offset);
     gather(g, p, slice_copy(encoded.data, encoded.size), 0);
     bytes_close(&encoded);
     return 0;

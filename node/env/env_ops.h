@@ -47,7 +47,7 @@ struct env {
     const struct env_ops *ops;
     struct timer_heap timers;
     struct queue deferred; /* struct env_task */
-    unsigned sabotage;     /* a mask of 1 << enum sabotage; 0 but in the simulator */
+    uint64_t sabotage;     /* a mask of 1 << enum sabotage; 0 but in the simulator */
     unsigned small_bounds; /* a mask of 1 << enum bound; likewise */
     uint64_t bounds_passed[BOUNDS];
 };

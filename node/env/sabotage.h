@@ -23,6 +23,8 @@
     X(UNCOMMITTED_SERVED, "records served before they are committed")                                        \
     X(RETRY_ACCEPTED, "a producer's retry accepted twice")                                                   \
     X(PRODUCERS_FORGOTTEN, "snapshots without the producers' sequences")                                     \
+    X(PRODUCERS_EXPIRE_EARLY, "a producer's state expires while it may still retry")                         \
+    X(REJECTION_FORGOTTEN, "a batch that follows a rejected one is reported as out of order")                \
     X(COMMIT_IN_MEMORY, "a group's offset acknowledged while it is in memory only")                          \
     X(OWNER_IGNORED, "a commit is taken from a member that owns nothing any more")                           \
     X(IDENTITY_IGNORED, "another node's disk is accepted")                                                   \
@@ -41,6 +43,8 @@ enum sabotage {
 #undef X
         SABOTAGES
 };
+
+_Static_assert(SABOTAGES <= 64, "a mask has 64 bits");
 
 /* Always false outside of the simulator. [worker] */
 bool env_sabotaged(const struct env *env, enum sabotage sabotage);

@@ -55,6 +55,7 @@ struct node_config {
     uint64_t kafka_fetch_bytes_per_s;
     uint64_t catchup_bytes_per_s;
     uint64_t producer_expiry_ms;
+    uint64_t producer_state_bytes;
     uint64_t retention_check_ms;
     uint64_t scrub_interval_ms; /* 0: never */
     uint64_t scrub_bytes_per_s;

@@ -95,7 +95,12 @@ static const struct setting table[] = {
      "How fast a node fetches the files of all its replicas that have fallen behind, at most. "
      "While records are stored on it, it begins at 4 MiB per second, and doubles that with each minute."},
     {"producer-expiry", SETTING_DURATION, FIELD(producer_expiry_ms), MINUTE, 30 * DAY, "24h", NULL,
-     "How long an idle idempotent producer is remembered."},
+     "Idle time after which a partition's leader expires an idempotent producer; at most 10min while half of "
+     "producer-state-bytes is in use."},
+    {"producer-state-bytes", SETTING_SIZE, FIELD(producer_state_bytes), 64 * KIB, 64 * GIB, "128MiB", NULL,
+     "Memory for the sequences of idempotent producers, at 256 bytes per producer and replica; when it is "
+     "used "
+     "up, new producers get a retriable error."},
     {"retention-check", SETTING_DURATION, FIELD(retention_check_ms), 100, DAY, "1min", NULL,
      "How often leaders look for old records, and replicas delete what their leaders have decided to."},
     {"scrub-interval", SETTING_DURATION, FIELD(scrub_interval_ms), 0, 365 * DAY, "168h", NULL,

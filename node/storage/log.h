@@ -110,8 +110,8 @@ struct log_entry {
     uint64_t index;
     uint64_t term;
     enum log_entry_kind kind;
-    struct slice bytes; /* LOG_DATA: a whole, stamped batch of records, or one that moves the start
-                           (BATCH_CONTROL_START); else the core's own bytes, stored in a control batch */
+    struct slice bytes; /* LOG_DATA: a whole, stamped batch of records, or a command
+                           (batch_control_is_command); else the core's own bytes, stored in a control batch */
 };
 
 struct log_append_req {

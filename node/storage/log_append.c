@@ -43,9 +43,9 @@ static bool log_leaves_nothing(const struct log *log, const struct segment *s, c
 {
     struct batch_control control;
 
-    return batch->size == BATCH_START_SIZE && s->end.offset > s->header.base_offset &&
+    return batch->size == BATCH_COMMAND_SIZE && s->end.offset > s->header.base_offset &&
            batch_control_decode(batch->data, batch->size, &control) == 0 &&
-           control.type == BATCH_CONTROL_START && control.start_offset >= log->end.offset;
+           control.type == BATCH_CONTROL_START && control.offset >= log->end.offset;
 }
 
 static bool log_must_roll(const struct log *log, const struct segment *s, const struct slice *batch)

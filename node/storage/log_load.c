@@ -22,7 +22,7 @@ static int load_fill_entry(struct log_entry *entry, const struct batch_header *h
     int status = batch_is_control(header) ? batch_control_decode(batch.data, batch.size, &control) : 0;
     if (status != 0)
         return status;
-    if (!batch_is_control(header) || control.type == BATCH_CONTROL_START) {
+    if (!batch_is_control(header) || batch_control_is_command(control.type)) {
         entry->kind = LOG_DATA;
         entry->bytes = slice_ref(batch);
         return 0;

@@ -36,7 +36,7 @@ struct sim_cluster {
     unsigned count;
     struct sim_node nodes[CLUSTER_MAX_NODES];
     struct counters *counters;
-    unsigned sabotage;
+    uint64_t sabotage;
     unsigned small_bounds;
 };
 
@@ -49,7 +49,7 @@ struct sim_cluster_options {
     uint64_t inflight_bytes;
     enum log_level log_level;
     unsigned guards_off;
-    unsigned sabotage;     /* a mask of 1 << enum sabotage */
+    uint64_t sabotage;     /* a mask of 1 << enum sabotage */
     unsigned small_bounds; /* likewise of enum bound */
 };
 

@@ -11,7 +11,7 @@ struct run_options {
     unsigned nodes;       /* 0: the seed decides */
     unsigned faults;      /* a mask of enum fault: those that may occur */
     unsigned guards_off;  /* sabotage: a mask of enum consensus_guard */
-    unsigned sabotage;    /* a mask of 1 << enum sabotage */
+    uint64_t sabotage;    /* a mask of 1 << enum sabotage */
     unsigned clients;     /* machines; 0: all */
     unsigned members;     /* of groups; 0: the seed decides, else one more than their number */
     unsigned profile;     /* of the nemesis; 0: the seed decides, else one more than its number */

@@ -31,12 +31,12 @@ static bool name_is(const char *upper, const char *text, size_t size)
     return i == size && upper[i] == '\0';
 }
 
-static bool add_name(const char *text, size_t size, unsigned *mask)
+static bool add_name(const char *text, size_t size, uint64_t *mask)
 {
     for (unsigned i = 0; i < SABOTAGES; i++) {
         if (!name_is(table[i].name, text, size))
             continue;
-        *mask |= 1u << i;
+        *mask |= UINT64_C(1) << i;
         return true;
     }
     return false;
@@ -53,10 +53,10 @@ static void list_names(void)
     }
 }
 
-bool sabotages_parse(const char *text, unsigned *mask)
+bool sabotages_parse(const char *text, uint64_t *mask)
 {
     char *end;
-    *mask = (unsigned)strtoul(text, &end, 0);
+    *mask = strtoull(text, &end, 0);
     if (*text != '\0' && *end == '\0')
         return true;
     *mask = 0;
@@ -123,7 +123,7 @@ static double prove(const struct suite_options *o, const struct proof *p, unsign
                                   .plot = p->plot,
                                   .duration_ms = p->duration_ms,
                                   .members = 1 + members_for(p->sabotage),
-                                  .sabotage = 1u << p->sabotage};
+                                  .sabotage = UINT64_C(1) << p->sabotage};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
             return 0;
@@ -150,6 +150,7 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_PRODUCERS_FORGOTTEN, F(CUT) | F(KILL), CALM, PLOT_AMNESIA, 0},
         {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_PLOT, 0},
         {SABOTAGE_RETRY_ACCEPTED, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
+        {SABOTAGE_PRODUCERS_EXPIRE_EARLY, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
         {SABOTAGE_COMMIT_IN_MEMORY, F(ISOLATE) | F(CLIENT), CALM, PLOT_DEPOSED, 0},
         {SABOTAGE_OWNER_IGNORED, F(KILL), 0, NO_PLOT, 0},
         {SABOTAGE_IDENTITY_IGNORED, F(SWAP), 0, NO_PLOT, 0},

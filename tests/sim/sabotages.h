@@ -6,6 +6,6 @@
 
 /* A mask, or names with commas ("vote_forgotten,ack_before_sync"), to a mask of 1 << enum sabotage; false
  * when a name is unknown. "help" lists them. */
-bool sabotages_parse(const char *text, unsigned *mask);
+bool sabotages_parse(const char *text, uint64_t *mask);
 
 #endif

@@ -182,7 +182,7 @@ void suite_print_replay(const struct run_options *o)
     if (o->guards_off != 0)
         printf(" --guards-off 0x%x", o->guards_off);
     if (o->sabotage != 0)
-        printf(" --break 0x%x", o->sabotage);
+        printf(" --break 0x%" PRIx64, o->sabotage);
     print_faults(o->faults);
     printf("\n");
 }

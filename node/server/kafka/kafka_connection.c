@@ -36,6 +36,7 @@ static void open(struct connection *base)
     frame_input_init_format(&base->input, &base->server->pool, &format, KAFKA_FRAME_MAX_SIZE);
     queue_init(&c->waiting);
     queue_init(&c->running);
+    unacked_table_init(&c->unacked, &base->server->kafka->unacked);
 }
 
 static int next_frame(struct connection *base)
@@ -187,6 +188,7 @@ static void detach(struct connection *base)
     struct kafka_connection *c = kafka_of(base);
     env_timer_stop(base->server->env, &c->muted);
     kafka_request_detach_all(c);
+    unacked_table_close(&c->unacked);
     env_task_cancel(base->server->env, &c->later);
 }
 

@@ -9,6 +9,7 @@
 #define SERVER_KAFKA_CONNECTION_H
 
 #include "node/server/connection.h"
+#include "node/server/kafka/unacked.h"
 
 enum {
     KAFKA_FRAME_MAX_SIZE = 100 * 1024 * 1024,
@@ -19,6 +20,7 @@ struct kafka_connection {
     struct queue waiting;    /* struct kafka_request, in order of arrival */
     struct queue running;    /* begun, also those whose answer waits for an earlier one's */
     unsigned running_others; /* of these, not produce requests */
+    struct unacked_table unacked;
     bool advancing;
     struct env_task later;
     struct env_timer muted; /* while it runs */

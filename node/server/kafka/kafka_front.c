@@ -58,6 +58,7 @@ void kafka_front_create(struct server *s)
     s->kafka = memory_zalloc(sizeof(*s->kafka));
     queue_init(&s->kafka->spare_requests);
     bytes_init(&s->kafka->scratch);
+    unacked_pool_init(&s->kafka->unacked);
     quota_init(&s->kafka->produce_quota.table, s->config->kafka_produce_bytes_per_s);
     quota_init(&s->kafka->fetch_quota.table, s->config->kafka_fetch_bytes_per_s);
     add_metrics(s);

@@ -3,6 +3,7 @@
 #define SERVER_KAFKA_FRONT_H
 
 #include "node/server/kafka/quota.h"
+#include "node/server/kafka/unacked.h"
 #include "node/server/server.h"
 #include "proto/bytes.h"
 #include "proto/kafka/apis.h"
@@ -30,6 +31,7 @@ struct kafka_front {
     struct histogram produce_ns; /* request read to answer queued */
     struct histogram fetch_ns;
     struct kafka_quota produce_quota, fetch_quota;
+    struct unacked_pool unacked;
     struct kafka_front_metrics *registered;
 };
 

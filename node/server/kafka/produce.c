@@ -39,6 +39,7 @@ struct produce_item {
     bool waiting; /* parked */
     bool done;
     int16_t error;
+    struct unacked_batch unacked;
     struct produce_req produce;
 };
 
@@ -153,6 +154,7 @@ static void finish_item(struct produce_item *item, int16_t error)
 {
     item->done = true;
     item->error = error;
+    unacked_end(&item->unacked, error);
     slice_unref(&item->batch);
     release(item->call);
 }
@@ -246,6 +248,15 @@ static struct slice take_batch(const struct kafka_request *r, const struct kafka
     return slice_copy(records->data, size);
 }
 
+static void track_sequence(struct produce_item *item, const struct kafka_request *r)
+{
+    struct batch_header header;
+    if (r->connection != NULL &&
+        batch_header_decode(item->batch.data, item->batch.size, SIZE_MAX, &header) == 0)
+        item->produce.earlier = unacked_begin(&r->connection->unacked, &item->unacked, item->topic,
+                                              item->index, &header, r->started_ns);
+}
+
 static void begin_item(struct produce_item *item, const struct kafka_request *r,
                        const struct kafka_bytes *records)
 {
@@ -257,6 +268,7 @@ static void begin_item(struct produce_item *item, const struct kafka_request *r,
         return;
     }
     item->batch = take_batch(r, records);
+    track_sequence(item, r);
     parking_arrive(item->call->server, &item->parked, on_again);
     try_item(item);
 }

@@ -40,7 +40,7 @@ static void print_state(struct one_group *r)
 /* What is broken on purpose. */
 struct broken {
     unsigned guards;   /* a mask of enum consensus_guard */
-    unsigned promises; /* a mask of 1 << enum sabotage */
+    uint64_t promises; /* a mask of 1 << enum sabotage */
 };
 
 /* True: nothing wrong. */
@@ -120,12 +120,12 @@ static const struct omission {
     {{GUARD_RETRY_AT_ONCE, 0}, "retry_at_once (G12)", PLOT(FIRST_COMMIT)},
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
     {{GUARD_LOG_START, 0}, "log_start (G13)", PLOT(LOST_ANSWER)},
-    {{0, 1u << SABOTAGE_COMPLETED_AT_ONCE}, "completion later (G10)", 0},
-    {{0, 1u << SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
-    {{0, 1u << SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
-    {{0, 1u << SABOTAGE_TERM_FAILS}, "terms that succeed (G10)", 0},
-    {{0, 1u << SABOTAGE_INSTALL_FAILS}, "installs that succeed (G10)", 0},
-    {{0, 1u << SABOTAGE_SEND_FAILS}, "sends that return 0 (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_AT_ONCE}, "completion later (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_TERM_FAILS}, "terms that succeed (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_INSTALL_FAILS}, "installs that succeed (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_SEND_FAILS}, "sends that return 0 (G10)", 0},
 };
 enum { OMISSIONS = sizeof omissions / sizeof omissions[0] };
 

@@ -181,14 +181,14 @@ int group_propose(struct group *group, struct proposal *p, const struct slice *b
     return status;
 }
 
-int group_propose_start(struct group *group, struct proposal *p, int64_t start_offset,
-                        void (*cb)(struct proposal *p, int status))
+int group_propose_command(struct group *group, struct proposal *p, enum batch_control_type type,
+                          int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct fake_group *g = of_group(group);
     int status = refusal(g);
     struct bytes encoded;
     bytes_init(&encoded);
-    batch_start_encode(&encoded, g->count + 1, g->term, end_offset(g), start_offset);
+    batch_command_encode(&encoded, type, g->count + 1, g->term, end_offset(g), offset);
     p->stored = NULL;
     p->cb = cb;
     if (status == 0)
@@ -246,8 +246,8 @@ static void apply(struct fake_group *g, uint64_t index, const struct fake_batch 
         return;
     }
     int status = batch_control_decode(b->bytes.data, b->bytes.size, &control);
-    assert(status == 0 && control.type == BATCH_CONTROL_START);
-    g->callbacks->start_moved(g->data, control.start_offset);
+    assert(status == 0 && batch_control_is_command(control.type));
+    g->callbacks->command(g->data, control.type, control.offset);
 }
 
 void fake_group_commit(struct fake_group *g, unsigned n)

@@ -24,6 +24,7 @@ void fixture_init(struct fixture *f)
         .cache_bytes = 1 << 20,
         .produce_bytes = 1 << 20,
         .producer_expiry_ms = 24 * 60 * 60 * 1000,
+        .producer_state_bytes = 128 << 20,
     };
     f->meta = (struct partition_meta){.index = 3, .group_id = 42, .replicas = {1, 2, 3}, .replica_count = 3};
     snprintf(f->topic.name, sizeof f->topic.name, "orders");

@@ -12,7 +12,14 @@
 
 #include <cmocka.h>
 
-enum { EXPIRY_MS = 1000 };
+enum { IDLE_NS = 1000 };
+
+static size_t node_count;
+
+static struct producer_table *create_table(void)
+{
+    return producer_table_create(0, &node_count);
+}
 
 static struct batch_header header_of(int64_t id, int16_t epoch, int32_t sequence, int32_t count)
 {
@@ -27,12 +34,11 @@ static struct batch_header header_of(int64_t id, int16_t epoch, int32_t sequence
 }
 
 static void apply_at(struct producer_table *t, int64_t id, int16_t epoch, int32_t sequence, int32_t count,
-                     int64_t offset, int64_t timestamp_ms)
+                     int64_t offset, uint64_t now_ns)
 {
     struct batch_header h = header_of(id, epoch, sequence, count);
     h.base_offset = offset;
-    h.max_timestamp_ms = timestamp_ms;
-    producer_table_apply(t, &h);
+    producer_table_apply(t, &h, now_ns);
 }
 
 static int check(struct producer_table *t, int64_t id, int16_t epoch, int32_t sequence, int32_t count,
@@ -79,7 +85,7 @@ static void test_rules(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
         const struct rule *rule = &rules[i];
-        struct producer_table *t = producer_table_create(EXPIRY_MS);
+        struct producer_table *t = create_table();
         apply_at(t, 7, rule->epoch, rule->sequence, 5, 1000, 100);
         struct producer_check found;
         int verdict = check(t, 7, rule->next_epoch, rule->next_sequence, rule->next_count, &found);
@@ -91,18 +97,28 @@ static void test_rules(void **state)
     }
 }
 
-static void test_unknown_producer_accepts_any_sequence(void **state)
+static void test_unknown_producer_must_begin_at_zero(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
-    assert_int_equal(check(t, 1, 4, 12345, 5, NULL), PRODUCER_APPEND);
+    struct producer_table *t = create_table();
+    assert_int_equal(check(t, 1, 4, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 1, 4, 0, 5, NULL), PRODUCER_FIRST);
+    producer_table_destroy(t);
+}
+
+static void test_producer_of_a_deleted_topic_may_begin_anywhere(void **state)
+{
+    (void)state;
+    struct producer_table *t = producer_table_create(100, &node_count);
+    assert_int_equal(check(t, 99, 0, 12345, 5, NULL), PRODUCER_FIRST);
+    assert_int_equal(check(t, 100, 0, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     producer_table_destroy(t);
 }
 
 static void test_remembers_five_batches(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     for (int i = 0; i < 6; i++)
         apply_at(t, 1, 0, i, 1, 100 + i, 100);
     assert_int_equal(check(t, 1, 0, 0, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
@@ -117,7 +133,7 @@ static void test_remembers_five_batches(void **state)
 static void test_batches_without_producer_leave_no_trace(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     apply_at(t, -1, -1, -1, 1, 0, 100);
     assert_int_equal(producer_table_count(t), 0);
     producer_table_destroy(t);
@@ -135,7 +151,7 @@ static void begin(struct producer_table *t, struct producer_pending *pending, in
 static void test_pending_batches_count(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     struct producer_pending first, second;
     begin(t, &first, 0, 100, 10);
     assert_int_equal(check(t, 1, 0, 110, 1, NULL), PRODUCER_APPEND);
@@ -163,18 +179,20 @@ static void test_pending_batches_count(void **state)
 static void test_lost_first_batch_makes_the_producer_unknown_again(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     struct producer_pending pending;
     begin(t, &pending, 0, 0, 10);
     producer_table_end(t, &pending);
-    assert_int_equal(check(t, 1, 0, 77, 1, NULL), PRODUCER_APPEND);
+    assert_int_equal(check(t, 1, 0, 10, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 1, 0, 0, 10, NULL), PRODUCER_FIRST);
+    assert_int_equal(node_count, 0);
     producer_table_destroy(t);
 }
 
 static void test_pending_epoch_fences(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 100);
     struct producer_pending pending;
     begin(t, &pending, 1, 0, 1);
@@ -187,50 +205,43 @@ static void test_pending_epoch_fences(void **state)
 
 /* ---- expiry ---- */
 
-static void test_expires_by_the_log_s_clock(void **state)
+static void test_expiry_removes_only_idle_producers(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
-    apply_at(t, 1, 0, 0, 1, 0, 5000);
-    apply_at(t, 2, 0, 0, 1, 1, 5000 + EXPIRY_MS);
-    assert_int_equal(check(t, 1, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* still known */
-    apply_at(t, 2, 0, 1, 1, 2, 5000 + EXPIRY_MS + 1);
-    assert_int_equal(check(t, 1, 0, 9, 1, NULL), PRODUCER_APPEND); /* forgotten */
-    assert_int_equal(producer_table_count(t), 1);
+    struct producer_table *t = create_table();
+    apply_at(t, 2, 0, 0, 1, 0, 5000);
+    apply_at(t, 1, 0, 0, 1, 1, 5000);
+    apply_at(t, 2, 0, 1, 1, 2, 5001);
+    assert_int_equal(producer_table_idle_below(t, 5000 + IDLE_NS - 1, IDLE_NS), 0);
+    int64_t below = producer_table_idle_below(t, 5000 + IDLE_NS, IDLE_NS);
+    assert_int_equal(node_count, 2);
+    assert_int_equal(producer_table_expire(t, below), 1);
+    assert_int_equal(node_count, 1);
+    assert_int_equal(check(t, 1, 0, 9, 1, NULL), PRODUCER_FIRST);
+    assert_int_equal(check(t, 2, 0, 1, 1, NULL), PRODUCER_DUPLICATE);
+    assert_int_equal(check(t, 3, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     producer_table_destroy(t);
 }
 
-static void test_old_records_do_not_expire_their_producer(void **state)
+static void test_expiry_spares_producer_that_wrote_after_the_decision(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
-    apply_at(t, 1, 0, 0, 1, 0, 1000000);
-    apply_at(t, 2, 0, 0, 1, 1, 5); /* sends last year's events */
-    assert_int_equal(check(t, 2, 0, 0, 1, NULL), PRODUCER_DUPLICATE);
-    producer_table_destroy(t);
-}
-
-static void test_number_of_producers_is_bounded(void **state)
-{
-    (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
-    for (int64_t id = 0; id <= PRODUCERS_MAX; id++)
-        apply_at(t, id, 0, 0, 1, id, 100);
-    assert_int_equal(producer_table_count(t), PRODUCERS_MAX);
-    assert_int_equal(check(t, 0, 0, 9, 1, NULL), PRODUCER_APPEND); /* the longest silent one went */
-    assert_int_equal(check(t, 1, 0, 0, 1, NULL), PRODUCER_DUPLICATE);
+    struct producer_table *t = create_table();
+    apply_at(t, 1, 0, 0, 1, 0, 0);
+    int64_t below = producer_table_idle_below(t, IDLE_NS, IDLE_NS);
+    apply_at(t, 1, 0, 1, 1, 1, IDLE_NS);
+    assert_int_equal(producer_table_expire(t, below), 0);
     producer_table_destroy(t);
 }
 
 static void test_forgetting_spares_what_is_pending(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 100);
     struct producer_pending pending;
     begin(t, &pending, 0, 1, 1);
-    apply_at(t, 2, 0, 0, 1, 1, 100 + 2 * EXPIRY_MS);
-    assert_int_equal(producer_table_count(t), 1);
+    assert_int_equal(producer_table_expire(t, 1), 1);
     assert_int_equal(check(t, 1, 0, 1, 1, NULL), PRODUCER_REPEAT);
     assert_int_equal(check(t, 1, 0, 2, 1, NULL), PRODUCER_APPEND);
     producer_table_end(t, &pending);
@@ -242,21 +253,17 @@ static void test_forgetting_spares_what_is_pending(void **state)
 static void test_load_refuses_nonsense(void **state)
 {
     (void)state;
-    struct producer_table *t = producer_table_create(EXPIRY_MS);
+    struct producer_table *t = create_table();
     struct producer_batch good[2] = {{0, 4, 0, 100}, {5, 9, 5, 200}};
-    struct producer_batch backwards[2] = {{0, 4, 0, 200}, {5, 9, 5, 100}};
     struct producer_batch negative = {-1, 4, 0, 100};
-    assert_int_equal(producer_table_load(t, 1, 0, good, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, good, PRODUCER_BATCHES + 1), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, -1, 0, good, 2), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, -1, good, 2), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, backwards, 2), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, &negative, 1), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, good, 0, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, good, PRODUCER_BATCHES + 1, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, -1, 0, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, -1, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, &negative, 1, 0), ERR_CORRUPT);
     assert_int_equal(producer_table_count(t), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, good, 2), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, good, 2), ERR_CORRUPT); /* twice the same */
-    assert_int_equal(producer_table_load(t, 2, 0, good, 1),
-                     ERR_CORRUPT); /* heard of before the one before it */
+    assert_int_equal(producer_table_load(t, 1, 0, good, 2, 0), 0);
+    assert_int_equal(producer_table_load(t, 1, 0, good, 2, 0), ERR_CORRUPT); /* twice the same */
     producer_table_destroy(t);
 }
 
@@ -268,21 +275,16 @@ struct model_producer {
     int16_t epoch;
     unsigned count;
     struct producer_batch all[PRODUCER_BATCHES];
-    int64_t last_ms;
 };
 
 struct model {
     struct model_producer producers[MODEL_PRODUCERS];
-    int64_t clock_ms;
-    bool has_begun; /* the clock is the first batch's, however early that is */
+    int64_t max_expired_id;
 };
 
 static void model_apply(struct model *m, const struct batch_header *h)
 {
     struct model_producer *p = &m->producers[h->producer_id];
-    if (!m->has_begun || h->max_timestamp_ms > m->clock_ms)
-        m->clock_ms = h->max_timestamp_ms;
-    m->has_begun = true;
     if (p->count > 0 && p->epoch != h->producer_epoch)
         p->count = 0;
     p->epoch = h->producer_epoch;
@@ -292,17 +294,26 @@ static void model_apply(struct model *m, const struct batch_header *h)
         h->base_sequence,
         (int32_t)(((uint32_t)h->base_sequence + (uint32_t)h->record_count - 1) % (1u << 31)), h->base_offset,
         0};
-    p->last_ms = m->clock_ms;
-    for (int i = 0; i < MODEL_PRODUCERS; i++)
-        if (m->clock_ms - m->producers[i].last_ms > EXPIRY_MS)
-            m->producers[i].count = 0;
+}
+
+static void model_expire(struct model *m, int64_t offset)
+{
+    for (int i = 0; i < MODEL_PRODUCERS; i++) {
+        struct model_producer *p = &m->producers[i];
+        if (p->count == 0 || p->all[p->count - 1].base_offset >= offset)
+            continue;
+        p->count = 0;
+        if (i > m->max_expired_id)
+            m->max_expired_id = i;
+    }
 }
 
 static int model_check(const struct model *m, const struct batch_header *h, int64_t *offset)
 {
     const struct model_producer *p = &m->producers[h->producer_id];
     if (p->count == 0)
-        return PRODUCER_APPEND;
+        return h->base_sequence == 0 || h->producer_id <= m->max_expired_id ? PRODUCER_FIRST
+                                                                            : ERR_OUT_OF_ORDER_SEQUENCE;
     if (h->producer_epoch != p->epoch)
         return h->producer_epoch < p->epoch
                    ? ERR_FENCED_PRODUCER
@@ -324,7 +335,7 @@ static struct batch_header random_header(struct prng *random, const struct model
     const struct model_producer *p = &m->producers[id];
     int32_t count = 1 + (int32_t)prng_below(random, 3);
     int16_t epoch = p->epoch;
-    int32_t sequence = INT32_MAX - (int32_t)prng_below(random, 3);
+    int32_t sequence = prng_below(random, 4) == 0 ? 0 : INT32_MAX - (int32_t)prng_below(random, 3);
     if (p->count > 0) {
         const struct producer_batch *known = &p->all[prng_below(random, p->count)];
         const struct producer_batch *last = &p->all[p->count - 1];
@@ -346,20 +357,19 @@ static struct batch_header random_header(struct prng *random, const struct model
             sequence = (int32_t)(((uint32_t)last->last_sequence + 1) % (1u << 31));
         }
     }
-    struct batch_header h = header_of(id, epoch, sequence, count);
-    h.max_timestamp_ms = m->clock_ms + (int64_t)prng_below(random, 300) - 150;
-    return h;
+    return header_of(id, epoch, sequence, count);
 }
 
 static void load_copy(void *data, int64_t id, int16_t epoch, const struct producer_batch *batches,
                       unsigned count)
 {
-    assert_int_equal(producer_table_load(data, id, epoch, batches, count), 0);
+    assert_int_equal(producer_table_load(data, id, epoch, batches, count, 0), 0);
 }
 
 static struct producer_table *copy_of(const struct producer_table *t)
 {
-    struct producer_table *copy = producer_table_create(EXPIRY_MS);
+    struct producer_table *copy = create_table();
+    producer_table_reset(copy, producer_table_max_expired_id(t));
     producer_table_each(t, load_copy, copy);
     return copy;
 }
@@ -379,9 +389,9 @@ static void test_random_against_a_model(void **state)
     (void)state;
     struct prng random;
     prng_init(&random, unit_seed());
-    struct model m = {.clock_ms = 1};
-    struct producer_table *leader = producer_table_create(EXPIRY_MS);
-    struct producer_table *follower = producer_table_create(EXPIRY_MS);
+    struct model m = {.max_expired_id = -1};
+    struct producer_table *leader = create_table();
+    struct producer_table *follower = create_table();
     int64_t offset = 0;
     unsigned duplicates = 0;
     for (int step = 0; step < MODEL_STEPS; step++) {
@@ -391,12 +401,18 @@ static void test_random_against_a_model(void **state)
         int64_t ignored;
         int verdict = model_check(&m, &h, &ignored);
         duplicates += verdict == PRODUCER_DUPLICATE;
-        if (verdict == PRODUCER_APPEND) {
+        if (verdict == PRODUCER_APPEND || verdict == PRODUCER_FIRST) {
             h.base_offset = offset;
             offset += h.record_count;
-            producer_table_apply(leader, &h);
-            producer_table_apply(follower, &h);
+            producer_table_apply(leader, &h, 0);
+            producer_table_apply(follower, &h, 0);
             model_apply(&m, &h);
+        }
+        if (prng_below(&random, 100) == 0) {
+            int64_t below = offset - (int64_t)prng_below(&random, 20);
+            producer_table_expire(leader, below);
+            producer_table_expire(follower, below);
+            model_expire(&m, below);
         }
         if (prng_below(&random, 50) == 0) { /* the follower is rebuilt from a snapshot */
             producer_table_destroy(follower);
@@ -412,15 +428,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rules),
-        cmocka_unit_test(test_unknown_producer_accepts_any_sequence),
+        cmocka_unit_test(test_unknown_producer_must_begin_at_zero),
+        cmocka_unit_test(test_producer_of_a_deleted_topic_may_begin_anywhere),
         cmocka_unit_test(test_remembers_five_batches),
         cmocka_unit_test(test_batches_without_producer_leave_no_trace),
         cmocka_unit_test(test_pending_batches_count),
         cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),
         cmocka_unit_test(test_pending_epoch_fences),
-        cmocka_unit_test(test_expires_by_the_log_s_clock),
-        cmocka_unit_test(test_old_records_do_not_expire_their_producer),
-        cmocka_unit_test(test_number_of_producers_is_bounded),
+        cmocka_unit_test(test_expiry_removes_only_idle_producers),
+        cmocka_unit_test(test_expiry_spares_producer_that_wrote_after_the_decision),
         cmocka_unit_test(test_forgetting_spares_what_is_pending),
         cmocka_unit_test(test_load_refuses_nonsense),
         cmocka_unit_test(test_random_against_a_model),

@@ -234,11 +234,11 @@ static void test_followers_leave_retention_to_the_leader(void **state)
     assert_int_equal(f->group->start_offset, 0);
     assert_int_equal(partition_start_offset(f->partition), 0);
 
-    f->group->callbacks->start_moved(f->group->data, 12); /* as the leader has decided */
+    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 12); /* as the leader has decided */
     fixture_turn(f);
     assert_int_equal(f->group->start_offset, 12);
     assert_int_equal(partition_start_offset(f->partition), 12);
-    f->group->callbacks->start_moved(f->group->data, 11);
+    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 11);
     assert_int_equal(partition_start_offset(f->partition), 12);
 }
 
@@ -294,7 +294,7 @@ static void test_the_start_is_in_the_snapshot(void **state)
     struct fixture *f = *state;
     lead(f);
     append_committed(f, 20);
-    f->group->callbacks->start_moved(f->group->data, 12);
+    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 12);
     struct bytes snapshot;
     bytes_init(&snapshot);
     f->group->callbacks->snapshot(f->group->data, &snapshot);
@@ -315,7 +315,7 @@ static void test_the_start_is_not_beyond_what_is_left(void **state)
     lead(f);
     append_committed(f, 20);
     bytes_init(&snapshot);
-    f->group->callbacks->start_moved(f->group->data, 12);
+    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 12);
     f->group->callbacks->snapshot(f->group->data, &snapshot);
     f->group->callbacks->restore(f->group->data, snapshot.data, snapshot.size, 10);
     assert_int_equal(partition_start_offset(f->partition), 10);

@@ -68,8 +68,10 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     oracle_applied(t, index, id);
 }
 
-static void on_start_moved(void *data, int64_t start_offset)
+static void on_command(void *data, enum batch_control_type type, int64_t start_offset)
 {
+    if (type != BATCH_CONTROL_START)
+        return;
     struct test_group *t = data;
     t->start_offset = start_offset;
 }
@@ -127,7 +129,7 @@ static void on_failed(void *data, int status, const char *message)
 
 static const struct group_callbacks callbacks = {
     .apply = on_apply,
-    .start_moved = on_start_moved,
+    .command = on_command,
     .role_changed = on_role,
     .snapshot = on_snapshot,
     .restore = on_restore,

@@ -46,7 +46,7 @@ static void move_start(int64_t offset)
     struct group *leader = cluster_leader(cluster, 0)->groups[0].group;
     int64_t end = log_end_offset(group_log(leader));
     answer = 1;
-    assert_int_equal(group_propose_start(leader, &proposal, offset, on_answer), 0);
+    assert_int_equal(group_propose_command(leader, &proposal, BATCH_CONTROL_START, offset, on_answer), 0);
     assert_true(simulated_run_until(&simulated, 5000, is_answered, NULL));
     assert_int_equal(answer, 0);
     assert_int_equal(log_end_offset(group_log(leader)), end); /* it takes no offset */

@@ -173,6 +173,7 @@ void node_open(struct node *n, const char *directory)
         .cache_bytes = 16 * 1024,
         .produce_bytes = 32 << 20,
         .producer_expiry_ms = 24 * 60 * 60 * 1000,
+        .producer_state_bytes = 128 << 20,
         .offsets = &offsets_state_machine,
     };
     n->broker = broker_create(&broker);

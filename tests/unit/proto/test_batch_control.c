@@ -91,14 +91,14 @@ static void a_start_comes_with_its_offset(void **state)
         struct batch_control control;
         struct bytes b;
         bytes_init(&b);
-        batch_start_encode(&b, 7, 3, 1000, cases[i].offset);
-        assert_int_equal(b.size, BATCH_START_SIZE);
+        batch_command_encode(&b, BATCH_CONTROL_START, 7, 3, 1000, cases[i].offset);
+        assert_int_equal(b.size, BATCH_COMMAND_SIZE);
         assert_int_equal(batch_control_decode(b.data, b.size, &control), cases[i].status);
         assert_int_equal(control.type, BATCH_CONTROL_START);
         assert_int_equal(control.index, 7);
         assert_int_equal(control.term, 3);
         assert_int_equal(control.next_offset, 1000);
-        assert_int_equal(control.start_offset, cases[i].offset);
+        assert_int_equal(control.offset, cases[i].offset);
         bytes_close(&b);
     }
 }

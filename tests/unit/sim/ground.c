@@ -42,7 +42,7 @@ static bool has_topics(struct ground *g)
     return workload_has_topics(&g->workload);
 }
 
-void ground_begin(struct ground *g, uint64_t seed, unsigned sabotage, unsigned guards_off)
+void ground_begin(struct ground *g, uint64_t seed, uint64_t sabotage, unsigned guards_off)
 {
     const struct sim_cluster_options options = {.count = GROUND_NODES,
                                                 .heartbeat_ms = 20,

@@ -20,7 +20,7 @@ struct ground {
 };
 
 /* Until the first topics are there; nobody writes yet. */
-void ground_begin(struct ground *g, uint64_t seed, unsigned sabotage, unsigned guards_off);
+void ground_begin(struct ground *g, uint64_t seed, uint64_t sabotage, unsigned guards_off);
 /* A moment passes, and all that is looked at between events is. */
 void ground_step(struct ground *g);
 /* False when it takes longer. */

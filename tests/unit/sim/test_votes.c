@@ -59,7 +59,7 @@ static void test_a_vote_that_is_kept(void **state)
 static void test_a_vote_that_is_forgotten(void **state)
 {
     (void)state;
-    ground_begin(&ground, 1, 1u << SABOTAGE_VOTE_FORGOTTEN, 0);
+    ground_begin(&ground, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&ground);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);
@@ -71,7 +71,7 @@ static void test_a_vote_that_is_forgotten(void **state)
 static void test_an_excuse(void **state)
 {
     (void)state;
-    ground_begin(&ground, 1, 1u << SABOTAGE_VOTE_FORGOTTEN, 0);
+    ground_begin(&ground, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&ground);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);

@@ -330,7 +330,8 @@ static void model_add_start(struct model *m, int64_t start_offset)
     struct bytes start;
 
     bytes_init(&start);
-    batch_start_encode(&start, model_last_index(m) + 1, m->term, model_end_offset(m), start_offset);
+    batch_command_encode(&start, BATCH_CONTROL_START, model_last_index(m) + 1, m->term, model_end_offset(m),
+                         start_offset);
     model_add(m, LOG_DATA, slice_copy(start.data, start.size), 0, -1);
     bytes_close(&start);
 }
