@@ -41,6 +41,11 @@ groups:
         expr: flotilla_replicas_without_room > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} can't write: its disk is full"}
+      - alert: FlotillaClockSkewed
+        expr: flotilla_clock_skewed > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "the clock of {{ $labels.instance }} disagrees with other nodes, or has stepped: it deletes nothing by age"}
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}

@@ -112,6 +112,11 @@ if(TARGET flotilla AND TARGET flotillad)
   set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
                                               COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
   target_link_libraries(disk_fault PRIVATE ${CMAKE_DL_LIBS})
+  add_library(clock_fault MODULE cluster/clock_fault.c)
+  set_target_properties(clock_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
+                                               COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
+  target_link_libraries(clock_fault PRIVATE ${CMAKE_DL_LIBS})
+  add_dependencies(disk_fault clock_fault)
   add_dependencies(cluster_disk_errors disk_fault)
   add_dependencies(torture disk_fault)
   file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh

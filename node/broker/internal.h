@@ -49,6 +49,7 @@ struct partition {
     int64_t start_offset;  /* by the partition's own log: the same for every leader, never goes back */
     struct proposal start_proposal;
     bool start_is_proposed;
+    int64_t retention_logged_offset; /* the deletion of records below it has been logged */
     int64_t found_offset; /* the log's end when it was opened: below is what an earlier life has stored */
     int64_t high_watermark;
     int64_t announced_high_watermark; /* what waiters and watchers have seen */

@@ -302,6 +302,16 @@ struct group *partition_group(const struct partition *p)
     return p->group;
 }
 
+int64_t partition_time_ms(const struct partition *p)
+{
+    return cluster_time_ms(p->broker->cluster);
+}
+
+bool partition_clock_trusted(const struct partition *p)
+{
+    return cluster_clock_trusted(p->broker->cluster);
+}
+
 struct env *partition_env(const struct partition *p)
 {
     return p->broker->env;

@@ -68,6 +68,9 @@ const char *partition_topic(const struct partition *p);
 uint32_t partition_index(const struct partition *p);
 struct group *partition_group(const struct partition *p);
 struct env *partition_env(const struct partition *p);
+/* cluster_time_ms and cluster_clock_trusted of the partition's node. */
+int64_t partition_time_ms(const struct partition *p);
+bool partition_clock_trusted(const struct partition *p);
 void *partition_state(const struct partition *p); /* of its state machine, or NULL */
 /* Its records are the nodes' own, which no client may write. */
 bool partition_is_internal(const struct partition *p);

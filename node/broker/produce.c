@@ -90,8 +90,8 @@ static int check_timestamps(const struct partition *p, struct produce_req *req,
 {
     if (p->config.log_append_time)
         return 0;
-    int64_t latest_ms = env_wall_ms(p->broker->env) + PRODUCE_TIMESTAMP_AHEAD_MAX_MS;
-    if (header->max_timestamp_ms > latest_ms || header->max_timestamp_ms < -1)
+    int64_t latest_ms = partition_time_ms(p) + PRODUCE_TIMESTAMP_AHEAD_MAX_MS;
+    if ((header->max_timestamp_ms > latest_ms && partition_clock_trusted(p)) || header->max_timestamp_ms < -1)
         return refuse(req, ERR_INVALID_TIMESTAMP,
                       "timestamp %lld ms is out of bounds: at most an hour after the node's clock",
                       (long long)header->max_timestamp_ms);
@@ -255,7 +255,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     f->proposal.stored = on_stored;
     queue_init(&f->waiting);
     if (gets_append_time(p, header)) {
-        f->log_append_time_ms = env_wall_ms(b->env);
+        f->log_append_time_ms = partition_time_ms(p);
         batch_set_log_append_time(batch->data, batch->size, f->log_append_time_ms);
     }
     f->proposed_ns = env_clock_ns(b->env);

@@ -1,9 +1,9 @@
 /* Retention: a timer walks the partitions of this node and moves the start of their logs up to what the
  * topic's limits, and clients who deleted records, leave.
  *
- * How far is decided by the leader, with its own clock and segments, and committed in the partition's log
- * (docs/decisions/0020): whoever leads next begins at the same record or a later one. Each replica deletes
- * what is before the start once it has applied it, as far as its snapshot allows.
+ * How far is decided by the leader, with the cluster's time and its own segments, and committed in the
+ * partition's log (docs/decisions/0020): whoever leads next begins at the same record or a later one. Each
+ * replica deletes what is before the start once it has applied it, as far as its snapshot allows.
  *
  * A replica whose disk is full can't store that entry, and its own records are what fills the disk. Such a
  * one goes ahead by the same rules for itself, and makes the others follow if it leads. */
@@ -13,25 +13,30 @@
 #include "node/base/memory.h"
 #include "node/broker/compaction.h"
 #include "node/env/sabotage.h"
+#include <inttypes.h>
 
+/* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
 static int64_t oldest_allowed_ms(const struct partition *p)
 {
     if (p->config.retention_ms < 0)
         return -1;
-    int64_t now_ms = env_wall_ms(p->broker->env);
+    /* The time first: if the clock steps between the two calls, the second one detects it. */
+    int64_t now_ms = partition_time_ms(p);
+    if (!partition_clock_trusted(p))
+        return -1;
     return now_ms > p->config.retention_ms ? now_ms - p->config.retention_ms : 0;
 }
 
-/* Where the log should begin by the topic's limits and by what was deleted on request. */
-static int64_t wanted_start(const struct partition *p)
+/* Returns the start offset that the topic's limits and DeleteRecords requests ask for. */
+static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
 {
     int64_t wanted = partition_start_offset(p);
     if (p->config.retention_ms < 0 && p->config.retention_bytes < 0)
         return wanted;
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
-    int64_t limit = log_retention_offset(group_log(p->group), p->config.retention_bytes, oldest_allowed_ms(p),
-                                         p->high_watermark);
+    int64_t limit =
+        log_retention_offset(group_log(p->group), p->config.retention_bytes, oldest_ms, p->high_watermark);
     return limit > wanted ? limit : wanted;
 }
 
@@ -69,17 +74,39 @@ void retention_follow(struct partition *p)
         propose_start(p, start);
 }
 
-/* A leader decides how far the start moves by the topic's limits. */
+static void log_deletion(const struct partition *p, int64_t from, int64_t to, int64_t oldest_ms)
+{
+    LOG(p->broker->options.logger, LOG_INFO, "retention deletes records",
+        "group=%s from=%" PRId64 " to=%" PRId64 " retention_ms=%" PRId64 " older_than_ms=%" PRId64
+        " retention_bytes=%" PRId64 " size_bytes=%" PRIu64,
+        p->name, from, to, p->config.retention_ms, oldest_ms, p->config.retention_bytes,
+        log_size_bytes(group_log(p->group)));
+}
+
+/* Runs on the leader, and on a replica whose disk is full. */
+static void apply_limits(struct partition *p)
+{
+    int64_t oldest_ms = oldest_allowed_ms(p);
+    int64_t from = partition_start_offset(p);
+    int64_t to = wanted_start(p, oldest_ms);
+    /* A decision is repeated until it takes effect, but logged once. */
+    if (to > from && to > p->retention_logged_offset) {
+        p->retention_logged_offset = to;
+        log_deletion(p, from, to, oldest_ms);
+    }
+    if (group_disk_is_full(p->group))
+        trim(p, to);
+    else
+        propose_start(p, to);
+}
+
 static void partition_retain(struct partition *p)
 {
     retention_follow(p);
-    if (p->machine != NULL) {
+    if (p->machine != NULL)
         compaction_run(p->broker->env, p->group);
-    } else if (group_disk_is_full(p->group)) {
-        trim(p, wanted_start(p));
-    } else if (group_is_ready_leader(p->group)) {
-        propose_start(p, wanted_start(p));
-    }
+    else if (group_disk_is_full(p->group) || group_is_ready_leader(p->group))
+        apply_limits(p);
 }
 
 static void retain(void *data, struct partition *p)

@@ -1,25 +1,95 @@
-/* The cluster's wall-clock time. */
+/* The cluster's wall-clock time: feeds clock_check.h with this node's clocks and its peers' samples, and logs
+ * changes of the verdict. */
 #include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
+#include <inttypes.h>
+
+_Static_assert((int)STATIC_NODES_MAX <= (int)CLOCK_NODES_MAX, "every peer needs a sample");
+
+static const uint64_t update_interval_ns = 1000 * NS_PER_MS;
+
+static struct clock_reading read_clocks(const struct cluster *c)
+{
+    return (struct clock_reading){.uptime_ms = env_uptime_ms(c->env), .wall_ms = env_wall_ms(c->env)};
+}
+
+static struct clock_verdict verdict_now(const struct cluster *c)
+{
+    const struct clock_reading now = read_clocks(c);
+    if (env_sabotaged(c->env, SABOTAGE_OWN_CLOCK_TRUSTED)) {
+        return (struct clock_verdict){.state = CLOCK_TRUSTED, .time_ms = now.wall_ms};
+    }
+    return clock_check_verdict(&c->clock.check, now);
+}
+
+static void log_verdict(const struct cluster *c, struct clock_verdict verdict)
+{
+    static const char *const messages[] = {
+        [CLOCK_TRUSTED] = "clock agrees with the majority again: retention and expiry resume",
+        [CLOCK_OUTVOTED] = "clock disagrees with the majority: retention by age and expiry are suspended",
+        [CLOCK_DISPUTED] = "clock disagrees with a peer and no majority agrees: retention by age and expiry "
+                           "are suspended",
+        [CLOCK_STEPPED] = "clock stepped on a majority of nodes: retention by age and expiry are suspended",
+    };
+    LOG(c->logger, verdict.state == CLOCK_TRUSTED ? LOG_INFO : LOG_ERROR, messages[verdict.state],
+        "offset_ms=%" PRId64, verdict.offset_ms);
+}
+
+/* Unreachable peers are logged elsewhere, so an unconfirmed clock is not. */
+static void update(struct cluster *c)
+{
+    struct clock_verdict verdict = clock_check_update(&c->clock.check, read_clocks(c));
+    if (verdict.state != CLOCK_UNCONFIRMED && verdict.state != c->clock.logged) {
+        c->clock.logged = verdict.state;
+        log_verdict(c, verdict);
+    }
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, clock.timer);
+    update(c);
+    env_timer_start(c->env, timer, update_interval_ns, on_timer);
+}
+
+void clock_start(struct cluster *c)
+{
+    c->clock.check = (struct clock_check){.node_count = c->peer_count};
+    c->clock.logged = CLOCK_TRUSTED;
+    on_timer(&c->clock.timer);
+}
+
+void clock_stop(struct cluster *c)
+{
+    env_timer_stop(c->env, &c->clock.timer);
+}
+
+void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms)
+{
+    const struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer != NULL) {
+        clock_check_sample(&c->clock.check, (unsigned)(peer - c->peers), wall_ms, env_uptime_ms(c->env));
+        update(c);
+    }
+}
 
 int64_t cluster_time_ms(const struct cluster *c)
 {
-    return env_wall_ms(c->env);
+    return verdict_now(c).time_ms;
 }
 
 bool cluster_clock_trusted(const struct cluster *c)
 {
-    (void)c;
-    return true;
+    return verdict_now(c).state == CLOCK_TRUSTED;
 }
 
 bool cluster_clock_skewed(const struct cluster *c)
 {
-    (void)c;
-    return false;
+    enum clock_state state = verdict_now(c).state;
+    return state != CLOCK_TRUSTED && state != CLOCK_UNCONFIRMED;
 }
 
 int64_t cluster_clock_offset_ms(const struct cluster *c)
 {
-    (void)c;
-    return 0;
+    return verdict_now(c).offset_ms;
 }

@@ -243,6 +243,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
         return rc;
     }
     c->is_opening = true;
+    clock_start(c);
     cluster_metrics_add(c);
     *cluster = c;
     return 0;
@@ -283,6 +284,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     c->closed = closed;
     c->closed_data = data;
     c->phase = CLUSTER_CLOSING;
+    clock_stop(c);
     leadership_stop(c);
     controller_close(c);
     requests_close(c);

@@ -77,6 +77,7 @@ void cluster_replica_failed(struct cluster *c, uint64_t group_id);
 /* Forwarded by the owner of the consensus options. */
 void cluster_leader_changed(struct cluster *c, uint64_t group_id, uint32_t node_id, uint64_t term);
 void cluster_peer_changed(struct cluster *c, uint32_t node_id, bool up);
+void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms);
 
 const struct metadata *cluster_metadata(const struct cluster *c);
 const char *cluster_id(const struct cluster *c);
@@ -124,7 +125,8 @@ bool cluster_clock_trusted(const struct cluster *c);
 /* Returns true if this node's wall clock is known to be wrong or contested, which an operator must fix. A
  * clock that is only unconfirmed (after a start, or in a minority) is neither trusted nor skewed. */
 bool cluster_clock_skewed(const struct cluster *c);
-/* Returns how far this node's wall clock is ahead of the other nodes (negative: behind); 0 if unknown. */
+/* Returns how far this node's wall clock is ahead of the other nodes (negative: behind); 0 if unknown. If a
+ * majority of the clocks has stepped together, returns the size of the step. */
 int64_t cluster_clock_offset_ms(const struct cluster *c);
 
 /* ---- operations ----

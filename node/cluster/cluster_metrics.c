@@ -118,6 +118,21 @@ static double read_transfers_under_way(void *data)
     return c->leadership.transfer_count;
 }
 
+static double read_clock_offset(void *data)
+{
+    return (double)cluster_clock_offset_ms(data) / 1000;
+}
+
+static double read_clock_skewed(void *data)
+{
+    return cluster_clock_skewed(data) ? 1 : 0;
+}
+
+static double read_clock_trusted(void *data)
+{
+    return cluster_clock_trusted(data) ? 1 : 0;
+}
+
 static const struct gauge_entry gauges[] = {
     {"flotilla_controller_is_self", "1 when this node is the controller", read_is_controller},
     {"flotilla_controller_id", "Node that leads the metadata group, 0: none known", read_controller},
@@ -137,6 +152,12 @@ static const struct gauge_entry gauges[] = {
      read_replicas_without_room},
     {"flotilla_leadership_transfers_under_way", "Leaderships that this node is handing over",
      read_transfers_under_way},
+    {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",
+     read_clock_offset},
+    {"flotilla_clock_skewed", "1 when this node's wall clock disagrees with other nodes, or has stepped",
+     read_clock_skewed},
+    {"flotilla_clock_trusted",
+     "1 when a majority confirms this node's wall clock; 0: nothing is deleted by age", read_clock_trusted},
 };
 
 enum { GAUGES = sizeof gauges / sizeof gauges[0] };

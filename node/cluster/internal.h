@@ -7,6 +7,7 @@
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
 #include "node/base/units.h"
+#include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/group0.h"
 #include "node/cluster/pace.h"
@@ -121,6 +122,12 @@ struct readiness {
     uint64_t lost_ns; /* no controller since; 0: there is one */
 };
 
+struct cluster_clock {
+    struct clock_check check;
+    struct env_timer timer;
+    enum clock_state logged;
+};
+
 struct id_range {
     int64_t next;
     int64_t end;
@@ -154,6 +161,7 @@ struct cluster {
     struct controller controller;
     struct membership membership;
     struct readiness readiness;
+    struct cluster_clock clock;
     struct id_range ids;
     struct queue requests;     /* forward.c */
     unsigned placing_attempts; /* of these, under way to the controller's queue or in it */
@@ -182,6 +190,11 @@ void cluster_replicas_closed(struct cluster *c);
 /* The peer's record in the static list, or NULL. */
 struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
+
+/* ---- clock.c ---- */
+
+void clock_start(struct cluster *c);
+void clock_stop(struct cluster *c);
 
 /* ---- reconciler.c ---- */
 

@@ -63,6 +63,9 @@ struct consensus_options {
     void (*leader_changed)(void *data, uint64_t group_id, uint32_t node_id, uint64_t term);
     /* A peer became reachable or unreachable. */
     void (*peer_changed)(void *data, uint32_t node_id, bool up);
+    /* A peer reported its wall clock, at most a few seconds ago: when its link comes up, then every 500 ms.
+     * The value is not validated. May be NULL. */
+    void (*peer_clock)(void *data, uint32_t node_id, int64_t wall_ms);
     /* A client's administrative request forwarded by a peer; answer exactly once with
      * consensus_forward_answer. */
     void (*forwarded)(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size);

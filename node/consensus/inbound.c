@@ -164,6 +164,7 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     response.version = FRAME_PROTOCOL_MAX;
     response.node_id = c->options.node_id;
     response.session = c->session;
+    response.wall_ms = env_wall_ms(c->options.env);
     reply(in, FRAME_PEER_HELLO, frame->head.correlation, &response.base);
     if (response.error != 0) {
         char quoted[300];
@@ -191,6 +192,7 @@ static void on_ping(struct inbound *in, uint64_t correlation)
     Flotilla__PeerPingResponse response = FLOTILLA__PEER_PING_RESPONSE__INIT;
     /* A roll call is in a hurry. */
     response.disk_is_full = correlation == PEER_PING_OF_LINK && consensus_disk_is_full(in->consensus);
+    response.wall_ms = env_wall_ms(in->consensus->options.env);
     reply(in, FRAME_PEER_PING, correlation, &response.base);
 }
 

@@ -161,7 +161,18 @@ static void send_hello(struct peer *p)
     hello.to_node_id = p->id;
     hello.session = c->session;
     hello.software = "flotilla " FLOTILLA_VERSION;
+    p->probed_ms = env_now_ms(env_of(p));
     peer_send(p, FRAME_PEER_HELLO, 0, 1, &hello.base, NULL, 0);
+}
+
+/* A response that waited in the socket while this process was frozen would make the peer's clock look late.
+ */
+static void report_clock(const struct peer *p, int64_t wall_ms)
+{
+    const struct consensus_options *options = &p->consensus->options;
+    bool is_recent = env_clock_ns(options->env) / NS_PER_MS - p->probed_ms <= PING_TIMEOUT_MS;
+    if (is_recent && options->peer_clock != NULL)
+        options->peer_clock(options->data, p->id, wall_ms);
 }
 
 static void on_hello_response(struct peer *p, const struct frame *frame)
@@ -191,6 +202,7 @@ static void on_hello_response(struct peer *p, const struct frame *frame)
     p->heard_ms = env_now_ms(env_of(p));
     timer_start(p, PING_INTERVAL_MS);
     LOG(c->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u", p->id, p->host, p->port);
+    report_clock(p, r->wall_ms);
     inbound_close_others(c, p->id, p->session);
     consensus_peer_connected(p, restarted);
 }
@@ -202,6 +214,8 @@ static void on_pong(struct peer *p, const struct frame *frame)
     const Flotilla__PeerPingResponse *r = flotilla__peer_ping_response__unpack(
         arena_allocator(arena), frame->head.header_length, frame->header);
     p->disk_is_full = r && r->disk_is_full;
+    if (r)
+        report_clock(p, r->wall_ms);
 }
 
 static int on_answer(void *data, const struct frame *frame)
@@ -290,6 +304,7 @@ static void on_timer(struct env_timer *timer)
             peer_broke(p, ERR_TIMED_OUT, "ping");
             break;
         }
+        p->probed_ms = env_now_ms(env_of(p));
         peer_send(p, FRAME_PEER_PING, 0, PEER_PING_OF_LINK, NULL, NULL, 0);
         timer_start(p, PING_INTERVAL_MS);
         break;

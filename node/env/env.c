@@ -45,6 +45,11 @@ uint64_t env_clock_ns(struct env *env)
     return env->ops->clock_ns(env);
 }
 
+int64_t env_uptime_ms(struct env *env)
+{
+    return env->ops->uptime_ms(env);
+}
+
 int64_t env_wall_ms(struct env *env)
 {
     return env->ops->wall_ms(env);

@@ -32,7 +32,10 @@ static inline uint64_t env_now_ms(struct env *env)
 }
 /* Monotonic, read now: for measuring latencies inside a turn. [worker] */
 uint64_t env_clock_ns(struct env *env);
-/* Milliseconds since the epoch; may jump. */
+/* Monotonic, read now, and including the time in which the machine was suspended: it advances as a correct
+ * wall clock does. */
+int64_t env_uptime_ms(struct env *env);
+/* Milliseconds since the epoch; may jump, or be wrong. Prefer cluster_time_ms. */
 int64_t env_wall_ms(struct env *env);
 uint64_t env_random(struct env *env);
 /* Cryptographically strong, for identifiers (UUIDs, sessions). */

@@ -51,12 +51,23 @@ static uint64_t now_ns(struct env *env)
     return e->now_ns;
 }
 
+static int64_t read_clock_ms(clockid_t clock)
+{
+    struct timespec now;
+    clock_gettime(clock, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / (long)NS_PER_MS;
+}
+
+static int64_t uptime_ms(struct env *env)
+{
+    (void)env;
+    return read_clock_ms(CLOCK_BOOTTIME);
+}
+
 static int64_t wall_ms(struct env *env)
 {
     (void)env;
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / (long)NS_PER_MS;
+    return read_clock_ms(CLOCK_REALTIME);
 }
 
 static uint64_t random_number(struct env *env)
@@ -278,6 +289,7 @@ static uint64_t memory_bytes(struct env *env)
 static const struct env_ops ops = {
     .now_ns = now_ns,
     .clock_ns = clock_ns,
+    .uptime_ms = uptime_ms,
     .wall_ms = wall_ms,
     .random = random_number,
     .random_bytes = random_bytes,

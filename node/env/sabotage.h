@@ -30,6 +30,7 @@
     X(IDENTITY_IGNORED, "another node's disk is accepted")                                                   \
     X(NO_BACK_PRESSURE, "more is taken in than the bounds allow")                                            \
     X(RETENTION_TOO_EARLY, "records deleted before their time")                                              \
+    X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
     X(COMPLETED_AT_ONCE, "an append completed inside of the call that asks for it")                          \
     X(COMPLETED_OUT_OF_ORDER, "appends completed to the core in another order")                              \
     X(APPEND_FAILS, "an append reported to the core as failed")                                              \

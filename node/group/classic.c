@@ -50,15 +50,13 @@ static void load_group(struct classic *c, const char *name, const Flotilla__Clas
 }
 
 struct classic *classic_create(const struct classic_table *table, const struct classic_settings *settings,
-                               const struct classic_effects *effects, void *data, uint64_t now_ms,
-                               int64_t wall_ms)
+                               const struct classic_effects *effects, void *data, uint64_t now_ms)
 {
     struct classic *c = memory_zalloc(sizeof(*c));
     c->table = table;
     c->settings = *settings;
     c->effects = effects;
     c->data = data;
-    c->wall_offset_ms = wall_ms - (int64_t)now_ms;
     queue_init(&c->steps);
     for (const struct classic_entry *e = table->entries; e != NULL; e = e->hh.next)
         load_group(c, e->group, e->value, now_ms);
@@ -164,14 +162,14 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
         if (m != NULL)
             classic_member_assign(m, sync->assignments[i].assignment);
     }
-    if (!classic_group_fits(g, now_ms)) {
+    if (!classic_group_fits(g)) {
         refuse_assignments(g, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE, now_ms);
         return;
     }
     struct classic_step *step = classic_step_create(g);
     step->assigns = true;
     g->persisting = true;
-    classic_group_replicate(g, step, now_ms);
+    classic_group_replicate(g, step);
 }
 
 static void settle_syncs(struct classic_group *g)

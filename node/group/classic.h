@@ -78,13 +78,14 @@ struct classic_effects {
                  size_t members);
     /* A member id that nobody else has: "<prefix>-<uuid>", at most 300 bytes. */
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);
+    /* Returns the wall-clock time in milliseconds since the epoch. */
+    int64_t (*wall_ms)(void *data);
 };
 
 /* This node has just become the coordinator of what is in the table; every member has its session timeout
  * from now. */
 struct classic *classic_create(const struct classic_table *table, const struct classic_settings *settings,
-                               const struct classic_effects *effects, void *data, uint64_t now_ms,
-                               int64_t wall_ms);
+                               const struct classic_effects *effects, void *data, uint64_t now_ms);
 /* No longer the coordinator: answers what waits with NOT_COORDINATOR. Steps under way end later, without
  * effect. */
 void classic_destroy(struct classic *c);

@@ -132,8 +132,18 @@ static void new_id(void *data, const char *prefix, char *out, size_t size)
              u[15]);
 }
 
-static const struct classic_effects effects = {
-    .replicate = replicate, .joined = joined, .synced = synced, .note = note, .new_id = new_id};
+static int64_t wall_ms(void *data)
+{
+    const struct classic_coordinator *c = data;
+    return partition_time_ms(c->state->partition);
+}
+
+static const struct classic_effects effects = {.replicate = replicate,
+                                               .joined = joined,
+                                               .synced = synced,
+                                               .note = note,
+                                               .new_id = new_id,
+                                               .wall_ms = wall_ms};
 
 /* ---- begin and end ---- */
 
@@ -145,8 +155,8 @@ struct classic_coordinator *classic_coordinator_create(struct group_state *state
     c->service = service;
     c->env = service->options.env;
     queue_init(&c->flights);
-    c->classic = classic_create(&state->classic, &service->options.classic.settings, &effects, c,
-                                now_ms(c->env), env_wall_ms(c->env));
+    c->classic =
+        classic_create(&state->classic, &service->options.classic.settings, &effects, c, now_ms(c->env));
     run_soon(c);
     return c;
 }

@@ -209,7 +209,7 @@ static Flotilla__ClassicValue *copy_of(const Flotilla__ClassicValue *value)
     return copy;
 }
 
-static Flotilla__ClassicValue *describe(const struct classic_group *g, uint64_t now_ms)
+static Flotilla__ClassicValue *describe(const struct classic_group *g)
 {
     Flotilla__ClassicValue value = FLOTILLA__CLASSIC_VALUE__INIT;
     Flotilla__ClassicMember *members = memory_alloc((g->member_count + 1) * sizeof(*members));
@@ -224,16 +224,16 @@ static Flotilla__ClassicValue *describe(const struct classic_group *g, uint64_t 
         describe_member(g, QUEUE_ENTRY(node, struct classic_member, node), list[value.n_members++]);
     }
     if (value.n_members == 0)
-        value.empty_since_ms = (int64_t)now_ms + g->classic->wall_offset_ms;
+        value.empty_since_ms = g->classic->effects->wall_ms(g->classic->data);
     Flotilla__ClassicValue *copy = copy_of(&value);
     free(list);
     free(members);
     return copy;
 }
 
-bool classic_group_fits(const struct classic_group *g, uint64_t now_ms)
+bool classic_group_fits(const struct classic_group *g)
 {
-    Flotilla__ClassicValue *value = describe(g, now_ms);
+    Flotilla__ClassicValue *value = describe(g);
     size_t more = classic_table_growth(g->classic->table, g->name, value);
     flotilla__classic_value__free_unpacked(value, NULL);
     return more == 0 || classic_table_has_room(g->classic, more);
@@ -248,10 +248,10 @@ struct classic_step *classic_step_create(struct classic_group *g)
     return step;
 }
 
-void classic_group_replicate(struct classic_group *g, struct classic_step *step, uint64_t now_ms)
+void classic_group_replicate(struct classic_group *g, struct classic_step *step)
 {
     struct classic *c = g->classic;
-    step->value = describe(g, now_ms);
+    step->value = describe(g);
     step->added_bytes = classic_table_growth(c->table, g->name, step->value);
     c->bytes_under_way += step->added_bytes;
     queue_push(&c->steps, &step->node);

@@ -84,7 +84,6 @@ struct classic {
     struct classic_group *groups;
     struct queue steps;
     size_t bytes_under_way; /* that they will add to the table */
-    int64_t wall_offset_ms; /* to be added to the monotonic time */
 };
 
 /* ---- classic.c ---- */
@@ -130,9 +129,9 @@ void classic_group_choose_protocol(struct classic_group *g);
 bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join);
 
 /* Whether the table has room for the group's record as it stands now. */
-bool classic_group_fits(const struct classic_group *g, uint64_t now_ms);
+bool classic_group_fits(const struct classic_group *g);
 /* The group's record as it stands now. */
-void classic_group_replicate(struct classic_group *g, struct classic_step *step, uint64_t now_ms);
+void classic_group_replicate(struct classic_group *g, struct classic_step *step);
 struct classic_step *classic_step_create(struct classic_group *g);
 
 /* ---- classic_rebalance.c ---- */

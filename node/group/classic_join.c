@@ -163,7 +163,7 @@ static void replace(const struct joining *j, struct classic_member *m)
     step->replaced = memory_strdup(id);
     step->may_skip_assignment = j->join->may_skip_assignment;
     step->old_leader = old_leader;
-    classic_group_replicate(g, step, j->now_ms);
+    classic_group_replicate(g, step);
 }
 
 /* ---- the request ---- */

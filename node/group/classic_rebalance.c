@@ -154,7 +154,7 @@ static struct classic_member *first_joined(const struct classic_group *g)
     return NULL;
 }
 
-static void become_empty(struct classic_group *g, uint64_t now_ms)
+static void become_empty(struct classic_group *g)
 {
     g->state = CLASSIC_EMPTY;
     g->generation++;
@@ -162,7 +162,7 @@ static void become_empty(struct classic_group *g, uint64_t now_ms)
     classic_text_set(&g->protocol, "");
     classic_text_set(&g->leader, "");
     note(g, "", "the group is empty");
-    classic_group_replicate(g, classic_step_create(g), now_ms);
+    classic_group_replicate(g, classic_step_create(g));
 }
 
 static struct classic_view_member *list_members(const struct classic_group *g)
@@ -208,7 +208,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
 {
     drop_those_who_did_not_join(g);
     if (g->member_count == 0) {
-        become_empty(g, now_ms);
+        become_empty(g);
         return;
     }
     struct classic_member *leader = classic_group_member(g, g->leader);

@@ -12,14 +12,17 @@ enum { TURN_NS = 10 * 1000 * 1000 }; /* that groups may take of a loop turn */
 
 /* ---- time ---- */
 
-static struct engine_time time_now(struct env *env)
+/* For events that store no wall-clock time. */
+static struct engine_time monotonic_time(struct env *env)
 {
-    return (struct engine_time){.now_ms = env_clock_ns(env) / 1000000u, .wall_ms = env_wall_ms(env)};
+    return (struct engine_time){.now_ms = env_clock_ns(env) / 1000000u};
 }
 
 struct engine_time coordinator_time(const struct coordinator *c)
 {
-    return time_now(c->service->options.env);
+    struct engine_time time = monotonic_time(c->service->options.env);
+    time.wall_ms = partition_time_ms(c->state->partition);
+    return time;
 }
 
 /* ---- running the engine ---- */
@@ -87,7 +90,7 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     queue_remove(&f->node);
     /* Who wrote it down or not will be known to the new coordinator; clients ask that one. */
     engine_step_done(f->step, status == ERR_OUTCOME_UNKNOWN ? ERR_NOT_LEADER : status,
-                     time_now(f->service->options.env));
+                     monotonic_time(f->service->options.env));
     free(f);
     if (c == NULL)
         return;
@@ -233,7 +236,7 @@ void coordinator_leave(struct coordinator *c, const char *group, const char *mem
 void groups_connection_lost(struct groups *g, struct engine_connection *connection)
 {
     bool had_members = !queue_empty(&connection->sessions);
-    engine_connection_lost(connection, time_now(g->options.env));
+    engine_connection_lost(connection, monotonic_time(g->options.env));
     if (!had_members)
         return;
     QUEUE_FOREACH (node, &g->coordinators) {

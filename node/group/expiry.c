@@ -2,6 +2,7 @@
  * and the offsets of topics that are gone. */
 #include "node/base/memory.h"
 #include "node/group/coordinator_internal.h"
+#include <inttypes.h>
 #include <stdlib.h>
 
 /* An offset of a topic that this node does not know is of a deleted one when it is older than this: no node's
@@ -15,6 +16,7 @@ struct expiry {
     int64_t unused_before_ms; /* what a group without members committed before this goes */
     int64_t orphan_before_ms; /* likewise what stands for no topic; INT64_MIN: topics are not known */
     bool in_use;              /* the group has members, or had some not long ago */
+    size_t unused;            /* offsets of this group that are older than the retention */
     size_t kept; /* offsets of this group; what is too much for one batch waits for the next round */
 };
 
@@ -28,6 +30,7 @@ static void expire_entry(void *data, const struct offsets_entry *entry)
 {
     struct expiry *x = data;
     bool unused = !x->in_use && entry->commit_time_ms < x->unused_before_ms;
+    x->unused += unused;
     bool goes = unused || is_orphan(x, entry);
     if (!goes || !offsets_forget_one(x->group, entry, &x->records))
         x->kept++;
@@ -48,9 +51,20 @@ static bool is_in_use(const struct coordinator *c, const char *name, int64_t sin
            (g != NULL && (g->members != NULL || g->empty_since_ms >= since_ms));
 }
 
+static void log_expiry(const struct expiry *x, bool whole_group)
+{
+    char name[GROUP_NAME_MAX * 4 + 3];
+    LOG(x->coordinator->service->options.logger, LOG_INFO,
+        whole_group ? "expiry deletes a consumer group" : "expiry deletes committed offsets",
+        "consumer_group=%s offsets=%zu reason=%s unused_before_ms=%" PRId64,
+        logger_quote(name, sizeof(name), x->group), x->records.count,
+        x->unused > 0 || whole_group ? "offsets-retention" : "topic-deleted", x->unused_before_ms);
+}
+
 static void submit(struct expiry *x, bool whole_group)
 {
     struct coordinator *c = x->coordinator;
+    log_expiry(x, whole_group);
     c->service->stats.expired_offsets += x->records.count;
     if (whole_group)
         coordinator_forget_members(c, x->group, &x->records);
@@ -75,6 +89,9 @@ void coordinator_expire(struct coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     int64_t now_ms = coordinator_time(c).wall_ms, retention_ms = (int64_t)o->offsets_retention_ms;
+    /* After the time was read: if the clock steps in between, this call detects it. */
+    if (!partition_clock_trusted(c->state->partition))
+        return;
     int64_t orphan_age_ms = retention_ms < ORPHAN_AGE_MS ? retention_ms : ORPHAN_AGE_MS;
     uint64_t version;
     const struct expiry round = {

@@ -122,7 +122,7 @@ static void add_record(struct group_records *records, const char *group, const s
 static int encode(struct offsets_commit_req *req, const char *group, const struct offset_commit *commits,
                   size_t count)
 {
-    int64_t now_ms = env_wall_ms(partition_env(req->partition));
+    int64_t now_ms = partition_time_ms(req->partition);
     for (size_t i = 0; i < count; i++) {
         add_record(&req->records, group, &commits[i], now_ms);
         partition_set_append(&req->partitions, commits[i].topic_id, commits[i].partition);

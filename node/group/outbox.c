@@ -86,7 +86,7 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
 {
     if (o->builder.count > 0 && batch_builder_size(&o->builder) + records->bytes.size > OUTBOX_BATCH_BYTES)
         propose(o);
-    int64_t now_ms = env_wall_ms(o->env);
+    int64_t now_ms = partition_time_ms(o->partition);
     for (size_t i = 0; i < records->count; i++) {
         const struct group_record *r = &records->items[i];
         const unsigned char *key = records->bytes.data + r->at;

@@ -70,6 +70,13 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
     server_peer_changed(&n->server);
 }
 
+static void on_peer_clock(void *data, uint32_t node_id, int64_t wall_ms)
+{
+    struct node *n = data;
+    if (n->cluster != NULL)
+        cluster_peer_clock(n->cluster, node_id, wall_ms);
+}
+
 static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
 {
     struct node *n = data;
@@ -186,6 +193,7 @@ static int start_consensus(struct start *s)
                                               .guards = GUARD_ALL & ~c->guards_off,
                                               .leader_changed = on_leader_changed,
                                               .peer_changed = on_peer_changed,
+                                              .peer_clock = on_peer_clock,
                                               .forwarded = on_forwarded,
                                               .data = n};
     n->consensus = consensus_create(&options);

@@ -56,8 +56,11 @@ static bool log_must_roll(const struct log *log, const struct segment *s, const 
         return false;
     if (s->end.position + batch->size > log->options.segment_bytes || log_leaves_nothing(log, s, batch))
         return true;
-    int64_t age_ms = env_wall_ms(log->options.env) - s->header.created_ms;
-    return log->options.segment_ms > 0 && age_ms > 0 && (uint64_t)age_ms >= log->options.segment_ms;
+    /* Rolling deletes nothing, so the local clock is good enough. A segment that was created while that clock
+     * was ahead has a negative age, and must not stay active until the clock gets there. */
+    uint64_t now_ms = (uint64_t)env_wall_ms(log->options.env), created_ms = (uint64_t)s->header.created_ms;
+    uint64_t distance_ms = now_ms > created_ms ? now_ms - created_ms : created_ms - now_ms;
+    return log->options.segment_ms > 0 && distance_ms >= log->options.segment_ms;
 }
 
 /* ---- appending ---- */

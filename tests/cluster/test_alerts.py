@@ -241,6 +241,9 @@ try:
     local("kill", "2")
     expect(healthy, "FlotillaNoController", "FlotillaPartitionsLeaderless")
     local("restart", "2", environment=preload)
+    local("restart", "3", environment={"LD_PRELOAD": f"{build}/clock_fault.so", "CLOCK_FAULT_SECONDS": "3600"})
+    expect(healthy, "FlotillaClockSkewed")
+    local("kill", "3")
     local("restart", "3", environment=preload)
     slow = expect_none("FlotillaRestarted", "FlotillaSlowDisk")
 

@@ -221,6 +221,15 @@ static void check_retention(struct checks *c, const struct checked_group *k, con
                      k->name, log_start_offset(group_log(g)), log_size_bytes(group_log(g)));
 }
 
+/* No record reaches the default retention within a run, whatever a minority of the clocks shows. */
+static void check_nothing_expires(struct checks *c, const struct checked_group *k, const struct sim_node *n,
+                                  const struct partition *p)
+{
+    if (k->topic >= 0 && k->topic != HISTORY_RETAINED && p->start_offset > 0)
+        history_fail(c->history, "node %u has deleted the records of %s below offset %" PRId64 " by age",
+                     n->id, k->name, p->start_offset);
+}
+
 /* Nothing is promised of a partition whose only replica was on a disk that is empty now: it begins anew. */
 static void forget_lost(struct checked_group *k, const struct sim_node *n, const struct group *g)
 {
@@ -247,6 +256,8 @@ static void check_group(void *data, struct sim_node *n, struct group *g, struct 
     check_snapshot(c, k, n, g);
     check_bounds(c, k, n, g);
     check_retention(c, k, g);
+    if (p != NULL)
+        check_nothing_expires(c, k, n, p);
     if (group_role(g) != GROUP_LEADER)
         return;
     check_leader(c, k, group_term(g), n->id);

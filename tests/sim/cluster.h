@@ -22,6 +22,7 @@ struct sim_node {
     unsigned life;         /* counts the starts */
     unsigned disks;        /* counts how often it was given an empty one */
     uint32_t disk_of;      /* the node whose disk it has: its own, unless disks were swapped */
+    int64_t clock_jump_ms; /* its wall clock is wrong by this much, give or take minutes */
     bool frozen;
     bool failed;  /* it said that it can't go on */
     bool stopped; /* a planned stop is complete */

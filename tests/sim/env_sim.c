@@ -240,6 +240,11 @@ static uint64_t now_ns(struct env *env)
     return local_ns(sim_process_of(env));
 }
 
+static int64_t uptime_ms(struct env *env)
+{
+    return (int64_t)(now_ns(env) / 1000000);
+}
+
 static int64_t wall_ms(struct env *env)
 {
     return (int64_t)(WALL_START_MS + sim_of(env)->now_ns / 1000000) + sim_process_of(env)->host->wall_step_ms;
@@ -479,6 +484,7 @@ static uint64_t memory_bytes(struct env *env)
 static const struct env_ops process_ops = {
     .now_ns = now_ns,
     .clock_ns = now_ns,
+    .uptime_ms = uptime_ms,
     .wall_ms = wall_ms,
     .random = random_number,
     .random_bytes = random_bytes,

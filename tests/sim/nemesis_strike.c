@@ -176,10 +176,21 @@ static void begin_swap(struct nemesis *n, struct sim_node *v)
 
 /* ---- clocks ---- */
 
+/* Any clock may be off by minutes. Those of a fixed minority also jump beyond the default retention, in
+ * either direction, and back. */
 static void step_clock(struct nemesis *n, struct sim_node *v)
 {
+    static const int64_t jump_ms = INT64_C(30) * 24 * 3600 * 1000;
     int64_t minutes = (int64_t)nemesis_draw(n, 41) - 20;
-    sim_host_step_wall_clock(v->host, minutes * 60000);
+    if (n->cluster->count < 3 || nemesis_draw(n, 3) == 0) {
+        sim_host_step_wall_clock(v->host, minutes * 60000);
+        return;
+    }
+    v = &n->cluster->nodes[nemesis_draw(n, (n->cluster->count - 1) / 2)];
+    int64_t error_ms = v->clock_jump_ms != 0 ? 0 : minutes >= -5 ? jump_ms : -jump_ms;
+    sim_host_step_wall_clock(v->host, error_ms - v->clock_jump_ms);
+    v->clock_jump_ms = error_ms;
+    counters_add(n->counters, "clock_jumps", 1);
 }
 
 static void drift(struct nemesis *n, struct sim_node *v)

@@ -38,6 +38,7 @@ static void random_bytes(struct env *env, void *out, size_t size)
 static const struct env_ops env_operations = {
     .now_ns = now_ns,
     .clock_ns = now_ns,
+    .uptime_ms = wall_ms,
     .wall_ms = wall_ms,
     .random = next_random,
     .random_bytes = random_bytes,

@@ -56,13 +56,19 @@ static void new_id(void *data, const char *prefix, char *out, size_t size)
     snprintf(out, size, "%s-%u", prefix, ++w->ids);
 }
 
-static const struct classic_effects effects = {replicate, joined, synced, note, new_id};
+static int64_t wall_ms(void *data)
+{
+    const struct classic_world *w = data;
+    return 1600000000000 + (int64_t)w->now_ms;
+}
+
+static const struct classic_effects effects = {replicate, joined, synced, note, new_id, wall_ms};
 
 /* ---- the world ---- */
 
 static void start_coordinator(struct classic_world *w)
 {
-    w->classic = classic_create(&w->table, &w->settings, &effects, w, w->now_ms, 1600000000000);
+    w->classic = classic_create(&w->table, &w->settings, &effects, w, w->now_ms);
 }
 
 int classic_set_up(void **state)

@@ -29,6 +29,17 @@ void cluster_replica_failed(struct cluster *c, uint64_t group_id)
     fail_msg("group %llu found damage", (unsigned long long)group_id);
 }
 
+int64_t cluster_time_ms(const struct cluster *c)
+{
+    return env_wall_ms(((const struct node *)c)->env);
+}
+
+bool cluster_clock_trusted(const struct cluster *c)
+{
+    (void)c;
+    return true;
+}
+
 uint32_t cluster_self(const struct cluster *c)
 {
     (void)c;

@@ -37,6 +37,17 @@ struct env *partition_env(const struct partition *p)
     return p->env;
 }
 
+int64_t partition_time_ms(const struct partition *p)
+{
+    return env_wall_ms(p->env);
+}
+
+bool partition_clock_trusted(const struct partition *p)
+{
+    (void)p;
+    return true;
+}
+
 void *partition_state(const struct partition *p)
 {
     return p->state;
