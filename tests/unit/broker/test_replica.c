@@ -322,6 +322,27 @@ static void test_the_start_is_not_beyond_what_is_left(void **state)
     bytes_close(&snapshot);
 }
 
+/* Such a snapshot does not record which producers have expired. */
+static void test_snapshot_of_version_0_1_lets_unknown_producers_continue(void **state)
+{
+    struct fixture *f = *state;
+    /* Producer 1 with one batch; then the same with max_expired_producer_id -1 and tracks_expired_producers.
+     */
+    static const unsigned char snapshot[] = {0x0a, 4, 0x08, 1, 0x1a, 0, 0x20, 1, 0x28, 1};
+    enum { OLD_SIZE = 6 };
+    const struct batch_spec continuing = idempotent_batch(500, 1);
+    struct produce rejected, stored;
+    lead(f);
+    assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, sizeof snapshot, 0), 0);
+    produce(f, &rejected, &continuing, ACKS_ALL);
+    settle(f);
+    assert_answer(&rejected, ERR_OUT_OF_ORDER_SEQUENCE, -1);
+    assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, OLD_SIZE, 0), 0);
+    produce(f, &stored, &continuing, ACKS_ALL);
+    settle(f);
+    assert_answer(&stored, 0, 0);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup_unstarted, fixture_teardown)
 
 int main(void)
@@ -343,6 +364,7 @@ int main(void)
         TEST(test_what_one_replica_deleted_gets_into_the_log),
         TEST(test_the_start_is_in_the_snapshot),
         TEST(test_the_start_is_not_beyond_what_is_left),
+        TEST(test_snapshot_of_version_0_1_lets_unknown_producers_continue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

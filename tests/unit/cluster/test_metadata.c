@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "node/base/prng.h"
-#include "node/cluster/metadata.h"
+#include "node/cluster/metadata_tables.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include <stdio.h>
@@ -496,6 +496,40 @@ static void producer_ids_are_given_once(void **state)
     metadata_destroy(m);
 }
 
+/* Creates the topic, deletes it again, and returns its inherited_producer_ids. */
+static int64_t inherited_by(struct metadata *m, const char *name)
+{
+    struct topic_builder b;
+    topic_of(&b, name, 1, metadata_next_group_id(m), 1);
+    assert_int_equal(create(m, &b), 0);
+    struct metadata *copy = restored_copy(m);
+    int64_t inherited = metadata_topic(copy, name)->inherited_producer_ids;
+    metadata_destroy(copy);
+    assert_int_equal(delete_topic(m, 1), 0);
+    return inherited;
+}
+
+static void test_recreated_topic_inherits_the_producer_ids_before_the_deletion(void **state)
+{
+    (void)state;
+    struct metadata *m = three_nodes();
+    assert_int_equal(allocate(m, 100), 0);
+    int64_t at_deletion = metadata_next_producer_id(m);
+    assert_int_equal(inherited_by(m, "reused"), 0);
+    assert_int_equal(inherited_by(m, "dropped"), 0);
+    assert_int_equal(allocate(m, 100), 0);
+    struct metadata *copy = restored_copy(m);
+    assert_int_equal(inherited_by(copy, "reused"), at_deletion);
+    metadata_destroy(copy);
+
+    for (int i = 0; i < DELETED_TOPICS_MAX; i++)
+        inherited_by(m, "filler");
+    copy = restored_copy(m);
+    assert_int_equal(inherited_by(copy, "dropped"), at_deletion);
+    metadata_destroy(copy);
+    metadata_destroy(m);
+}
+
 static void remember_name(void *data, const struct topic_meta *topic)
 {
     char *last = data;
@@ -612,6 +646,7 @@ int main(void)
         cmocka_unit_test(changes_are_told_apart),
         cmocka_unit_test(registering_again_keeps_the_draining_flag),
         cmocka_unit_test(producer_ids_are_given_once),
+        cmocka_unit_test(test_recreated_topic_inherits_the_producer_ids_before_the_deletion),
         cmocka_unit_test(restored_tables_go_on_the_same_way),
         cmocka_unit_test(garbage_is_refused),
     };
