@@ -460,8 +460,8 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
  */
 typedef void (*flotilla_commit_cb)(void *data, int status, const char *message);
 int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data);
-/* Commits this offset (the next one to read) of one partition, and waits. `metadata` (at most 4096 bytes,
- * NULL: none) is kept with it and shown by `flotilla group describe`. */
+/* Commits this offset (the next one to read) of one partition, and waits. `metadata` (at most 4096
+ * characters, NULL: none) is kept with it and shown by `flotilla group describe`. */
 int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                     int64_t offset, const char *metadata, int timeout_ms, char *error,
                                     size_t error_size);
@@ -547,7 +547,7 @@ struct flotilla_cluster_info {
 struct flotilla_group_offset {
     const char *topic; /* "" when the topic no longer exists */
     uint32_t partition;
-    int64_t offset;
+    int64_t offset; /* negative in a result: a Kafka client has discarded the group's position */
     const char *metadata;
     int64_t commit_time_ms; /* 0: unknown; not read where this is given to the library */
 };

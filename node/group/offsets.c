@@ -157,6 +157,7 @@ static struct offset_commit commit_of(const struct offsets_entry *entry)
         .offset = entry->offset,
         .leader_epoch = entry->leader_epoch,
         .metadata = entry->metadata,
+        .metadata_size = entry->metadata_size,
         .commit_time_ms = entry->commit_time_ms,
     };
     memcpy(commit.topic_id, entry->topic_id, TOPIC_ID_SIZE);

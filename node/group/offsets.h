@@ -15,8 +15,9 @@
 
 enum {
     OFFSETS_GROUP_MAX = GROUP_NAME_MAX,
-    OFFSETS_METADATA_MAX = 4096, /* bytes of a commit's metadata */
-    OFFSETS_COMMIT_MAX = 10000,  /* offsets in one commit */
+    OFFSETS_METADATA_MAX = 4096, /* characters of a commit's metadata: see offsets_metadata_fits */
+    OFFSETS_METADATA_MAX_BYTES = 3 * OFFSETS_METADATA_MAX,
+    OFFSETS_COMMIT_MAX = 10000, /* offsets in one commit */
 };
 
 /* Of __consumer_offsets. As it stands it knows offsets and members, but coordinates nobody:
@@ -26,11 +27,16 @@ extern const struct partition_state_machine offsets_state_machine;
 struct offset_commit {
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint32_t partition;
-    int64_t offset; /* >= 0: the next one to read */
+    int64_t offset; /* the next one to read; readers treat a negative one as no committed offset */
     int32_t leader_epoch;
-    const char *metadata;   /* NULL: "" */
+    const char *metadata;   /* any bytes, not zero-terminated; may be NULL if metadata_size is 0 */
+    size_t metadata_size;   /* bytes */
     int64_t commit_time_ms; /* in answers */
 };
+
+/* Returns true if the metadata is short enough to be committed. The length is counted as Kafka counts it, in
+ * UTF-16 code units. Bytes that are not valid UTF-8 are accepted, up to OFFSETS_METADATA_MAX_BYTES. */
+bool offsets_metadata_fits(const char *metadata, size_t size);
 
 struct offsets_commit_req {
     void *data;
@@ -51,7 +57,7 @@ struct offsets_commit_req {
 };
 /* `coordinator` is the replica of the group's partition on this node. Calls back exactly once, never from
  * inside: 0 after the commit is on a quorum's disks and in the table. Errors: ERR_INVALID_GROUP,
- * ERR_INVALID_ARGUMENT (no or too many offsets, a negative one, too much metadata), ERR_TOO_LARGE,
+ * ERR_INVALID_ARGUMENT (no or too many offsets, too much metadata), ERR_TOO_LARGE,
  * ERR_GROUP_NOT_EMPTY (only members may commit), and partition_produce's. Nothing of `commits` or `group` is
  * referenced after the call. */
 void offsets_commit(struct partition *coordinator, struct offsets_commit_req *req, const char *group,

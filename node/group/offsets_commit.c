@@ -16,28 +16,39 @@ enum {
     KEPT_BYTES_MAX = 32 * 1024 * 1024,
 };
 
+bool offsets_metadata_fits(const char *metadata, size_t size)
+{
+    if (size <= OFFSETS_METADATA_MAX)
+        return true;
+    if (size > OFFSETS_METADATA_MAX_BYTES)
+        return false;
+    size_t code_units = 0;
+    for (size_t i = 0; i < size; i++) {
+        unsigned char byte = (unsigned char)metadata[i];
+        if (byte >= 0xf0) /* starts a four-byte sequence: a surrogate pair in UTF-16 */
+            code_units += 2;
+        else if ((byte & 0xc0) != 0x80) /* not a continuation byte */
+            code_units++;
+    }
+    return code_units <= OFFSETS_METADATA_MAX;
+}
+
 static int check_offset(const struct offset_commit *commit, char *message, size_t message_size)
 {
-    if (commit->offset < 0) {
-        snprintf(message, message_size, "partition %u: offset %lld is negative", commit->partition,
-                 (long long)commit->offset);
-        return ERR_INVALID_ARGUMENT;
-    }
-    if (commit->metadata != NULL && strlen(commit->metadata) > OFFSETS_METADATA_MAX) {
-        snprintf(message, message_size, "partition %u: metadata is over %d bytes", commit->partition,
-                 OFFSETS_METADATA_MAX);
-        return ERR_INVALID_ARGUMENT;
-    }
-    return 0;
+    if (offsets_metadata_fits(commit->metadata, commit->metadata_size))
+        return 0;
+    snprintf(message, message_size, "partition %u: metadata is longer than %d characters", commit->partition,
+             OFFSETS_METADATA_MAX);
+    return ERR_INVALID_ARGUMENT;
 }
 
 static int check(const char *group, const struct offset_commit *commits, size_t count, char *message,
                  size_t message_size)
 {
     size_t group_size = strlen(group);
-    if (group_size == 0 || group_size > OFFSETS_GROUP_MAX) {
-        snprintf(message, message_size, "a group's name has 1 to %d bytes, this one %zu", OFFSETS_GROUP_MAX,
-                 group_size);
+    if (group_size > OFFSETS_GROUP_MAX) {
+        snprintf(message, message_size, "a group id is limited to %d bytes, this one has %zu",
+                 OFFSETS_GROUP_MAX, group_size);
         return ERR_INVALID_GROUP;
     }
     if (count == 0 || count > OFFSETS_COMMIT_MAX) {
@@ -59,7 +70,7 @@ static bool adds_something(const struct offsets_table *kept, const char *group,
         const struct offset_commit *c = &commits[i];
         struct offsets_entry was;
         if (!offsets_table_find(kept, group, c->topic_id, c->partition, &was) ||
-            (c->metadata != NULL && strlen(c->metadata) > strlen(was.metadata)))
+            c->metadata_size > was.metadata_size)
             return true;
     }
     return false;
@@ -114,8 +125,7 @@ static void add_record(struct group_records *records, const char *group, const s
     value.offset = commit->offset;
     value.leader_epoch = commit->leader_epoch;
     value.commit_time_ms = now_ms;
-    if (commit->metadata != NULL)
-        value.metadata = (char *)(uintptr_t)commit->metadata;
+    value.metadata = (ProtobufCBinaryData){commit->metadata_size, (uint8_t *)(uintptr_t)commit->metadata};
     group_records_add(records, &key, &value.base);
 }
 

@@ -20,7 +20,8 @@ struct entry {
     int32_t leader_epoch;
     int64_t offset;
     int64_t commit_time_ms;
-    char *metadata;
+    char *metadata; /* NULL if empty */
+    size_t metadata_size;
     UT_hash_handle hh;
 };
 
@@ -40,7 +41,7 @@ enum { ENTRY_BYTES = 80 };
 
 static size_t texts_length(const struct group_offsets *group, const struct entry *entry)
 {
-    return strlen(group->name) + (entry->metadata != NULL ? strlen(entry->metadata) : 0);
+    return strlen(group->name) + entry->metadata_size;
 }
 
 struct offsets_table *offsets_table_create(void)
@@ -127,11 +128,19 @@ static void remove_key(struct offsets_table *t, const char *name, const struct e
     }
 }
 
+static void set_metadata(struct entry *entry, ProtobufCBinaryData metadata)
+{
+    free(entry->metadata);
+    entry->metadata = NULL;
+    entry->metadata_size = metadata.len;
+    if (metadata.len > 0)
+        entry->metadata = memcpy(memory_alloc(metadata.len), metadata.data, metadata.len);
+}
+
 int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
                       const Flotilla__OffsetValue *value)
 {
-    size_t name_size = strlen(key->group);
-    if (name_size == 0 || name_size > OFFSETS_GROUP_MAX || key->topic_id.len != TOPIC_ID_SIZE)
+    if (strlen(key->group) > OFFSETS_GROUP_MAX || key->topic_id.len != TOPIC_ID_SIZE)
         return ERR_CORRUPT;
     struct entry_key entry_key = {.partition = key->partition};
     memcpy(entry_key.topic_id, key->topic_id.data, TOPIC_ID_SIZE);
@@ -139,7 +148,7 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
         remove_key(t, key->group, &entry_key);
         return 0;
     }
-    if (value->offset < 0 || strlen(value->metadata) > OFFSETS_METADATA_MAX)
+    if (value->metadata.len > OFFSETS_METADATA_MAX_BYTES)
         return ERR_CORRUPT;
     struct group_offsets *group = group_find_or_create(t, key->group);
     struct entry *entry = entry_find_or_create(t, group, &entry_key);
@@ -147,8 +156,7 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
     entry->leader_epoch = value->leader_epoch;
     entry->commit_time_ms = value->commit_time_ms;
     t->bytes -= texts_length(group, entry);
-    free(entry->metadata);
-    entry->metadata = value->metadata[0] != '\0' ? memory_strdup(value->metadata) : NULL;
+    set_metadata(entry, value->metadata);
     t->bytes += texts_length(group, entry);
     return 0;
 }
@@ -161,6 +169,7 @@ static struct offsets_entry view_of(const struct entry *entry)
         .offset = entry->offset,
         .leader_epoch = entry->leader_epoch,
         .metadata = entry->metadata != NULL ? entry->metadata : "",
+        .metadata_size = entry->metadata_size,
         .commit_time_ms = entry->commit_time_ms,
     };
 }
@@ -274,10 +283,9 @@ static uint64_t sign_extended(int32_t value)
 /* OffsetEntry{GroupKey, OffsetValue} as one of OffsetTable.entries. */
 static void pack_entry(struct bytes *out, const char *group, size_t group_size, const struct entry *e)
 {
-    size_t metadata_size = e->metadata != NULL ? strlen(e->metadata) : 0;
     size_t key = bytes_length(group_size) + bytes_length(TOPIC_ID_SIZE) + number_length(e->key.partition);
     size_t value = number_length((uint64_t)e->offset) + number_length(sign_extended(e->leader_epoch)) +
-                   bytes_length(metadata_size) + number_length((uint64_t)e->commit_time_ms);
+                   bytes_length(e->metadata_size) + number_length((uint64_t)e->commit_time_ms);
     size_t entry = bytes_length(key) + 1 + varint_length(value) + value;
     unsigned char *at = bytes_extend(out, bytes_length(entry));
     at = put_length(at, 1, entry);
@@ -288,7 +296,7 @@ static void pack_entry(struct bytes *out, const char *group, size_t group_size, 
     at = put_length(at, 2, value);
     at = put_number(at, 1, (uint64_t)e->offset);
     at = put_number(at, 2, sign_extended(e->leader_epoch));
-    at = put_bytes(at, 3, e->metadata, metadata_size);
+    at = put_bytes(at, 3, e->metadata, e->metadata_size);
     put_number(at, 4, (uint64_t)e->commit_time_ms);
 }
 

@@ -25,7 +25,8 @@ struct offsets_entry {
     uint32_t partition;
     int64_t offset;
     int32_t leader_epoch;
-    const char *metadata;
+    const char *metadata; /* never NULL; not zero-terminated */
+    size_t metadata_size;
     int64_t commit_time_ms;
 };
 /* False: none is committed. */

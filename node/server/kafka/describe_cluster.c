@@ -1,4 +1,5 @@
 /* DescribeCluster: the nodes and who of them is the controller. */
+#include "node/server/kafka/authorized_operations.h"
 #include "node/server/kafka/cluster_view.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/lookup.h"
@@ -39,6 +40,8 @@ static bool fill(struct kafka_request *r, struct kafka_describe_cluster_response
     metadata_each_node(tables, add_node, &listing);
     response->cluster_id = kafka_string_of(cluster_id(r->server->cluster));
     response->controller_id = kafka_controller_id(r->server);
+    if (m->include_cluster_authorized_operations)
+        response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;
     return true;
 }
 

@@ -1,4 +1,5 @@
 /* DescribeGroups: classic groups in full; of groups of native clients who is in them. */
+#include "node/server/kafka/authorized_operations.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include <string.h>
@@ -87,8 +88,11 @@ void kafka_describe_groups(struct kafka_request *r)
         struct kafka_group group;
         g->group_id = m->groups.items[i];
         g->error_code = kafka_find_group(r, m->groups.items[i], &group);
-        if (g->error_code == KAFKA_ERR_NONE)
-            fits = describe(r, &group, g) && !r->arena.ran_out;
+        if (g->error_code != KAFKA_ERR_NONE)
+            continue;
+        if (m->include_authorized_operations)
+            g->authorized_operations = KAFKA_GROUP_OPERATIONS;
+        fits = describe(r, &group, g) && !r->arena.ran_out;
     }
     if (fits)
         kafka_respond(r, &response);

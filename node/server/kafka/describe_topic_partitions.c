@@ -1,5 +1,6 @@
 /* DescribeTopicPartitions: topics in name order, so many partitions at a time; a cursor says where to go on.
  */
+#include "node/server/kafka/authorized_operations.h"
 #include "node/server/kafka/cluster_view.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/lookup.h"
@@ -110,6 +111,7 @@ static void fill_topic(struct description *d, struct kafka_string name)
         &d->response.topics.items[d->response.topics.count++];
     const struct topic_meta *topic = kafka_topic_by_name(r->server, name);
     t->name = name;
+    t->topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
     if (topic == NULL) {
         t->error_code = kafka_missing_topic(r, name);
         return;

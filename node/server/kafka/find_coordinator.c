@@ -22,7 +22,7 @@ static void find(struct kafka_request *r, struct kafka_string key, int8_t key_ty
         c->error_message = kafka_string_of("transactions are not supported");
         return;
     }
-    if (group == NULL || group[0] == '\0') {
+    if (group == NULL) {
         c->error_code = KAFKA_ERR_INVALID_GROUP_ID;
         return;
     }

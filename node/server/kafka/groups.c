@@ -3,11 +3,21 @@
 #include "proto/error.h"
 #include <string.h>
 
+/* Consumers without a group id once committed under the empty id. Kafka still accepts it in the APIs that
+ * those consumers and their tools use, but a group with members needs an id. */
+static bool accepts_empty_group_id(int16_t api_key)
+{
+    return api_key == KAFKA_API_OFFSET_COMMIT || api_key == KAFKA_API_DESCRIBE_GROUPS ||
+           api_key == KAFKA_API_DELETE_GROUPS;
+}
+
 int16_t kafka_find_group(struct kafka_request *r, struct kafka_string group_id, struct kafka_group *group)
 {
     struct partition *partition;
     group->name = kafka_request_text(r, group_id);
-    if (group->name == NULL || group->name[0] == '\0' || strlen(group->name) > OFFSETS_GROUP_MAX)
+    if (group->name == NULL || strlen(group->name) > OFFSETS_GROUP_MAX)
+        return KAFKA_ERR_INVALID_GROUP_ID;
+    if (group->name[0] == '\0' && !accepts_empty_group_id(r->header.api_key))
         return KAFKA_ERR_INVALID_GROUP_ID;
     int16_t error = kafka_local_coordinator(r->server, group->name, &partition);
     if (error != KAFKA_ERR_NONE)

@@ -4,6 +4,7 @@
 #include "node/cluster/metadata.h"
 #include "node/base/memory.h"
 #include "node/base/units.h"
+#include "node/server/kafka/authorized_operations.h"
 #include "node/server/kafka/cluster_view.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/leader_wait.h"
@@ -227,6 +228,16 @@ static bool settled(struct kafka_request *r, uint64_t *group_id)
     return all_are_led(r, group_id) && !awaits_topic(r->state);
 }
 
+static void fill_authorized_operations(const struct kafka_metadata_request *m,
+                                       struct kafka_metadata_response *response)
+{
+    if (m->include_cluster_authorized_operations)
+        response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;
+    for (int32_t i = 0; m->include_topic_authorized_operations && i < response->topics.count; i++)
+        if (response->topics.items[i].error_code != KAFKA_ERR_UNKNOWN_TOPIC_ID)
+            response->topics.items[i].topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
+}
+
 static void answer(struct kafka_request *r)
 {
     struct metadata_call *call = r->state;
@@ -236,6 +247,7 @@ static void answer(struct kafka_request *r)
         fill_topics(call, &response);
     else
         call->full = true;
+    fill_authorized_operations(r->message, &response);
     if (call->full)
         kafka_refuse_too_large(r);
     else

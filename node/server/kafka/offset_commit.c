@@ -71,16 +71,16 @@ static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
     if (topic == NULL || asked->partition_index < 0 ||
         (uint32_t)asked->partition_index >= topic->partition_count)
         return unknown_partition(r->server);
-    if (asked->committed_offset < 0)
-        return KAFKA_ERR_OFFSET_OUT_OF_RANGE;
-    const char *metadata = kafka_request_text(r, asked->committed_metadata);
-    if (metadata == NULL || strlen(metadata) > OFFSETS_METADATA_MAX)
+    struct kafka_string metadata = asked->committed_metadata;
+    size_t metadata_size = kafka_string_is_null(metadata) ? 0 : (size_t)metadata.size;
+    if (!offsets_metadata_fits(metadata.data, metadata_size))
         return KAFKA_ERR_OFFSET_METADATA_TOO_LARGE;
     struct offset_commit *commit = &call->commits[call->count++];
     *commit = (struct offset_commit){.partition = (uint32_t)asked->partition_index,
                                      .offset = asked->committed_offset,
                                      .leader_epoch = asked->committed_leader_epoch,
-                                     .metadata = metadata};
+                                     .metadata = metadata.data,
+                                     .metadata_size = metadata_size};
     memcpy(commit->topic_id, topic->id, TOPIC_ID_SIZE);
     return KAFKA_ERR_NONE;
 }

@@ -35,15 +35,14 @@ struct offsets_call {
 static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_response_partition *p,
                         uint32_t partition, const struct offset_commit *found)
 {
-    const char *metadata = found != NULL ? found->metadata : "";
-    if (metadata[0] != '\0')
-        metadata = arena_strndup(&g->call->request->arena, metadata, strlen(metadata));
+    size_t size = found != NULL ? found->metadata_size : 0;
+    const char *metadata = size > 0 ? arena_strndup(&g->call->request->arena, found->metadata, size) : "";
     if (metadata == NULL)
         return false;
     p->partition_index = (int32_t)partition;
     p->committed_offset = found != NULL ? found->offset : -1;
     p->committed_leader_epoch = found != NULL ? found->leader_epoch : -1;
-    p->metadata = kafka_string_of(metadata);
+    p->metadata = (struct kafka_string){metadata, (int32_t)size};
     return true;
 }
 

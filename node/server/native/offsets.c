@@ -37,6 +37,7 @@ static int unpack_commits(struct request *r, const Flotilla__CommitOffsetsReques
         to->offset = from->offset;
         to->leader_epoch = from->leader_epoch;
         to->metadata = from->metadata;
+        to->metadata_size = strlen(from->metadata);
     }
     return 0;
 }
@@ -51,6 +52,10 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message)
                      rv == ERR_TOO_LARGE
                          ? NULL
                          : "a committed offset needs a topic id of 16 bytes and an offset >= 0");
+        return;
+    }
+    if (m->group[0] == '\0') {
+        request_fail(r, ERR_INVALID_GROUP, NULL);
         return;
     }
     struct partition *coordinator = lookup_coordinator(r, m->group);
@@ -99,8 +104,8 @@ void offset_list_add(void *data, const struct offset_commit *commit)
     o->offset = commit->offset;
     o->leader_epoch = commit->leader_epoch;
     o->commit_time_ms = commit->commit_time_ms;
-    char *metadata =
-        commit->metadata != NULL ? arena_strndup(arena, commit->metadata, strlen(commit->metadata)) : NULL;
+    /* The native protocol has a string here, so metadata from a Kafka client ends at its first zero byte. */
+    char *metadata = arena_strndup(arena, commit->metadata, commit->metadata_size);
     if (metadata != NULL)
         o->metadata = metadata;
     list->items[list->count++] = o;

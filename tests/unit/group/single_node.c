@@ -400,7 +400,7 @@ void commit_offsets(struct node *n, const char *group, uint32_t partitions, int6
     struct offset_commit *what = memory_zalloc(partitions * sizeof *what);
     struct commit c = {0};
     for (uint32_t i = 0; i < partitions; i++)
-        what[i] = (struct offset_commit){.partition = i, .offset = offset, .metadata = "where I was"};
+        what[i] = (struct offset_commit){.partition = i, .offset = offset};
     offsets_commit(coordinator(n), &c.req, group, what, partitions, on_committed);
     WAIT_FOR(n, c.answered);
     assert_int_equal(c.status, 0);

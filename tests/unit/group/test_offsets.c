@@ -164,6 +164,7 @@ static struct offset_commit one(uint8_t topic, uint32_t partition, int64_t offse
 {
     struct offset_commit c = {
         .partition = partition, .offset = offset, .leader_epoch = 5, .metadata = metadata};
+    c.metadata_size = metadata != NULL ? strlen(metadata) : 0;
     memset(c.topic_id, topic, sizeof c.topic_id);
     return c;
 }
@@ -177,7 +178,7 @@ static int commit_one(struct partition *p, const char *group, struct offset_comm
 struct found {
     unsigned count;
     struct offset_commit last;
-    char metadata[OFFSETS_METADATA_MAX + 1];
+    char metadata[OFFSETS_METADATA_MAX_BYTES + 1];
 };
 
 static void on_found(void *data, const struct offset_commit *c)
@@ -185,7 +186,8 @@ static void on_found(void *data, const struct offset_commit *c)
     struct found *found = data;
     found->count++;
     found->last = *c;
-    strcpy(found->metadata, c->metadata);
+    memcpy(found->metadata, c->metadata, c->metadata_size);
+    found->metadata[c->metadata_size] = '\0';
 }
 
 static struct found look_up(struct partition *p, const char *group, const uint8_t *topic_id)
@@ -248,9 +250,7 @@ static void test_refusals(void **state)
     char *long_metadata = calloc(1, OFFSETS_METADATA_MAX + 2);
     memset(long_metadata, 'm', OFFSETS_METADATA_MAX + 1);
     struct commit c;
-    assert_int_equal(commit_one(p, "", one(1, 0, 1, "")), ERR_INVALID_GROUP);
     assert_int_equal(commit_one(p, long_group, one(1, 0, 1, "")), ERR_INVALID_GROUP);
-    assert_int_equal(commit_one(p, "g", one(1, 0, -1, "")), ERR_INVALID_ARGUMENT);
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, long_metadata)), ERR_INVALID_ARGUMENT);
     assert_int_equal(commit(p, &c, "g", NULL, 0), ERR_INVALID_ARGUMENT);
     assert_string_equal(c.req.message, "a commit has 1 to 10000 offsets, this one 0");
@@ -267,7 +267,7 @@ static void test_refusals(void **state)
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), 0);
     assert_int_equal(look_up(p, "g", NULL).count, OFFSETS_COMMIT_MAX);
     for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++)
-        many[i].metadata = long_metadata;
+        many[i] = one(3, i, i, long_metadata);
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), ERR_TOO_LARGE);
     free(many);
     free(long_metadata);
@@ -336,10 +336,10 @@ static void test_garbage_is_skipped(void **state)
     apply_record(p, "\xff\xff\xff", 3, "", 0);
     apply_record(p, "", 0, "", 0);             /* no group, no topic */
     apply_record(p, key, key_size, "\xff", 1); /* a value that doesn't parse */
-    Flotilla__OffsetValue negative = FLOTILLA__OFFSET_VALUE__INIT;
-    negative.offset = -5;
-    unsigned char value[100];
-    apply_record(p, key, key_size, value, flotilla__offset_value__pack(&negative, value));
+    static uint8_t metadata[OFFSETS_METADATA_MAX_BYTES + 1], value[sizeof(metadata) + 100];
+    Flotilla__OffsetValue too_large = FLOTILLA__OFFSET_VALUE__INIT;
+    too_large.metadata = (ProtobufCBinaryData){sizeof(metadata), metadata};
+    apply_record(p, key, key_size, value, flotilla__offset_value__pack(&too_large, value));
     assert_int_equal(look_up(p, "g", NULL).last.offset, 1);
     assert_int_equal(look_up(p, "g", NULL).count, 1);
 }
@@ -411,6 +411,45 @@ static void copy_through_snapshot(struct partition *p)
     offsets_state_machine.destroy(p->state);
     p->state = copy;
     bytes_close(&snapshot);
+}
+
+static void test_snapshot_negative_offset_and_binary_metadata_are_kept(void **state)
+{
+    struct partition *p = *state;
+    struct offset_commit c = one(1, 0, -2, NULL);
+    c.metadata = "a\0\xff";
+    c.metadata_size = 3;
+    assert_int_equal(commit_one(p, "", c), 0);
+    copy_through_snapshot(p);
+    struct found found = look_up(p, "", NULL);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.last.offset, -2);
+    assert_int_equal(found.last.metadata_size, 3);
+    assert_memory_equal(found.metadata, c.metadata, 3);
+}
+
+static bool repeated_character_fits(const char *character, size_t count)
+{
+    struct bytes text;
+    bytes_init(&text);
+    for (size_t i = 0; i < count; i++)
+        bytes_append(&text, character, strlen(character));
+    bool fits = offsets_metadata_fits((const char *)text.data, text.size);
+    bytes_close(&text);
+    return fits;
+}
+
+static void test_metadata_limit_counts_utf16_code_units(void **state)
+{
+    static const struct {
+        const char *character;
+        size_t count_max;
+    } limits[] = {{"a", 4096}, {"\u00e9", 4096}, {"\u20ac", 4096}, {"\U0001f600", 2048}, {"\x80", 12288}};
+    (void)state;
+    for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
+        assert_true(repeated_character_fits(limits[i].character, limits[i].count_max));
+        assert_false(repeated_character_fits(limits[i].character, limits[i].count_max + 1));
+    }
 }
 
 static void test_snapshot_round_trip(void **state)
@@ -576,6 +615,8 @@ int main(void)
         TEST(test_null_value_removes),
         TEST(test_garbage_is_skipped),
         TEST(test_snapshot_round_trip),
+        TEST(test_snapshot_negative_offset_and_binary_metadata_are_kept),
+        TEST(test_metadata_limit_counts_utf16_code_units),
         TEST(test_garbage_snapshot_leaves_it_empty),
         TEST(test_random_commits),
         TEST(test_a_commit_under_way_is_not_expired),

@@ -26,7 +26,7 @@ static void set(struct offsets_table *t, const char *group, uint32_t partition, 
     key.partition = partition;
     value.offset = offset;
     value.leader_epoch = epoch;
-    value.metadata = (char *)(uintptr_t)metadata;
+    value.metadata = (ProtobufCBinaryData){strlen(metadata), (uint8_t *)(uintptr_t)metadata};
     value.commit_time_ms = time_ms;
     assert_int_equal(offsets_table_set(t, &key, &value), 0);
 }
@@ -66,7 +66,8 @@ static void test_edges(void **state)
     set(t, "g", 127, 128, INT32_MAX, "", INT64_MIN);
     set(t, "g", 128, 16383, 1, "", 16384);
     set(t, name, 5, 5, 5, longest, 5);
-    check_against_protobuf(t, 6);
+    set(t, "", 0, INT64_MIN, 0, "", 0);
+    check_against_protobuf(t, 7);
     offsets_table_destroy(t);
 }
 

@@ -57,6 +57,79 @@ static void commits_round_trip(void **state)
     assert_int_equal(fetched.topics.items[1].partitions.items[0].committed_offset, -1);
 }
 
+static void assert_commit_round_trips(struct kafka_client *c, const char *group, int64_t offset,
+                                      struct kafka_string metadata)
+{
+    struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
+    struct kafka_offset_commit_request_topic topic = {kafka_string_of("commits"), {&partition, 1}};
+    struct kafka_offset_commit_request commit = kafka_offset_commit_request_default;
+    struct kafka_offset_commit_response committed;
+    partition.committed_offset = offset;
+    partition.committed_metadata = metadata;
+    commit.group_id = kafka_string_of(group);
+    SET_ITEMS(commit.topics, &topic, 1);
+    kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 8, &commit, &committed);
+    assert_int_equal(committed.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_NONE);
+
+    struct kafka_offset_fetch_request fetch = kafka_offset_fetch_request_default;
+    struct kafka_offset_fetch_response fetched;
+    fetch.group_id = commit.group_id;
+    fetch.topics.count = KAFKA_NULL;
+    kafka_client_call(c, KAFKA_API_OFFSET_FETCH, 6, &fetch, &fetched);
+    assert_int_equal(fetched.topics.count, 1);
+    assert_int_equal(fetched.topics.items[0].partitions.items[0].committed_offset, offset);
+    assert_true(kafka_string_equal(fetched.topics.items[0].partitions.items[0].metadata, metadata));
+}
+
+static void test_offset_commit_unusual_values_are_stored(void **state)
+{
+    struct kafka_client *c = &((struct kafka_node *)*state)->client;
+    kafka_client_need_topic(c, "commits");
+    assert_commit_round_trips(c, "unusual", -1, kafka_string_of(""));
+    assert_commit_round_trips(c, "unusual", -2, kafka_string_of(""));
+    assert_commit_round_trips(c, "unusual", INT64_MIN, kafka_string_of(""));
+    assert_commit_round_trips(c, "unusual", 1, (struct kafka_string){"a\0\xff", 3});
+    assert_commit_round_trips(c, "", 2, kafka_string_of(""));
+}
+
+static void test_describe_authorized_operations_requested_lists_all(void **state)
+{
+    enum {
+        TOPIC_OPERATIONS = 3576,
+        GROUP_OPERATIONS = 3400,
+        CLUSTER_OPERATIONS = 8096
+    }; /* as in Kafka 4.3 */
+    struct kafka_client *c = &((struct kafka_node *)*state)->client;
+    kafka_client_need_topic(c, "commits");
+
+    struct kafka_metadata_request metadata = kafka_metadata_request_default;
+    struct kafka_metadata_response topics;
+    metadata.topics.count = KAFKA_NULL;
+    kafka_client_call(c, KAFKA_API_METADATA, 10, &metadata, &topics);
+    assert_int_equal(topics.topics.items[0].topic_authorized_operations, INT32_MIN);
+    metadata.include_cluster_authorized_operations = metadata.include_topic_authorized_operations = true;
+    kafka_client_call(c, KAFKA_API_METADATA, 10, &metadata, &topics);
+    assert_int_equal(topics.topics.items[0].topic_authorized_operations, TOPIC_OPERATIONS);
+    assert_int_equal(topics.cluster_authorized_operations, CLUSTER_OPERATIONS);
+
+    struct kafka_describe_topic_partitions_response partitions;
+    kafka_client_call(c, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, 0,
+                      &kafka_describe_topic_partitions_request_default, &partitions);
+    assert_int_equal(partitions.topics.items[0].topic_authorized_operations, TOPIC_OPERATIONS);
+
+    struct kafka_describe_cluster_request describe_cluster = kafka_describe_cluster_request_default;
+    struct kafka_describe_cluster_response cluster;
+    describe_cluster.include_cluster_authorized_operations = true;
+    kafka_client_call(c, KAFKA_API_DESCRIBE_CLUSTER, 1, &describe_cluster, &cluster);
+    assert_int_equal(cluster.cluster_authorized_operations, CLUSTER_OPERATIONS);
+
+    struct kafka_string group_id = kafka_string_of("g");
+    struct kafka_describe_groups_request describe_groups = {{&group_id, 1}, true};
+    struct kafka_describe_groups_response groups;
+    kafka_client_call(c, KAFKA_API_DESCRIBE_GROUPS, 5, &describe_groups, &groups);
+    assert_int_equal(groups.groups.items[0].authorized_operations, GROUP_OPERATIONS);
+}
+
 struct member {
     char id[128];
     int32_t generation;
@@ -303,6 +376,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(commits_round_trip),
+        cmocka_unit_test(test_offset_commit_unusual_values_are_stored),
+        cmocka_unit_test(test_describe_authorized_operations_requested_lists_all),
         cmocka_unit_test(a_group_of_one),
         cmocka_unit_test(a_description_is_whole_or_refused),
         cmocka_unit_test(a_long_protocol_type_is_refused),
