@@ -258,10 +258,29 @@ static void roll_back(struct catchup *u, uint64_t index)
     group_after(g);
 }
 
+static void reject_response(struct catchup *u, const char *reason)
+{
+    consensus_reject(u->group->consensus, u->from, u->group->name, reason);
+    catchup_abort(u->group, reason);
+}
+
 static void refuse_batches(struct catchup *u)
 {
-    u->group->consensus->counts.messages_corrupt++;
-    catchup_abort(u->group, "the answer's batches fail their checks");
+    reject_response(u, "catch-up response has invalid batches");
+}
+
+/* The range ends with the snapshot, so none of its entries is of a later term. */
+static bool entries_are_valid(const struct catchup *u, const struct log_entry *entries, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        const struct log_entry *e = &entries[i];
+        if (e->index > target_index(u) || e->term == 0 || e->term > u->install.m.install_snapshot.last_term)
+            return false;
+        if (e->kind == LOG_CHANGE &&
+            !admission_configuration_is_valid(u->group, e->bytes.data, e->bytes.size))
+            return false;
+    }
+    return true;
 }
 
 /* Entries that the core has are compared, the others appended. */
@@ -294,7 +313,7 @@ static void take_payload(struct catchup *u, const struct slice *payload)
     bool appends = u->next == log_last_index(g->log) + 1;
     int n = catchup_parse(payload, u->next, appends ? log_end_offset(g->log) : -1,
                           g->consensus->options.max_batch_bytes, &entries);
-    if (n <= 0 || u->next + (unsigned)n - 1 > target_index(u))
+    if (n <= 0 || !entries_are_valid(u, entries, (unsigned)n))
         refuse_batches(u);
     else
         take_entries(u, entries, (unsigned)n, payload->size);
@@ -326,6 +345,13 @@ static void start_over(struct catchup *u, const Flotilla__CatchupResponse *respo
     group_after(g);
 }
 
+static bool response_is_in_range(const struct catchup *u, const Flotilla__CatchupResponse *r)
+{
+    uint64_t term_max = u->install.m.install_snapshot.term + MESSAGE_TERM_JUMP_MAX;
+    return r->error <= 0 && r->first_index <= MESSAGE_INDEX_MAX && r->first_term <= term_max &&
+           r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 && r->first_offset <= MESSAGE_OFFSET_MAX;
+}
+
 void catchup_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame)
 {
     struct catchup *u = NULL;
@@ -341,7 +367,9 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
     queue_remove(&u->node);
     env_timer_stop(c->options.env, &u->timer);
     u->leader_appends_per_s = response->appended_per_s;
-    if (response->error == ERR_NOT_FOUND && response->first_index > u->next && response->first_offset >= 0)
+    if (!response_is_in_range(u, response))
+        reject_response(u, "catch-up response out of range");
+    else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
         start_over(u, response);
     else if (response->error != 0 || response->first_index != u->next)
         catchup_abort(u->group, response->error ? error_name(response->error) : "answer to another question");
@@ -363,7 +391,8 @@ static bool needs_data(struct group *g, const struct raft_install_snapshot *s)
 static bool snapshot_is_valid(const struct raft_install_snapshot *s)
 {
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.len, s->data.base);
-    bool valid = record && record->next_offset >= 0;
+    bool valid = record && record->next_offset >= 0 && record->next_offset <= MESSAGE_OFFSET_MAX &&
+                 record->log_start_offset >= 0 && record->log_start_offset <= MESSAGE_OFFSET_MAX;
     if (record)
         flotilla__snapshot_record__free_unpacked(record, NULL);
     return valid;
@@ -454,8 +483,10 @@ bool catchup_intercept(struct group *g, struct message *message)
         return true; /* the core's log and the files part ways until the install */
     if (message->m.type != RAFT_IO_INSTALL_SNAPSHOT || s->term < g->raft.current_term)
         return false;
-    if (!snapshot_is_valid(s))
+    if (!snapshot_is_valid(s)) {
+        consensus_reject(g->consensus, (uint32_t)message->m.server_id, g->name, "invalid snapshot record");
         return true;
+    }
     if (!needs_data(g, s))
         return false;
     if (g->inflight > 0 || g->raft.snapshot.put.data || g->raft.state == RAFT_LEADER || g->reload_from != 0)

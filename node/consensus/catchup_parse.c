@@ -29,8 +29,8 @@ static int parse_control(struct parser *p, const struct slice *whole, size_t at,
 static int parse_data(struct parser *p, const struct batch_header *header, const struct slice *whole,
                       size_t at, struct log_entry *entry)
 {
-    if (header->base_offset < 0 || header->last_offset_delta < 0 ||
-        (p->next_offset >= 0 && header->base_offset != p->next_offset))
+    if (header->base_offset < 0 || header->base_offset > MESSAGE_OFFSET_MAX ||
+        header->last_offset_delta < 0 || (p->next_offset >= 0 && header->base_offset != p->next_offset))
         return ERR_CORRUPT;
     p->next_offset = batch_next_offset(header);
     entry->kind = LOG_DATA;

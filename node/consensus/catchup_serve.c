@@ -82,8 +82,10 @@ void catchup_receive_request(struct consensus *c, uint32_t from, const struct fr
 {
     Flotilla__CatchupRequest *request = flotilla__catchup_request__unpack(
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    if (!request)
+    if (!request) {
+        consensus_reject(c, from, NULL, "malformed catch-up request");
         return;
+    }
     struct group *g = consensus_group(c, request->group_id);
     int rv = g ? serve(g, from, frame->head.correlation, request) : ERR_NOT_REPLICA;
     if (rv == 0)

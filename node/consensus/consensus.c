@@ -1,6 +1,7 @@
 #include "node/consensus/beat.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/group_internal.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +15,7 @@ static void on_tick(struct env_timer *timer)
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
     ticks_run(&c->ticks, env_now_ms(c->options.env));
     leaders_resend_dropped(c);
+    leaders_tick(c);
 }
 
 static void set_defaults(struct consensus_options *o)
@@ -54,7 +56,7 @@ static void add_metrics(struct consensus *c)
                         "Raft messages dropped: link down or full, or group not here.", "",
                         &c->counts.messages_dropped);
     metrics_add_counter(m, &c->metrics[3], "flotilla_raft_messages_corrupt_total",
-                        "Raft messages refused because their bytes failed a check.", "",
+                        "Peer messages rejected because they were malformed or out of range.", "",
                         &c->counts.messages_corrupt);
     metrics_add_counter(m, &c->metrics[4], "flotilla_raft_fast_elections_total",
                         "Elections started because a leader's process was seen to be dead.", "",
@@ -252,6 +254,16 @@ bool consensus_disk_is_full(const struct consensus *c)
     return false;
 }
 
+void consensus_reject(struct consensus *c, uint32_t from, const char *group_name, const char *reason)
+{
+    char peer[16];
+    snprintf(peer, sizeof peer, "%u", from);
+    c->counts.messages_corrupt++;
+    LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
+                "rejected an invalid peer message", "peer=%u group=%s cause=\"%s\"", from,
+                group_name ? group_name : "?", reason);
+}
+
 static void receive_raft(struct consensus *c, uint32_t from, const struct frame *frame)
 {
     struct message message;
@@ -266,12 +278,10 @@ static void receive_raft(struct consensus *c, uint32_t from, const struct frame 
     }
     if (header &&
         message_decode(header, &frame->payload, from, c->options.max_batch_bytes, &message, &reason) == 0) {
-        group_receive(g, &message);
+        admission_receive(g, &message);
         return;
     }
-    c->counts.messages_corrupt++;
-    LOG(c->options.logger, LOG_ERROR, "dropped a raft message that failed its checks",
-        "peer=%u group=%s cause=\"%s\"", from, g ? g->name : "?", reason);
+    consensus_reject(c, from, g ? g->name : NULL, reason);
 }
 
 static void receive_beats(struct consensus *c, uint32_t from, const struct frame *frame)
@@ -283,13 +293,12 @@ static void receive_beats(struct consensus *c, uint32_t from, const struct frame
     while (reader_left(&r) > 0) {
         c->counts.messages_received++;
         if (beat_decode(&r, from, &message) != 0) {
-            c->counts.messages_corrupt++;
-            LOG(c->options.logger, LOG_ERROR, "dropped heartbeats that failed their checks", "peer=%u", from);
+            consensus_reject(c, from, NULL, "malformed heartbeat");
             break;
         }
         struct group *g = consensus_group(c, message.group_id);
         if (g)
-            group_receive(g, &message);
+            admission_receive(g, &message);
         else
             c->counts.messages_dropped++;
     }
@@ -302,6 +311,8 @@ static void receive_leaders(struct consensus *c, uint32_t from, const struct fra
         flotilla__peer_leaders__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
     if (leaders)
         leaders_receive(c, from, leaders);
+    else
+        consensus_reject(c, from, NULL, "malformed leader announcement");
 }
 
 void consensus_frame(struct consensus *c, uint32_t from, const struct frame *frame)
@@ -320,7 +331,7 @@ void consensus_frame(struct consensus *c, uint32_t from, const struct frame *fra
         break;
     case FRAME_PEER_FORWARD:
         if (response)
-            forward_receive_answer(c, frame);
+            forward_receive_answer(c, from, frame);
         else
             forward_receive(c, from, frame);
         break;

@@ -27,6 +27,7 @@ struct leadership {
     uint32_t node_id;
     uint32_t in_sync_count;
     uint32_t in_sync[IN_SYNC_MAX]; /* node ids, as last announced; kept during an election */
+    uint64_t confirmed_ms;         /* when this term was last announced */
 };
 
 /* A request of a peer that awaits its answer from above (forward.c). */
@@ -75,6 +76,7 @@ struct consensus {
     struct leadership *leaders;
     struct queue changed;
     struct env_task announce;
+    uint64_t announced_all_ms; /* when this node last repeated its announcements */
     struct env_task close_task;
 
     struct governor governor;
@@ -120,6 +122,9 @@ void consensus_peer_dead(struct peer *p);
 /* A frame came in from a node that has said HELLO. */
 void consensus_frame(struct consensus *c, uint32_t from, const struct frame *frame);
 
+/* Counts a peer's message that failed a check and logs it, rate-limited. `group_name` may be NULL. */
+void consensus_reject(struct consensus *c, uint32_t from, const char *group_name, const char *reason);
+
 /* ---- leaders.c ---- */
 
 void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term);
@@ -131,6 +136,8 @@ void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term);
 bool leaders_lists_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id);
 /* Repeats all announcements to the peers whose full link has dropped one. */
 void leaders_resend_dropped(struct consensus *c);
+/* Repeats this node's announcements when that is due. */
+void leaders_tick(struct consensus *c);
 void leaders_send_all(struct consensus *c, struct peer *p);
 /* Peers may know of groups that this node has not heard of yet. More than LEADERS_MAX do not exist. */
 enum { LEADERS_MAX = 1 << 18 };
@@ -142,7 +149,7 @@ void leaders_close(struct consensus *c);
 /* ---- forward.c ---- */
 
 void forward_receive(struct consensus *c, uint32_t from, const struct frame *frame);
-void forward_receive_answer(struct consensus *c, const struct frame *frame);
+void forward_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame);
 /* Requests to this node fail: their outcome is unknown. 0: to all. */
 void forward_fail(struct consensus *c, uint32_t node_id, int status);
 void forward_close(struct consensus *c);

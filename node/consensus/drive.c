@@ -52,7 +52,7 @@ static void note_message(struct group *g, const struct message *message)
         g->heard_ms[position] = env_now_ms(group_env(g));
         newcomer_note_acknowledged(g, (unsigned)position, &message->m.append_entries_result);
     }
-    if (message->m.type == RAFT_IO_APPEND_ENTRIES && message->commit > g->announced_commit &&
+    if (message->m.type == RAFT_IO_APPEND_ENTRIES && message->commit != 0 &&
         message->m.append_entries.term >= g->raft.current_term)
         g->announced_commit = message->commit;
     repair_note(g, message);
@@ -77,6 +77,12 @@ static const char *address_of(uint64_t node_id, char buffer[ADDRESS_SIZE])
 /* Hands it to the core, past the G3 queue. */
 static void group_deliver(struct group *g, struct message *message)
 {
+    const char *reason = admission_check_as_leader(g, message);
+    if (reason) {
+        consensus_reject(g->consensus, (uint32_t)message->m.server_id, g->name, reason);
+        message_clear(message);
+        return;
+    }
     guard_window(g, message);
     guard_log_start(g, message);
     uint64_t rollback = guard_configuration_rollback(g, message);

@@ -70,7 +70,11 @@ void forward_receive(struct consensus *c, uint32_t from, const struct frame *fra
 {
     Flotilla__PeerForward *message =
         flotilla__peer_forward__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    if (!message || message->type > UINT16_MAX || !c->options.forwarded)
+    if (!message || message->type > UINT16_MAX) {
+        consensus_reject(c, from, NULL, "malformed forwarded request");
+        return;
+    }
+    if (!c->options.forwarded)
         return;
     struct ticket *t = memory_zalloc(sizeof *t);
     t->id = ++c->next_ticket;
@@ -103,12 +107,14 @@ void consensus_forward_answer(struct consensus *c, uint64_t ticket, int status, 
     free(t);
 }
 
-void forward_receive_answer(struct consensus *c, const struct frame *frame)
+void forward_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame)
 {
     Flotilla__PeerForwardResponse *message = flotilla__peer_forward_response__unpack(
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    if (!message)
+    if (!message || message->error > 0) {
+        consensus_reject(c, from, NULL, "malformed response to a forwarded request");
         return;
+    }
     QUEUE_FOREACH (node, &c->forwards) {
         struct forward_req *req = QUEUE_ENTRY(node, struct forward_req, node);
         if (req->correlation == frame->head.correlation) {

@@ -9,6 +9,7 @@
  *   snapshot.c    likewise: snapshots
  *   outbox.c      the core's network: raft_io.send, splitting, hold until durable
  *   fsm.c         the core's state machine: apply, snapshot, restore
+ *   admission.c   checks messages from the network against the replica's state
  *   drive.c       every entry into the core, and what must be looked at after it
  *   guards.c      one function per guard
  *   propose.c, read_index.c, transfer.c, election.c, newcomer.c, repair.c, only_replica.c, catchup.c */
@@ -67,6 +68,13 @@ struct replica_lag {
     uint64_t target_ms;    /* when the target was set */
     bool is_member;        /* of the in-sync set */
     bool is_inherited;     /* a member under the previous leader, not yet confirmed by this one */
+};
+
+/* Consecutive messages that are evidence of the same condition. All zeros: none yet. */
+struct streak {
+    unsigned count;
+    uint64_t first_ms;
+    uint64_t last_ms;
 };
 
 enum transfer_state { TRANSFER_NONE, TRANSFER_DRAINING, TRANSFER_SENT, TRANSFER_OVER };
@@ -157,6 +165,7 @@ struct group {
     uint64_t *heard_ms;       /* per replica: its last answer to this leader */
     struct probe *probes;     /* per replica */
     struct replica_lag *lags; /* per replica */
+    struct streak term_jumps; /* admission.c */
 
     /* ---- guards ---- */
     uint64_t match; /* G1 */
@@ -181,7 +190,7 @@ struct group {
     uint64_t told_term;
     bool told_ready;
     uint32_t told_leader;
-    uint64_t announced_commit; /* highest that a leader has told */
+    uint64_t announced_commit; /* the last one that a ready leader sent */
     uint64_t *told_commits;    /* per replica; NULL: they hear of them with the heartbeats */
     bool campaign_at_once;
     bool is_blank; /* until its log has been opened */
@@ -270,6 +279,19 @@ const struct raft_entry *group_entry(const struct group *g, uint64_t index);
 struct raft_progress *group_progress(struct group *g, uint64_t node_id);
 enum { PROGRESS_PROBE = 0, PROGRESS_PIPELINE = 1, PROGRESS_SNAPSHOT = 2 };
 
+/* ---- admission.c ---- */
+
+/* Takes a decoded message from the network over, and either rejects it or passes it to group_receive. */
+void admission_receive(struct group *g, struct message *message);
+/* Returns the reason why this replica, if it leads, must reject the message; otherwise NULL. Call it just
+ * before libraft gets the message: the role can change while a message is queued. */
+const char *admission_check_as_leader(struct group *g, const struct message *message);
+/* Returns true if the encoded configuration has exactly the group's replicas, all of them voters. */
+bool admission_configuration_is_valid(const struct group *g, const void *encoded, size_t size);
+/* Counts one message. Returns true, and starts over, once such messages have kept arriving for an election
+ * timeout: a real peer repeats itself, a stray message does not. */
+bool streak_is_confirmed(const struct group *g, struct streak *s);
+
 /* ---- drive.c ---- */
 
 void group_tick(struct group *g);
@@ -338,6 +360,8 @@ bool quorum_is_elsewhere(const struct group *g, const struct append_op *op);
 void in_sync_reset(struct group *g);
 /* The leader has become ready: announces its leadership with the first in-sync set. */
 void in_sync_start(struct group *g);
+/* Announces the ready leader and its current set. */
+void in_sync_announce(struct group *g);
 /* Announces the set again if it has changed. Has no effect unless this node is the ready leader. */
 void in_sync_check(struct group *g);
 /* libraft has processed an AppendEntries response from the replica at `position`. */

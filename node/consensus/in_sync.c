@@ -61,7 +61,7 @@ static bool update(struct group *g)
     return changed;
 }
 
-static void announce(struct group *g)
+void in_sync_announce(struct group *g)
 {
     uint32_t members[CONFIGURATION_MAX_SERVERS];
     size_t count = 0;
@@ -74,13 +74,13 @@ static void announce(struct group *g)
 void in_sync_start(struct group *g)
 {
     update(g);
-    announce(g);
+    in_sync_announce(g);
 }
 
 void in_sync_check(struct group *g)
 {
     if (group_is_ready_leader(g) && update(g))
-        announce(g);
+        in_sync_announce(g);
 }
 
 void in_sync_note_response(struct group *g, unsigned position)

@@ -1,10 +1,11 @@
 /* The leader and the in-sync replicas of every Raft group in the cluster. A ready leader announces both to
- * every peer, on connect and on change. An announcement never replaces one of a newer term. */
-#include "node/consensus/consensus_internal.h"
+ * every peer, on connect and on change. An announcement does not replace one of a newer term until that has
+ * expired. Leaders repeat theirs before then, so only a false one, which no leader repeats, is replaced. */
+#include "node/consensus/group_internal.h"
 #include <stdlib.h>
 #include <string.h>
 
-enum { LEADERS_PER_FRAME = 4096 };
+enum { LEADERS_PER_FRAME = 4096, REPEAT_MS = 5000, EXPIRY_MS = 2 * REPEAT_MS };
 
 static struct leadership *find(const struct consensus *c, uint64_t group_id)
 {
@@ -25,10 +26,18 @@ static struct leadership *leadership_of(struct consensus *c, uint64_t group_id)
     return l;
 }
 
+static bool is_current(const struct consensus *c, const struct leadership *l)
+{
+    return l != NULL && env_now_ms(c->options.env) - l->confirmed_ms < EXPIRY_MS;
+}
+
 void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term)
 {
     struct leadership *l = leadership_of(c, group_id);
-    if (term < l->term || (term == l->term && node_id == l->node_id))
+    if (term < l->term && is_current(c, l))
+        return;
+    l->confirmed_ms = env_now_ms(c->options.env);
+    if (term == l->term && node_id == l->node_id)
         return;
     l->term = term;
     l->node_id = node_id;
@@ -146,6 +155,19 @@ void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term)
     publish(c, record(c, group_id, 0, term, NULL, 0));
 }
 
+void leaders_tick(struct consensus *c)
+{
+    uint64_t now_ms = env_now_ms(c->options.env);
+    if (now_ms - c->announced_all_ms < REPEAT_MS)
+        return;
+    c->announced_all_ms = now_ms;
+    QUEUE_FOREACH (node, &c->groups) {
+        struct group *g = QUEUE_ENTRY(node, struct group, node);
+        if (group_is_ready_leader(g))
+            in_sync_announce(g);
+    }
+}
+
 void leaders_send_all(struct consensus *c, struct peer *p)
 {
     struct leaders_frame *f = memory_alloc(sizeof *f);
@@ -170,14 +192,30 @@ void leaders_resend_dropped(struct consensus *c)
     }
 }
 
+static const char *check_info(const struct consensus *c, uint32_t from, const Flotilla__LeaderInfo *info)
+{
+    const struct leadership *known = find(c, info->group_id);
+    if (info->node_id != from && info->node_id != 0)
+        return "announced leader is not the sender";
+    if (info->n_in_sync > IN_SYNC_MAX)
+        return "too many in-sync replicas announced";
+    if (info->term == 0 || info->term > MESSAGE_TERM_MAX)
+        return "announced term out of range";
+    if (is_current(c, known) && info->term > known->term + MESSAGE_TERM_JUMP_MAX)
+        return "announced term is too far ahead";
+    return NULL;
+}
+
 void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLeaders *leaders)
 {
     for (size_t i = 0; i < leaders->n_leaders; i++) {
         const Flotilla__LeaderInfo *info = leaders->leaders[i];
         if (HASH_COUNT(c->leaders) >= LEADERS_MAX && !find(c, info->group_id))
             continue;
-        /* Only the leader itself speaks, of itself; a group of our own we know better about when it leads. */
-        if (info->node_id == from || info->node_id == 0)
+        const char *reason = check_info(c, from, info);
+        if (reason)
+            consensus_reject(c, from, NULL, reason);
+        else
             record(c, info->group_id, info->node_id, info->term, info->in_sync, info->n_in_sync);
     }
 }

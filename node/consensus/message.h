@@ -14,6 +14,14 @@
 /* Of a state machine's state: with it a frame is well within what a peer takes. */
 enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 
+/* Limits of the numbers in a message. A term becomes the int32 leader epoch of record batches. Indexes and
+ * offsets leave enough headroom that adding a count cannot overflow. */
+#define MESSAGE_TERM_MAX   ((uint64_t)INT32_MAX)
+#define MESSAGE_INDEX_MAX  (UINT64_C(1) << 62)
+#define MESSAGE_OFFSET_MAX (INT64_C(1) << 62)
+/* How far one message may raise a replica's term, so that it cannot use up the terms that are left. */
+enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
+
 /* Beside the core's own types (RAFT_IO_*): the ReadIndex round (thesis 6.4). */
 enum { MESSAGE_READ_INDEX = 7, MESSAGE_READ_INDEX_RESULT = 8 };
 
@@ -58,6 +66,10 @@ void message_encode(struct message_encoder *e, const struct message *message);
  * ERR_CORRUPT / ERR_PROTOCOL with a static reason, and then nothing is owned. */
 int message_decode(const Flotilla__RaftMessage *header, const struct slice *payload, uint32_t from,
                    uint32_t max_batch_bytes, struct message *message, const char **reason);
+
+/* Checks the terms, indexes and ids of a decoded message or heartbeat against their limits and against each
+ * other. Returns NULL, or a static reason for rejecting the message. */
+const char *message_check(const struct message *message);
 
 /* ---- entries ---- */
 

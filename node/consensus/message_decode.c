@@ -102,7 +102,8 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
     if ((uint32_t)header.leader_epoch != (uint32_t)meta->term)
         return ERR_CORRUPT;
     d->reason = "record batches do not continue each other";
-    if (header.base_offset < 0 || (d->next_offset >= 0 && header.base_offset != d->next_offset))
+    if (header.base_offset < 0 || header.base_offset > MESSAGE_OFFSET_MAX ||
+        (d->next_offset >= 0 && header.base_offset != d->next_offset))
         return ERR_CORRUPT;
     d->next_offset = batch_next_offset(&header);
     ref->bytes = bytes.size < COPY_BELOW_BYTES ? slice_copy(bytes.data, bytes.size) : slice_ref(bytes);

@@ -107,7 +107,9 @@ void repair_note(struct group *g, const struct message *message)
         message->m.append_entries.term < g->raft.current_term || message->commit == 0 ||
         !newcomer_is_told(g, message))
         return;
-    if (g->repair_term == message->m.append_entries.term || !will_accept(g, &message->m.append_entries))
+    /* A leader's commit index never decreases: if it seems to, the higher one was forged. */
+    bool has_target = g->repair_term == message->m.append_entries.term && g->repair_commit <= message->commit;
+    if (has_target || !will_accept(g, &message->m.append_entries))
         return;
     g->repair_term = message->m.append_entries.term;
     g->repair_commit = message->commit;
