@@ -32,6 +32,14 @@ void core_endpoint_close(struct core_endpoint *e)
     core_requests_reset(e);
 }
 
+static void endpoint_start_connect_timer(struct core_endpoint *e)
+{
+    struct core *core = e->core;
+
+    core_timer_set(&core->timers, &e->timer,
+                   core->now + (uint64_t)core->settings.connect_timeout_ms * CORE_MS);
+}
+
 static void endpoint_connect(struct core_endpoint *e)
 {
     struct core *core = e->core;
@@ -40,8 +48,8 @@ static void endpoint_connect(struct core_endpoint *e)
     e->wanted = false;
     core->totals.connects++;
     e->first_correlation = e->next_correlation = 1;
-    core_timer_set(&core->timers, &e->timer,
-                   core->now + (uint64_t)core->settings.connect_timeout_ms * CORE_MS);
+    e->resolving = e->has_next_address = e->slow = false;
+    endpoint_start_connect_timer(e);
     core->io.connect(core->io.data, e->number, e->host, e->port);
 }
 
@@ -59,7 +67,24 @@ void core_endpoint_want(struct core_endpoint *e)
 
 bool core_endpoint_is_hopeful(const struct core_endpoint *e)
 {
-    return e->state == ENDPOINT_READY || (e->failing_since_ns == 0 && e->state != ENDPOINT_CLOSING);
+    return e->state == ENDPOINT_READY ||
+           (e->failing_since_ns == 0 && !e->slow && e->state != ENDPOINT_CLOSING);
+}
+
+void core_resolving(struct core *core, uint32_t connection)
+{
+    core->endpoints[connection]->resolving = true;
+}
+
+void core_connecting(struct core *core, uint32_t connection, bool has_next_address)
+{
+    struct core_endpoint *e = core->endpoints[connection];
+
+    if (e->state != ENDPOINT_CONNECTING)
+        return;
+    e->resolving = false;
+    e->has_next_address = has_next_address;
+    endpoint_start_connect_timer(e);
 }
 
 void core_connected(struct core *core, uint32_t connection)
@@ -221,6 +246,26 @@ static void endpoint_check_silence(struct core_endpoint *e, uint64_t due_ns)
     }
 }
 
+/* An attempt that continues is marked slow, so that waiting requests check for another leader meanwhile. */
+static void endpoint_on_connect_timeout(struct core_endpoint *e)
+{
+    struct core *core = e->core;
+    long long timeout_ms = core->settings.connect_timeout_ms;
+
+    if (e->resolving) {
+        snprintf(e->reason, sizeof(e->reason), "name resolution takes more than %lld ms", timeout_ms);
+    } else if (e->has_next_address) {
+        snprintf(e->reason, sizeof(e->reason), "no connection within %lld ms; trying the next address",
+                 timeout_ms);
+        core->io.next_address(core->io.data, e->number);
+    } else {
+        core_endpoint_fail(e, ERR_UNREACHABLE, "no connection within %lld ms", timeout_ms);
+        return;
+    }
+    e->slow = true;
+    core_wake_all(core);
+}
+
 static void endpoint_on_timer(struct core *core, struct core_timer *timer)
 {
     struct core_endpoint *e = container_of(timer, struct core_endpoint, timer);
@@ -231,8 +276,7 @@ static void endpoint_on_timer(struct core *core, struct core_timer *timer)
             endpoint_connect(e);
         break;
     case ENDPOINT_CONNECTING:
-        core_endpoint_fail(e, ERR_UNREACHABLE, "no connection within %lld ms",
-                           (long long)core->settings.connect_timeout_ms);
+        endpoint_on_connect_timeout(e);
         break;
     case ENDPOINT_GREETING:
         core_endpoint_fail(e, ERR_CONNECTION_LOST, "no answer to the greeting within %lld ms",

@@ -38,6 +38,9 @@ struct core_io {
     void *data;
     /* To be answered by core_connected, then core_disconnected; or by core_disconnected alone. */
     void (*connect)(void *data, uint32_t connection, const char *host, uint16_t port);
+    /* Gives up the current address, for which core_connecting announced a successor, and tries that one. May
+     * be NULL if the driver never announces one. */
+    void (*next_address)(void *data, uint32_t connection);
     /* There is something to send: take it with core_output now or as soon as the socket is writable. */
     void (*output)(void *data, uint32_t connection);
     /* To be answered by core_disconnected, when no memory from core_output is in use any more. */
@@ -59,6 +62,10 @@ const struct client_settings *core_settings(const struct core *core);
 
 /* Moves time forward and does what is due. */
 void core_advance(struct core *core, uint64_t now_ns);
+/* Optional reports of progress, also from inside `connect`. The connect timeout does not end an attempt while
+ * the host's name is being resolved, and starts anew with each address. */
+void core_resolving(struct core *core, uint32_t connection);
+void core_connecting(struct core *core, uint32_t connection, bool has_next_address);
 void core_connected(struct core *core, uint32_t connection);
 /* `reason` is 0 for an orderly end, else one of ERR_CONNECTION_REFUSED, ERR_CONNECTION_LOST, ...;
  * ERR_NOT_FOUND: the host's name has no address. */

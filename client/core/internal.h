@@ -66,8 +66,11 @@ struct core_endpoint {
     bool listed;      /* in the bootstrap list or the latest metadata */
     bool alive;       /* as the metadata says; bootstrap addresses always */
     enum core_endpoint_state state;
-    uint64_t connection; /* the number of the present or last one, from 1 on; no other endpoint has it */
-    bool wanted;         /* somebody waits for this connection */
+    uint64_t connection;   /* the number of the present or last one, from 1 on; no other endpoint has it */
+    bool wanted;           /* somebody waits for this connection */
+    bool resolving;        /* CONNECTING: the driver is looking up the name */
+    bool has_next_address; /* CONNECTING: the name has another address after the current one */
+    bool slow;             /* CONNECTING: the attempt continues, but has outlasted the connect timeout */
     uint64_t failing_since_ns; /* 0: the last attempt to connect succeeded */
     uint64_t retry_ns;
     char reason[CORE_MESSAGE_SIZE]; /* of the last failure */

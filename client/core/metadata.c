@@ -117,7 +117,7 @@ static void metadata_ask_all(struct core *core)
         if (e->state == ENDPOINT_READY && e->metadata.endpoint == NULL) {
             metadata_ask(core, e);
         } else if (e->state == ENDPOINT_CONNECTING || e->state == ENDPOINT_GREETING) {
-            connecting++;
+            connecting += !e->slow;
         } else if (e->state == ENDPOINT_IDLE && e->listed && connecting < CONNECT_AT_ONCE) {
             core_endpoint_want(e);
             connecting++;
@@ -471,6 +471,8 @@ const char *core_leader_silence(struct core *core, const struct core_topic *topi
 
     if (e != NULL && e->state != ENDPOINT_READY && e->reason[0] != '\0')
         snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
+    else if (core->metadata.version == 0)
+        core_silence(core, out, size);
     else
         snprintf(out, size, "%s", error_text(ERR_LEADER_NOT_AVAILABLE));
     return out;

@@ -1,19 +1,11 @@
 #include "client/driver/connection.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { MAX_SLICES = 64 };
 
 static void connection_begin(struct driver_connection *c, const struct sockaddr *address);
-
-static void connection_begin_next(struct driver_connection *c)
-{
-    const struct addrinfo *next = c->address;
-
-    c->address = next->ai_next;
-    connection_begin(c, next->ai_addr);
-}
+static void lookup_end(struct driver_connection *c);
 
 /* ---- the end ---- */
 
@@ -22,11 +14,25 @@ static void connection_ended(struct driver_connection *c)
     struct driver *driver = c->driver;
 
     if (c->addresses != NULL)
-        uv_freeaddrinfo(c->addresses);
+        freeaddrinfo(c->addresses);
     c->addresses = c->address = NULL;
     c->is_busy = c->is_connected = c->is_closing = c->has_output = false;
-    core_advance(driver->core, uv_hrtime());
     core_disconnected(driver->core, c->number, c->reason);
+}
+
+/* Tries the host's next address, or reports the end of the connection. */
+static void connection_continue(struct driver_connection *c)
+{
+    const struct addrinfo *next = c->address;
+
+    core_advance(c->driver->core, uv_hrtime());
+    if (c->is_connected || c->is_closing || next == NULL) {
+        connection_ended(c);
+        return;
+    }
+    c->address = next->ai_next;
+    core_connecting(c->driver->core, c->number, c->address != NULL);
+    connection_begin(c, next->ai_addr);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -34,10 +40,7 @@ static void on_closed(uv_handle_t *handle)
     struct driver_connection *c = handle->data;
 
     c->is_open = false;
-    if (!c->is_connected && !c->is_closing && c->address != NULL)
-        connection_begin_next(c); /* the host has another address */
-    else
-        connection_ended(c);
+    connection_continue(c);
 }
 
 static void connection_fail(struct driver_connection *c, int reason)
@@ -54,7 +57,7 @@ void driver_connection_close(void *data, uint32_t number)
 
     c->is_closing = true;
     if (c->is_resolving)
-        uv_cancel((uv_req_t *)&c->resolve);
+        lookup_end(c);
     else
         connection_fail(c, ERR_CLOSED);
 }
@@ -117,17 +120,56 @@ static void connection_begin(struct driver_connection *c, const struct sockaddr 
         connection_fail(c, error_from_errno(rc));
 }
 
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *addresses)
+void driver_connection_next_address(void *data, uint32_t number)
 {
-    struct driver_connection *c = request->data;
+    struct driver *driver = data;
+    struct driver_connection *c = driver->connections[number];
+
+    if (!c->is_connected)
+        connection_fail(c, ERR_UNREACHABLE);
+}
+
+/* ---- name resolution ---- */
+
+static void on_lookup_closed(uv_handle_t *handle)
+{
+    struct driver_connection *c = handle->data;
 
     c->is_resolving = false;
-    c->addresses = c->address = addresses;
-    c->reason = status != 0 ? ERR_NOT_FOUND : ERR_UNREACHABLE;
-    if (status != 0 || c->is_closing || addresses == NULL)
-        connection_ended(c);
-    else
-        connection_begin_next(c);
+    connection_continue(c);
+}
+
+static void lookup_end(struct driver_connection *c)
+{
+    if (c->lookup != NULL)
+        c->addresses = c->address = name_lookup_end(c->lookup);
+    c->lookup = NULL;
+    if (!uv_is_closing((uv_handle_t *)&c->resolved))
+        uv_close((uv_handle_t *)&c->resolved, on_lookup_closed);
+}
+
+static void on_resolved(uv_async_t *resolved)
+{
+    lookup_end(resolved->data);
+}
+
+/* Runs on the lookup's thread. */
+static void wake_loop(void *data)
+{
+    uv_async_send(data);
+}
+
+/* Every outcome ends in on_lookup_closed. */
+static void lookup_start(struct driver_connection *c, const char *host, uint16_t port)
+{
+    uv_async_init(&c->driver->loop, &c->resolved, on_resolved); /* the loop has its descriptor already */
+    c->resolved.data = c;
+    c->is_resolving = true;
+    core_resolving(c->driver->core, c->number);
+    c->lookup = name_lookup_start(host, port, 0, wake_loop, &c->resolved);
+    c->reason = c->lookup != NULL ? ERR_NOT_FOUND : ERR_OUT_OF_MEMORY;
+    if (c->lookup == NULL)
+        lookup_end(c);
 }
 
 static struct driver_connection *connection_get(struct driver *driver, uint32_t number)
@@ -155,20 +197,13 @@ void driver_connection_open(void *data, uint32_t number, const char *host, uint1
 {
     struct driver *driver = data;
     struct driver_connection *c = connection_get(driver, number);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct sockaddr_storage address;
-    char service[8];
 
     c->is_busy = true;
-    if (is_numeric(host, port, &address)) {
+    if (is_numeric(host, port, &address))
         connection_begin(c, (const struct sockaddr *)&address);
-        return;
-    }
-    snprintf(service, sizeof(service), "%u", port);
-    c->is_resolving = true;
-    c->resolve.data = c;
-    if (uv_getaddrinfo(&driver->loop, &c->resolve, on_resolved, host, service, &hints) != 0)
-        abort(); /* only for arguments that are out of bounds, or without memory */
+    else
+        lookup_start(c, host, port);
 }
 
 /* ---- output ---- */

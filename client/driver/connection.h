@@ -5,6 +5,7 @@
 #include "client/core/core.h"
 #include "client/driver/uv.h"
 #include "proto/error.h"
+#include "proto/name_lookup.h"
 #include <pthread.h>
 #include <uv.h>
 
@@ -19,15 +20,16 @@ struct driver_task {
 struct driver_connection {
     struct driver *driver;
     uint32_t number;
-    bool is_busy; /* from connect until its end was told to the core */
-    bool is_resolving;
-    bool is_open; /* the socket handle needs closing */
+    bool is_busy;      /* from connect until its end was told to the core */
+    bool is_resolving; /* `resolved` is open or closing */
+    bool is_open;      /* the socket handle needs closing */
     bool is_connected;
     bool is_writing;
     bool is_closing; /* the core wants no more of it */
     bool has_output;
     int reason;
-    uv_getaddrinfo_t resolve;
+    struct name_lookup *lookup; /* NULL: none is running */
+    uv_async_t resolved;
     struct addrinfo *addresses; /* to be freed */
     struct addrinfo *address;   /* the one to be tried next */
     uv_tcp_t tcp;
@@ -56,6 +58,7 @@ struct driver {
 };
 
 void driver_connection_open(void *driver, uint32_t number, const char *host, uint16_t port);
+void driver_connection_next_address(void *driver, uint32_t number);
 void driver_connection_output(void *driver, uint32_t number);
 void driver_connection_close(void *driver, uint32_t number);
 void driver_connections_flush(struct driver *driver);

@@ -203,6 +203,7 @@ int driver_create(struct driver **out, const struct client_settings *settings)
     struct core_io io = {
         .data = driver,
         .connect = driver_connection_open,
+        .next_address = driver_connection_next_address,
         .output = driver_connection_output,
         .close = driver_connection_close,
     };

@@ -115,7 +115,7 @@ const char *flotilla_version(void);
  *     cluster.id            (any)     0..64 chars   refuse to talk to any other cluster
  *     request.timeout.ms    1000      50..60000     a node that is silent for so long while it owes an answer is
  *                                                   taken for dead, and others are asked for the leader
- *     connect.timeout.ms    1000      10..60000     for one connection attempt
+ *     connect.timeout.ms    1000      10..60000     for each address; name resolution does not count
  *     metadata.refresh.ms   30000     100..3600000  how often the leaders are looked up without need
  *   producer
  *     acks                  all       all, 1, 0     all: on a quorum's disks; 1: on the leader's disk; 0: sent

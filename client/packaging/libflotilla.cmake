@@ -10,6 +10,8 @@ add_library(flotilla_shared SHARED ${libflotilla_objects})
 set_target_properties(flotilla_shared PROPERTIES OUTPUT_NAME flotilla LINKER_LANGUAGE C VERSION ${PROJECT_VERSION} SOVERSION
                                                  ${PROJECT_VERSION_MAJOR})
 target_link_options(flotilla_shared PRIVATE -Wl,--version-script=${CMAKE_BINARY_DIR}/libflotilla.map)
+# The thread of an abandoned name lookup can outlive its client, so dlclose must not unload the code.
+target_link_options(flotilla_shared PRIVATE -Wl,-z,nodelete)
 if(NOT FLOTILLA_SANITIZE) # whose runtime only programs have
   target_link_options(flotilla_shared PRIVATE -Wl,--no-undefined)
 endif()

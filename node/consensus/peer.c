@@ -1,6 +1,7 @@
 #include "node/consensus/peer.h"
 #include "node/base/units.h"
 #include "node/consensus/consensus_internal.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,10 @@
 enum {
     BACKOFF_MIN_MS = 10,
     BACKOFF_MAX_MS = 500,
-    CONNECT_TIMEOUT_MS = 2000,
+    CONNECT_TIMEOUT_MS = 2000, /* for each address; name resolution does not count */
+    /* Long enough to stay silent while the nodes of a cluster start one after the other. */
+    UNREACHABLE_LOG_DELAY_MS = 5000,
+    UNREACHABLE_LOG_INTERVAL_MS = 30000,
     GREETING_TIMEOUT_MS = 2000,
     PING_INTERVAL_MS = 500,
     PING_TIMEOUT_MS = 3000, /* a half-open link: the other host is gone without a word */
@@ -129,6 +133,23 @@ static void retry_later(struct peer *p)
     p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
 }
 
+/* Logs, at a limited rate, why attempts to connect keep failing. `stage` is where this one failed. */
+static void log_unreachable(struct peer *p, int status, const char *stage)
+{
+    uint64_t now_ms = env_now_ms(env_of(p));
+    if (p->unreachable_log_ms == 0) {
+        p->down_since_ms = now_ms;
+        p->unreachable_log_ms = now_ms + UNREACHABLE_LOG_DELAY_MS;
+    }
+    if (now_ms < p->unreachable_log_ms)
+        return;
+    p->unreachable_log_ms = now_ms + UNREACHABLE_LOG_INTERVAL_MS;
+    LOG(p->consensus->options.logger, LOG_WARN, "peer is unreachable",
+        "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id, p->host, p->port,
+        (now_ms - p->down_since_ms) / 1000, stage,
+        status == ERR_NOT_FOUND ? "name resolution failed" : error_text(status));
+}
+
 /* The link broke. A first reconnect goes out at once: its refusal is what tells a dead process from a slow
  * one. But who greets and hangs up, again and again, gets pauses as well. */
 static void peer_broke(struct peer *p, int status, const char *what)
@@ -137,6 +158,7 @@ static void peer_broke(struct peer *p, int status, const char *what)
     bool was_up = p->state == PEER_UP;
     LOG(p->consensus->options.logger, was_up ? LOG_WARN : LOG_DEBUG, "peer link down",
         "peer=%u at=%s cause=%s", p->id, what, error_name(status));
+    log_unreachable(p, status, what);
     peer_close_stream(p);
     if (p->removed)
         return;
@@ -198,6 +220,7 @@ static void on_hello_response(struct peer *p, const struct frame *frame)
     bool restarted = p->session != r->session;
     p->session = r->session;
     p->state = PEER_UP;
+    p->unreachable_log_ms = 0;
     p->suspect = false;
     p->heard_ms = env_now_ms(env_of(p));
     timer_start(p, PING_INTERVAL_MS);
@@ -284,6 +307,7 @@ static void peer_connect(struct peer *p)
         env_connect(env_of(p), p->host, p->port, CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
     if (rv != 0) {
         p->stream = NULL;
+        log_unreachable(p, rv, "connect");
         retry_later(p);
         return;
     }

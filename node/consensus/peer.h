@@ -34,10 +34,12 @@ struct peer {
     uint64_t backoff_ms;
     uint64_t at_once_from_ms; /* when a link that breaks may be made anew without a pause again */
     uint64_t heard_ms;
-    uint64_t probed_ms;  /* when the last HELLO or link ping was sent */
-    bool disk_is_full;   /* as it said in its last answer */
-    bool missed_leaders; /* the link dropped an announcement of leaders.c */
-    uint64_t roll_call;  /* the one whose answer is awaited; 0: none */
+    uint64_t probed_ms;          /* when the last HELLO or link ping was sent */
+    uint64_t down_since_ms;      /* the first failure since the link was last up */
+    uint64_t unreachable_log_ms; /* when to log next that it is still down; 0: no failure since it was up */
+    bool disk_is_full;           /* as it said in its last answer */
+    bool missed_leaders;         /* the link dropped an announcement of leaders.c */
+    uint64_t roll_call;          /* the one whose answer is awaited; 0: none */
     /* Frames gathered in this turn. */
     struct env_task flush;
     struct slice *slices;

@@ -166,7 +166,8 @@ struct env_stream_callbacks {
     void (*read)(void *data, ssize_t n);
 };
 
-/* Connects a TCP stream (TCP_NODELAY). Name look-up is done off the loop. `cb` gets 0,
+/* Connects a TCP stream (TCP_NODELAY). A name is resolved off the loop, for as long as the system resolver
+ * takes; then each of its addresses gets `timeout_ns`. `cb` gets 0, ERR_NOT_FOUND (the name has no address),
  * ERR_CONNECTION_REFUSED, ERR_UNREACHABLE, ERR_TIMED_OUT, ...; on failure the stream must still be closed. */
 int env_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
                 struct env_stream **stream, void (*cb)(void *data, struct env_stream *stream, int status),

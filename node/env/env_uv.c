@@ -15,22 +15,7 @@
 
 int env_uv_error(int status)
 {
-    switch (status) {
-    case UV_EOF:
-        return ERR_CLOSED;
-    case UV_EAI_MEMORY:
-        return ERR_OUT_OF_MEMORY;
-    case UV_EAI_CANCELED:
-        return ERR_CANCELED;
-    case UV_EAI_AGAIN:
-    case UV_EAI_FAIL:
-    case UV_EAI_NODATA:
-    case UV_EAI_NONAME:
-    case UV_EAI_ADDRFAMILY:
-        return ERR_UNREACHABLE; /* the host has no address */
-    default:
-        return error_from_errno(status);
-    }
+    return status == UV_EOF ? ERR_CLOSED : error_from_errno(status);
 }
 
 /* ---- clock and randomness ---- */

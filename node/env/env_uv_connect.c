@@ -1,9 +1,9 @@
-/* Connecting: look-up of the name off the loop, then each of its addresses in turn, all within one time-out.
- */
+/* Connecting: the lookup of the name, which has no timeout of ours, then each of its addresses in turn, each
+ * with the full timeout. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
-#include <netdb.h>
+#include "proto/name_lookup.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,9 @@ struct uv_connecting {
     struct uv_stream *stream;
     void (*cb)(void *data, struct env_stream *stream, int status);
     void *data;
+    uint64_t timeout_ns; /* of each address */
     struct env_timer timer;
+    bool timed_out;        /* at any address */
     struct lookup *lookup; /* NULL: not running */
     struct env_task first_attempt;
     struct sockaddr_storage numeric; /* of a host that is no name; else ss_family is 0 */
@@ -23,11 +25,24 @@ struct uv_connecting {
     int status;                      /* of the last attempt */
 };
 
-/* Outlives the stream: a look-up that has begun cannot be stopped. */
+/* Outlives the attempt until its handle is closed. */
 struct lookup {
-    uv_getaddrinfo_t req;
-    struct uv_connecting *connecting; /* NULL: nobody wants it any more */
+    uv_async_t finished;
+    struct name_lookup *names;
+    struct uv_connecting *connecting;
 };
+
+static void on_lookup_closed(uv_handle_t *handle)
+{
+    free(container_of(handle, struct lookup, finished));
+}
+
+static void lookup_end(struct uv_connecting *c)
+{
+    c->addresses = name_lookup_end(c->lookup->names);
+    uv_close((uv_handle_t *)&c->lookup->finished, on_lookup_closed);
+    c->lookup = NULL;
+}
 
 bool uv_address_numeric(const char *host, uint16_t port, struct sockaddr_storage *address)
 {
@@ -42,13 +57,10 @@ static void release(struct uv_connecting *c)
     struct env *env = &c->stream->env->base;
     env_timer_stop(env, &c->timer);
     env_task_cancel(env, &c->first_attempt);
-    if (c->lookup != NULL) {
-        c->lookup->connecting = NULL;
-        uv_cancel((uv_req_t *)&c->lookup->req);
-        c->lookup = NULL;
-    }
+    if (c->lookup != NULL)
+        lookup_end(c);
     if (c->addresses != NULL)
-        uv_freeaddrinfo(c->addresses);
+        freeaddrinfo(c->addresses);
     c->addresses = NULL;
     c->next = NULL;
 }
@@ -63,12 +75,6 @@ static void finish(struct uv_connecting *c, int status)
     free(c);
     s->connecting = NULL;
     cb(data, &s->base, status);
-}
-
-static void fail(struct uv_connecting *c, int status)
-{
-    uv_stream_socket_drop(c->stream);
-    finish(c, status);
 }
 
 /* On one host, a connect to a port of the ephemeral range where nobody listens may pick that very port for
@@ -103,22 +109,31 @@ static void on_connect(uv_connect_t *req, int status)
     finish(c, 0);
 }
 
+static void on_timeout(struct env_timer *timer)
+{
+    struct uv_connecting *c = container_of(timer, struct uv_connecting, timer);
+    c->timed_out = true;
+    attempt_next(c);
+}
+
 static int attempt(struct uv_connecting *c, const struct sockaddr *address)
 {
     struct uv_stream *s = c->stream;
     int rv = uv_stream_socket_create(s);
     if (rv != 0)
         return rv;
+    env_timer_start(&s->env->base, &c->timer, c->timeout_ns, on_timeout);
     return env_uv_error(uv_tcp_connect(&s->socket->connect, &s->socket->tcp, address, on_connect));
 }
 
-/* Goes on to the next address that takes an attempt; reports the last failure when there is none. */
+/* Goes on to the next address that takes an attempt; reports the last failure when there is none. A timeout
+ * takes precedence: a refusal at another address does not prove that the process is dead. */
 static void attempt_next(struct uv_connecting *c)
 {
     for (;;) {
         uv_stream_socket_drop(c->stream);
         if (c->next == NULL) {
-            finish(c, c->status);
+            finish(c, c->timed_out ? ERR_TIMED_OUT : c->status);
             return;
         }
         const struct sockaddr *address = c->next->ai_addr;
@@ -137,41 +152,37 @@ static void on_first_attempt(struct env_task *task)
         attempt_next(c);
 }
 
-static void on_lookup(uv_getaddrinfo_t *req, int status, struct addrinfo *addresses)
+static void on_lookup(uv_async_t *finished)
 {
-    struct lookup *lookup = container_of(req, struct lookup, req);
-    struct uv_connecting *c = lookup->connecting;
-    free(lookup);
-    if (c == NULL) {
-        uv_freeaddrinfo(addresses);
-        return;
-    }
-    c->lookup = NULL;
-    c->addresses = addresses;
-    c->next = addresses;
-    c->status = status == 0 ? ERR_UNREACHABLE : env_uv_error(status);
+    struct uv_connecting *c = container_of(finished, struct lookup, finished)->connecting;
+    lookup_end(c);
+    c->next = c->addresses;
+    c->status = ERR_NOT_FOUND;
     attempt_next(c);
+}
+
+/* Runs on the lookup's thread. */
+static void wake_loop(void *data)
+{
+    uv_async_send(data);
 }
 
 static int lookup_start(struct uv_connecting *c, const char *host, uint16_t port)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG | AI_NUMERICSERV};
-    char service[8];
-    snprintf(service, sizeof(service), "%u", port);
     struct lookup *lookup = memory_zalloc(sizeof(*lookup));
-    lookup->connecting = c;
-    int rv = uv_getaddrinfo(&c->stream->env->loop, &lookup->req, on_lookup, host, service, &hints);
+    int rv = uv_async_init(&c->stream->env->loop, &lookup->finished, on_lookup);
     if (rv != 0) {
         free(lookup);
-        return rv == UV_EINVAL ? ERR_INVALID_ARGUMENT : env_uv_error(rv);
+        return env_uv_error(rv);
+    }
+    lookup->connecting = c;
+    lookup->names = name_lookup_start(host, port, AI_ADDRCONFIG, wake_loop, &lookup->finished);
+    if (lookup->names == NULL) {
+        uv_close((uv_handle_t *)&lookup->finished, on_lookup_closed);
+        return ERR_OUT_OF_MEMORY;
     }
     c->lookup = lookup;
     return 0;
-}
-
-static void on_timeout(struct env_timer *timer)
-{
-    fail(container_of(timer, struct uv_connecting, timer), ERR_TIMED_OUT);
 }
 
 int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
@@ -183,6 +194,7 @@ int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t
     c->stream = s;
     c->cb = cb;
     c->data = data;
+    c->timeout_ns = timeout_ns;
     snprintf(s->peer, sizeof(s->peer), "%s:%u", host, port);
     if (uv_address_numeric(host, port, &c->numeric)) {
         env_defer(env, &c->first_attempt, on_first_attempt);
@@ -195,7 +207,6 @@ int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t
             return rv;
         }
     }
-    env_timer_start(env, &c->timer, timeout_ns, on_timeout);
     s->connecting = c;
     *stream = &s->base;
     return 0;

@@ -185,7 +185,11 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
                       "a name that this machine can resolve (DNS or /etc/hosts), or an address");
         return;
     }
-    if (try_connect(list)) {
+    const struct addrinfo *address = list;
+    while (address != NULL && !try_connect(address)) {
+        address = address->ai_next;
+    }
+    if (address != NULL) {
         doctor_add(r, DOCTOR_FINE, "addresses", "node %u answers at %s:%u", peer->id, peer->host, peer->port);
     } else {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "node %u does not answer at %s:%u",

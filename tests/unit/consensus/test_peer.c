@@ -6,7 +6,9 @@
 #include "tests/sim/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -19,6 +21,8 @@ struct fixture {
     struct env *peer;
     struct consensus *consensus;
     unsigned greetings;
+    FILE *log;
+    struct logger *logger;
 };
 
 struct visit {
@@ -88,6 +92,12 @@ static void on_connection(void *data, struct env_stream *stream)
     env_stream_read_start(stream, &callbacks, v);
 }
 
+static int64_t no_wall_clock(void *data)
+{
+    (void)data;
+    return 0;
+}
+
 static int set_up(void **state)
 {
     static struct fixture f;
@@ -96,8 +106,10 @@ static int set_up(void **state)
     struct env *env = sim_host_env(sim_host_create(f.sim, "n1"));
     f.peer = sim_host_env(sim_host_create(f.sim, "n2"));
     assert_int_equal(env_listen(f.peer, "n2", PORT, &listener, on_connection, &f), 0);
+    f.log = tmpfile();
+    f.logger = logger_create(fileno(f.log), NODE, LOG_WARN, no_wall_clock, NULL);
     struct consensus_options options = {
-        .env = env, .cluster_id = "test", .node_id = NODE, .guards = GUARD_ALL};
+        .env = env, .logger = f.logger, .cluster_id = "test", .node_id = NODE, .guards = GUARD_ALL};
     f.consensus = consensus_create(&options);
     *state = &f;
     return 0;
@@ -105,7 +117,10 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    sim_destroy(((struct fixture *)*state)->sim);
+    struct fixture *f = *state;
+    sim_destroy(f->sim);
+    logger_destroy(f->logger);
+    fclose(f->log);
     return 0;
 }
 
@@ -118,11 +133,35 @@ static void test_a_link_that_breaks_at_once_is_not_made_again_and_again(void **s
     assert_in_range(f->greetings, 20, 150);
 }
 
+static unsigned count_unreachable_lines(const struct fixture *f, const char *reason)
+{
+    char line[512];
+    unsigned count = 0;
+    rewind(f->log);
+    while (fgets(line, sizeof(line), f->log) != NULL)
+        count += strstr(line, "peer is unreachable") != NULL && strstr(line, reason) != NULL;
+    return count;
+}
+
+static void test_peer_that_stays_unreachable_is_logged_at_limited_rate(void **state)
+{
+    struct fixture *f = *state;
+    consensus_set_peer(f->consensus, PEER, "n2", PORT + 1);
+    sim_run_for(f->sim, 3 * second_ns);
+    assert_int_equal(count_unreachable_lines(f, ""), 0);
+    sim_run_for(f->sim, 57 * second_ns);
+    assert_int_equal(count_unreachable_lines(f, error_text(ERR_CONNECTION_REFUSED)), 2);
+    consensus_set_peer(f->consensus, PEER, "n2", PORT);
+    sim_run_for(f->sim, 60 * second_ns);
+    assert_int_equal(count_unreachable_lines(f, ""), 2);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_a_link_that_breaks_at_once_is_not_made_again_and_again),
+        TEST(test_peer_that_stays_unreachable_is_logged_at_limited_rate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

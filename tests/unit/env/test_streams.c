@@ -361,14 +361,6 @@ static void names_are_looked_up_and_all_addresses_tried(void **state)
     assert_int_equal(f->client.connect_status, 0);
 }
 
-static void an_unknown_name_fails(void **state)
-{
-    struct fixture *f = *state;
-    start_connect(f, "no-such-host.invalid", 1);
-    RUN_UNTIL(f->env, f->client.connected);
-    assert_true(f->client.connect_status == ERR_UNREACHABLE || f->client.connect_status == ERR_TIMED_OUT);
-}
-
 static void closing_while_connecting_cancels(void **state)
 {
     struct fixture *f = *state;
@@ -536,7 +528,6 @@ int main(void)
         WITH_LISTENER(writing_to_a_peer_that_is_gone_fails),
         WITH_LISTENER(nobody_listening_is_refused),
         WITH_LISTENER(names_are_looked_up_and_all_addresses_tried),
-        WITH_LISTENER(an_unknown_name_fails),
         WITH_LISTENER(closing_while_connecting_cancels),
         WITH_LISTENER(connecting_times_out),
         WITH_LISTENER(a_port_in_use_is_an_error),

@@ -1,0 +1,98 @@
+/* Connecting by name through the public API: the lookup and each address have their own time. */
+// clang-format off
+#include <stdarg.h>
+#include <setjmp.h>
+#include <stddef.h>
+#include <cmocka.h>
+// clang-format on
+#include "client/include/flotilla.h"
+#include "tests/unit/client/helper_server.h"
+#include "tests/unit/fake_resolver.h"
+#include <stdio.h>
+
+enum { WAIT_MS = 20000, SHORT_WAIT_MS = 600 };
+
+static struct server *server;
+static char error[600];
+
+static int set_up(void **state)
+{
+    (void)state;
+    server = server_start(1);
+    fake_resolver.slow_lookups = 0;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    server_stop(server);
+    return 0;
+}
+
+/* `first` is a list of bootstrap addresses with a final comma, or "". `host` gets the port of a node. */
+static struct flotilla_client *create_client(const char *first, const char *host)
+{
+    struct flotilla_options *options = flotilla_options_create();
+    struct flotilla_client *client;
+    char bootstrap[200];
+
+    snprintf(bootstrap, sizeof(bootstrap), "%s%s:%d", first, host,
+             atoi(strchr(server_bootstrap(server), ':') + 1));
+    assert_int_equal(flotilla_options_set(options, "connect.timeout.ms", "100", error, sizeof(error)), 0);
+    assert_int_equal(flotilla_client_create(&client, bootstrap, options, error, sizeof(error)), 0);
+    flotilla_options_destroy(options);
+    return client;
+}
+
+static int call(struct flotilla_client *client, int timeout_ms)
+{
+    int64_t offset;
+
+    return flotilla_offset_list(client, "orders", 0, FLOTILLA_OFFSET_END, timeout_ms, &offset, error,
+                                sizeof(error));
+}
+
+static void test_client_with_lookup_longer_than_timeout_connects(void **state)
+{
+    struct flotilla_client *client = create_client("", "slow");
+
+    (void)state;
+    assert_int_not_equal(call(client, SHORT_WAIT_MS), 0);
+    assert_non_null(strstr(error, "name resolution"));
+    fake_resolver_release(1);
+    assert_int_equal(call(client, WAIT_MS), 0);
+    assert_int_equal(fake_resolver.slow_lookups, 1);
+    flotilla_client_destroy(client);
+}
+
+static void test_client_with_silent_first_address_uses_second(void **state)
+{
+    struct flotilla_client *client = create_client("", "two");
+
+    (void)state;
+    assert_int_equal(call(client, WAIT_MS), 0);
+    flotilla_client_destroy(client);
+}
+
+static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **state)
+{
+    struct flotilla_client *client =
+        create_client("slow:1,slow:2,slow:3,slow:4,slow:5,slow:6,slow:7,slow:8,", "fast");
+
+    (void)state;
+    assert_int_equal(call(client, WAIT_MS), 0);
+    flotilla_client_destroy(client);
+    fake_resolver_release(8);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_client_with_lookup_longer_than_timeout_connects),
+        TEST(test_client_with_silent_first_address_uses_second),
+        TEST(test_slow_lookups_delay_neither_other_names_nor_shutdown),
+    };
+    return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);
+}

@@ -1,0 +1,121 @@
+/* Connecting by name: the lookup and each address have their own time. */
+#include "tests/unit/env/helper_env.h"
+#include "tests/unit/fake_resolver.h"
+
+static const uint64_t TIMEOUT_NS = 200 * MS;
+
+struct attempt {
+    struct env_stream *stream;
+    bool ended;
+    int status;
+};
+
+static struct env *env;
+static struct env_listener *listener;
+
+static void on_accept(void *data, struct env_stream *stream)
+{
+    (void)data;
+    env_stream_close(stream, NULL, NULL);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    env = env_uv_create(1);
+    return env_listen(env, "127.0.0.1", 0, &listener, on_accept, NULL);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    env_listener_close(listener);
+    env_destroy(env);
+    return 0;
+}
+
+static void on_connect(void *data, struct env_stream *stream, int status)
+{
+    struct attempt *a = data;
+    (void)stream;
+    a->ended = true;
+    a->status = status;
+}
+
+static void start(struct attempt *a, const char *host, uint16_t port)
+{
+    *a = (struct attempt){0};
+    assert_int_equal(env_connect(env, host, port, TIMEOUT_NS, &a->stream, on_connect, a), 0);
+}
+
+static int finish(struct attempt *a)
+{
+    RUN_UNTIL(env, a->ended);
+    env_stream_close(a->stream, NULL, NULL);
+    return a->status;
+}
+
+static int connect_to(const char *host, uint16_t port)
+{
+    struct attempt a;
+    start(&a, host, port);
+    return finish(&a);
+}
+
+static void test_connect_with_lookup_longer_than_timeout_succeeds(void **state)
+{
+    struct attempt a;
+    (void)state;
+    start(&a, "slow", env_listener_port(listener));
+    assert_int_equal(connect_to("fast", fake_resolver.black_hole_port), ERR_TIMED_OUT);
+    assert_false(a.ended);
+    fake_resolver_release(1);
+    assert_int_equal(finish(&a), 0);
+}
+
+static void test_connect_with_silent_first_address_uses_second(void **state)
+{
+    (void)state;
+    assert_int_equal(connect_to("two", env_listener_port(listener)), 0);
+}
+
+/* Callers take a refusal for proof that the process is dead. */
+static void test_connect_with_silent_and_refusing_address_times_out(void **state)
+{
+    (void)state;
+    assert_int_equal(connect_to("two", 1), ERR_TIMED_OUT);
+}
+
+static void test_connect_to_unknown_name_is_not_found(void **state)
+{
+    (void)state;
+    assert_int_equal(connect_to("unknown", 1), ERR_NOT_FOUND);
+}
+
+static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **state)
+{
+    enum { SLOW = 8 };
+    struct attempt slow[SLOW];
+    for (unsigned i = 0; i < SLOW; i++)
+        start(&slow[i], "slow", 1);
+    assert_int_equal(connect_to("fast", env_listener_port(listener)), 0);
+    for (unsigned i = 0; i < SLOW; i++)
+        env_stream_close(slow[i].stream, NULL, NULL);
+    tear_down(state);
+    for (unsigned i = 0; i < SLOW; i++)
+        assert_int_equal(slow[i].status, ERR_CANCELED);
+    fake_resolver_release(SLOW);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_connect_with_lookup_longer_than_timeout_succeeds),
+        TEST(test_connect_with_silent_first_address_uses_second),
+        TEST(test_connect_with_silent_and_refusing_address_times_out),
+        TEST(test_connect_to_unknown_name_is_not_found),
+        cmocka_unit_test_setup(test_slow_lookups_delay_neither_other_names_nor_shutdown, set_up),
+    };
+    return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);
+}
