@@ -15,6 +15,7 @@ enum cli_exit {
     CLI_USAGE = 2,       /* the command line is wrong */
     CLI_UNREACHABLE = 3, /* no node of the cluster answered */
     CLI_DATA_LOSS = 4,   /* a check found lost, duplicated, reordered or damaged data */
+    CLI_UNHEALTHY = 5,   /* `cluster status` found a problem */
     CLI_INTERRUPTED = 130,
 };
 

@@ -6,35 +6,28 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
-/* What a node led that has just died has no leader until the others notice; without a majority for good. */
-static uint32_t leaderless(const struct flotilla_cluster_info *info)
+enum { SETTLE_MS = 300 };
+
+static json_t *problems_json(const struct flotilla_cluster_info *info)
 {
-    uint32_t count = info->leaderless;
-    for (size_t i = 0; i < info->node_count; i++) {
-        count += info->nodes[i]->alive ? 0 : info->nodes[i]->leads;
+    json_t *problems = json_array();
+    for (size_t i = 0; i < info->problem_count; i++) {
+        const struct flotilla_problem *p = info->problems[i];
+        json_t *message = json_string(p->message); /* NULL if it quotes a path that is not UTF-8 */
+        json_array_append_new(problems,
+                              json_pack("{s:o, s:s, s:s, s:o?, s:s}", "node",
+                                        p->node_id != 0 ? json_integer(p->node_id) : json_null(), "code",
+                                        p->code, "severity", p->warning ? "warning" : "error", "message",
+                                        message, "advice", p->advice));
     }
-    return count;
+    return problems;
 }
 
-static size_t nodes_alive(const struct flotilla_cluster_info *info)
+static json_t *count_json(const struct flotilla_cluster_info *info, uint32_t count)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < info->node_count; i++) {
-        count += info->nodes[i]->alive != 0;
-    }
-    return count;
-}
-
-/* The last one known, unless it is down. */
-static uint32_t controller(const struct flotilla_cluster_info *info)
-{
-    for (size_t i = 0; i < info->node_count; i++) {
-        if (info->nodes[i]->id == info->controller_id && !info->nodes[i]->alive) {
-            return 0;
-        }
-    }
-    return info->controller_id;
+    return info->metadata_missing ? json_null() : json_integer(count);
 }
 
 static void print_cluster_json(const struct flotilla_cluster_info *info)
@@ -49,17 +42,21 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
                              (json_int_t)n->uptime_ms));
     }
-    json_t *root =
-        json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:o}", "cluster_id", info->cluster_id, "controller",
-                  (json_int_t)controller(info), "topics", (json_int_t)info->topics, "partitions",
-                  (json_int_t)info->partitions, "leaderless", (json_int_t)leaderless(info),
-                  "under_replicated", (json_int_t)info->under_replicated, "nodes", nodes);
+    json_t *root = json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "cluster_id", info->cluster_id,
+                             "controller", (json_int_t)info->controller_id, "topics",
+                             count_json(info, info->topics), "partitions", count_json(info, info->partitions),
+                             "leaderless", count_json(info, info->leaderless), "under_replicated",
+                             count_json(info, info->under_replicated), "nodes", nodes, "healthy",
+                             info->healthy, "problems", problems_json(info));
     cli_print_json(root);
 }
 
 static const char *node_state(const struct flotilla_node_info *n)
 {
-    return !n->alive ? "down" : n->draining ? "draining" : "up";
+    if (!n->alive) {
+        return n->answered ? "isolated" : "down";
+    }
+    return n->draining ? "draining" : "up";
 }
 
 enum { ADDRESS_SIZE = 270 };
@@ -71,26 +68,34 @@ static const char *node_address(const struct flotilla_node_info *n, char out[ADD
     return n->port != 0 ? out : n->host;
 }
 
-static void print_warnings(const struct flotilla_cluster_info *info)
+static void print_problems(const struct flotilla_cluster_info *info)
 {
-    char address[ADDRESS_SIZE];
-    for (size_t i = 0; i < info->node_count; i++) {
-        const struct flotilla_node_info *n = info->nodes[i];
-        if (n->alive && !n->answered) {
-            printf(
-                "\n%sNode %" PRIu32
-                " is up, but does not answer at %s: the partitions that it leads may be under-replicated.\n"
-                "If that lasts, open the port to clients, or set its advertise-host.%s\n",
-                cli_colour(stdout, CLI_YELLOW), n->id, node_address(n, address),
-                cli_colour(stdout, CLI_PLAIN));
+    if (info->problem_count > 0) {
+        printf("\n%s\n", info->healthy ? "Warnings:" : "The cluster is unhealthy:");
+    }
+    for (size_t i = 0; i < info->problem_count; i++) {
+        const struct flotilla_problem *p = info->problems[i];
+        printf("- %s", cli_colour(stdout, p->warning ? CLI_YELLOW : CLI_RED));
+        if (p->node_id != 0) {
+            printf("node %" PRIu32 ": ", p->node_id);
         }
+        printf("%s%s\n  %s\n", p->message, cli_colour(stdout, CLI_PLAIN), p->advice);
     }
-    if (2 * nodes_alive(info) <= info->node_count) {
-        printf("\n%sOnly %zu of %zu nodes are up: that is no majority, and nothing is acknowledged until one "
-               "more is back.%s\n",
-               cli_colour(stdout, CLI_RED), nodes_alive(info), info->node_count,
-               cli_colour(stdout, CLI_PLAIN));
+}
+
+static void print_summary(const struct flotilla_cluster_info *info)
+{
+    printf("cluster %s, ", info->cluster_id);
+    printf(info->controller_id != 0 ? "controller %" PRIu32 : "no controller", info->controller_id);
+    if (info->metadata_missing) {
+        printf(", topics not known yet\n\n");
+        return;
     }
+    printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
+           info->partitions, info->partitions == 1 ? "" : "s");
+    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s\n\n",
+           info->leaderless + info->under_replicated > 0 ? cli_colour(stdout, CLI_YELLOW) : "",
+           info->leaderless, info->under_replicated, cli_colour(stdout, CLI_PLAIN));
 }
 
 static void print_cluster(const struct flotilla_cluster_info *info)
@@ -98,13 +103,7 @@ static void print_cluster(const struct flotilla_cluster_info *info)
     static const char *const headings[] = {"NODE", "STATE", "ADDRESS", "LEADS", "PREFERRED", "REPLICAS"};
     static const bool right[] = {true, false, false, true, true, true};
     char address[ADDRESS_SIZE];
-    printf("cluster %s, ", info->cluster_id);
-    printf(controller(info) != 0 ? "controller %" PRIu32 : "no controller", controller(info));
-    printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
-           info->partitions, info->partitions == 1 ? "" : "s");
-    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s\n\n",
-           leaderless(info) + info->under_replicated > 0 ? cli_colour(stdout, CLI_YELLOW) : "",
-           leaderless(info), info->under_replicated, cli_colour(stdout, CLI_PLAIN));
+    print_summary(info);
     struct cli_table *table = cli_table_create(headings, right, 6);
     for (size_t i = 0; i < info->node_count; i++) {
         const struct flotilla_node_info *n = info->nodes[i];
@@ -117,7 +116,29 @@ static void print_cluster(const struct flotilla_cluster_info *info)
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
-    print_warnings(info);
+    print_problems(info);
+}
+
+/* While leadership moves, a partition has no leader for some milliseconds although no node has a problem. */
+static bool may_be_transient(const struct flotilla_cluster_info *info)
+{
+    for (size_t i = 0; i < info->problem_count; i++) {
+        if (info->problems[i]->node_id != 0 && !info->problems[i]->warning) {
+            return false;
+        }
+    }
+    return !info->healthy;
+}
+
+static int get_status(struct cli_session *s, const struct flotilla_cluster_info **info)
+{
+    int rc = flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
+    if (rc != 0 || !may_be_transient(*info)) {
+        return rc;
+    }
+    flotilla_result_free(*info);
+    nanosleep(&(struct timespec){.tv_nsec = SETTLE_MS * 1000000}, NULL);
+    return flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
 }
 
 static int status(const struct cli_command *self, int argc, char **argv)
@@ -127,15 +148,15 @@ static int status(const struct cli_command *self, int argc, char **argv)
     const struct flotilla_cluster_info *info = NULL;
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (rc < 0) {
-        rc = cli_end(self, &s,
-                     flotilla_cluster_status(s.client, (int)s.target.timeout_ms, &info, CLI_ERROR(s)));
+        rc = cli_end(self, &s, get_status(&s, &info));
     }
     if (rc >= 0) {
         return rc;
     }
     s.target.json ? print_cluster_json(info) : print_cluster(info);
+    rc = info->healthy ? CLI_OK : CLI_UNHEALTHY;
     flotilla_result_free(info);
-    return CLI_OK;
+    return rc;
 }
 
 /* 0 after saying that `text` is no node number. */
@@ -205,7 +226,7 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_cluster_status = {
-    "cluster status", "", "Nodes, who leads how much, what is not well",
+    "cluster status", "", "Show nodes, leaders and problems; exit status 5 if unhealthy",
     "  flotilla cluster status\n  flotilla cluster status --json", status};
 const struct cli_command cmd_cluster_drain = {
     "cluster drain", "NODE", "Move all leadership away from a node, before maintenance",

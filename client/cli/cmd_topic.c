@@ -41,6 +41,40 @@ static void free_pairs(char **pairs, size_t count)
     free(pairs);
 }
 
+enum { CHECK_TIMEOUT_MS = 1000 };
+
+/* The majority of two replicas is two: such a topic is less available than one with a single replica. */
+static void warn_about_two_replicas(const char *topic)
+{
+    fprintf(
+        stderr,
+        "warning: topic %s has two replicas and tolerates no failure: a partition stops when either of its "
+        "nodes is down. Use three replicas.\n",
+        topic);
+}
+
+static bool has_two_replicas(const struct flotilla_topic_info *topic)
+{
+    return topic->partition_count > 0 && topic->partitions[0]->replica_count == 2;
+}
+
+/* `replicas` 0 stands for the cluster's default, which is two on a cluster of two nodes. */
+static int create_and_check(struct cli_session *s, uint32_t partitions, uint32_t replicas, char **pairs,
+                            size_t pair_count)
+{
+    const struct flotilla_topic_info *topic = NULL;
+    int rc = flotilla_topic_create(s->client, s->rest[0], partitions, replicas, (const char *const *)pairs,
+                                   pair_count, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    if (rc == 0 && replicas == 0) {
+        flotilla_topic_describe(s->client, s->rest[0], CHECK_TIMEOUT_MS, &topic, NULL, 0);
+    }
+    if (rc == 0 && (topic != NULL ? has_two_replicas(topic) : replicas == 2)) {
+        warn_about_two_replicas(s->rest[0]);
+    }
+    flotilla_result_free(topic);
+    return rc;
+}
+
 static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -59,9 +93,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
         status = CLI_USAGE;
     } else if (status < 0) {
         status = cli_end(self, &s,
-                         flotilla_topic_create(s.client, s.rest[0], (uint32_t)partitions, (uint32_t)replicas,
-                                               (const char *const *)pairs, config.count,
-                                               (int)s.target.timeout_ms, CLI_ERROR(s)));
+                         create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, pairs, config.count));
     }
     free_pairs(pairs, config.count);
     cli_list_free(&config);
@@ -241,6 +273,10 @@ static int describe(const struct cli_command *self, int argc, char **argv)
         return status;
     }
     s.target.json ? cli_print_json(description_json(topic)) : print_description(topic);
+    if (has_two_replicas(topic)) {
+        fflush(stdout);
+        warn_about_two_replicas(topic->name);
+    }
     flotilla_result_free(topic);
     return CLI_OK;
 }

@@ -20,7 +20,7 @@ static void print_overview(FILE *out)
         "--bootstrap HOST:PORT,... or FLOTILLA_BOOTSTRAP from the environment (default 127.0.0.1:9192).\n\n"
         "Exit status: 0 done; 1 refused or failed; 2 wrong command line; 3 no node answered; 4 lost, "
         "duplicated,\n"
-        "reordered or damaged data was found; 130 interrupted before the end.\n");
+        "reordered or damaged data was found; 5 the cluster is unhealthy; 130 interrupted before the end.\n");
 }
 
 /* The words of `name` that argv begins with; 0 when it begins with another command. */

@@ -129,6 +129,7 @@ static const char tail[] =
     ".TP\n2\nThe command line is wrong.\n"
     ".TP\n3\nNo node answered in time.\n"
     ".TP\n4\nLost, duplicated, reordered or damaged data was found.\n"
+    ".TP\n5\nThe cluster is unhealthy (\\fBcluster status\\fR).\n"
     ".TP\n130\nInterrupted before the end.\n"
     ".SH ENVIRONMENT\n"
     ".TP\n\\fBFLOTILLA_BOOTSTRAP\\fR\nNodes to ask first, as with \\fB\\-\\-bootstrap\\fR.\n"

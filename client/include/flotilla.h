@@ -534,6 +534,13 @@ struct flotilla_node_info {
     const char *software;
     int answered; /* this client; `alive` is what the nodes see of each other */
 };
+struct flotilla_problem {
+    uint32_t node_id;    /* 0: of the cluster as a whole */
+    const char *code;    /* stable, such as "disk_full"; docs/operations.md lists them */
+    const char *message; /* the cause */
+    const char *advice;  /* what to do next */
+    int warning;         /* it has no effect yet, and does not make the cluster unhealthy */
+};
 struct flotilla_cluster_info {
     const char *cluster_id;
     uint32_t controller_id; /* 0: none at the moment */
@@ -543,6 +550,10 @@ struct flotilla_cluster_info {
     uint32_t under_replicated;                     /* over all nodes that answered */
     const struct flotilla_node_info *const *nodes; /* by id */
     size_t node_count;
+    int metadata_missing; /* no node that responded has loaded the metadata: the counts above mean nothing */
+    int healthy;          /* there are no problems other than warnings */
+    const struct flotilla_problem *const *problems; /* of the nodes by id, then of the cluster */
+    size_t problem_count;
 };
 struct flotilla_group_offset {
     const char *topic; /* "" when the topic no longer exists */

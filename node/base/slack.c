@@ -5,8 +5,7 @@
 
 enum { WORTH_BYTES = 12 * 1024 * 1024, KEEP_BYTES = 4 * 1024 * 1024 };
 
-/* What the process has of memory that belongs to no file. */
-static size_t anonymous_bytes(void)
+size_t slack_anonymous_bytes(void)
 {
     unsigned long total, resident, shared;
     FILE *f = fopen("/proc/self/statm", "re");
@@ -20,7 +19,7 @@ static size_t anonymous_bytes(void)
 size_t slack_bytes(void)
 {
     struct mallinfo2 info = mallinfo2();
-    size_t used = info.uordblks + info.hblkhd, held = anonymous_bytes();
+    size_t used = info.uordblks + info.hblkhd, held = slack_anonymous_bytes();
     return held > used ? held - used : 0;
 }
 

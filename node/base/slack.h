@@ -15,6 +15,8 @@ struct slack {
     size_t left; /* between blocks in use, so that it cannot be given back */
 };
 
+/* Returns the resident memory of the process that is not backed by a file. 0: not known. */
+size_t slack_anonymous_bytes(void);
 /* In pages that the process has, but nobody uses. 0: not known. */
 size_t slack_bytes(void);
 /* To be told at even intervals how much there is. True: so much has lain idle for SLACK_LOOKS of them that it

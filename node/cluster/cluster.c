@@ -359,7 +359,7 @@ uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *lea
 
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
 {
-    return node_id == c->self.id || consensus_peer_up(c->options.consensus, node_id);
+    return node_id == c->self.id || (node_id != 0 && consensus_peer_up(c->options.consensus, node_id));
 }
 
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)

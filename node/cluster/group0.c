@@ -141,6 +141,7 @@ static void on_failed(void *data, int status, const char *message)
     char quoted[256];
     bool is_reopened = group_may_reopen(status);
     g->has_failed = true;
+    g->failure = status;
     g->is_ready = false;
     LOG(g->options.logger, LOG_ERROR,
         is_reopened ? "the metadata replica of this node failed and will be opened again"
@@ -172,6 +173,7 @@ static void on_opened(void *data, struct group *group, int status, const char *m
     struct group0 *g = data;
     if (status == ERR_NO_SPACE) {
         g->has_failed = true;
+        g->failure = status;
         g->group = NULL;
         g->reopened = group;
         on_reopened(g, group, status, message);

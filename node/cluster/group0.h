@@ -33,6 +33,7 @@ struct group0 {
     struct queue proposals;    /* private from here */
     struct metadata *reloaded; /* what the log has been applied to while that is behind `metadata`; or NULL */
     bool has_failed;
+    int failure;    /* the error, while has_failed */
     bool is_joined; /* when it was open last */
     struct group0_options options;
     uint32_t voters[PARTITION_REPLICAS_MAX];

@@ -10,6 +10,7 @@
 #include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/group0.h"
+#include "node/cluster/health.h"
 #include "node/cluster/pace.h"
 #include "node/cluster/retry.h"
 
@@ -49,6 +50,7 @@ struct replica {
     bool is_erased;     /* when it stops */
     bool is_reopened;   /* likewise */
     bool has_caught_up; /* since it runs: readiness.c */
+    int failure;        /* the error with which it last stopped or failed to start */
     struct retry retry;
     uint64_t retry_ns;          /* when it is tried again, if it has failed */
     uint64_t begun_ns;          /* when its start began */
@@ -179,6 +181,11 @@ struct cluster {
 /* Something changed: everything that waits for a change looks again at the end of this loop turn. */
 void cluster_wake(struct cluster *c);
 
+/* Adds a problem unless the list has one of this kind: health.c. */
+__attribute__((format(printf, 3, 4))) void problem_add(struct problem_list *list, enum problem_kind kind,
+                                                       const char *format, ...);
+/* Adds the problems that make this node not ready. */
+void readiness_check(struct cluster *c, struct problem_list *list);
 /* Notices when the controller goes and comes: readiness.c. */
 void readiness_step(struct cluster *c);
 /* Replicas that could not start, or that have stopped for good. */
@@ -198,6 +205,9 @@ void clock_stop(struct cluster *c);
 
 /* ---- reconciler.c ---- */
 
+enum { REPLICA_NAME_SIZE = TOPIC_NAME_MAX + 16 };
+/* Writes "orders/3" to `name` and returns it. */
+const char *replica_name(const struct cluster *c, uint64_t group_id, char name[REPLICA_NAME_SIZE]);
 void reconciler_init(struct reconciler *r);
 /* Compares the tables with what runs and does the next steps. While the cluster closes it stops everything
  * instead, and calls cluster_replicas_closed when nothing runs any more. */

@@ -244,6 +244,10 @@ static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *
         finish(o, 0, "%s", "");
         return;
     }
+    if (o->kind == OPERATION_CREATE && answer->replicas == 2) {
+        LOG(o->cluster->logger, LOG_WARN, "a topic with two replicas tolerates no failure; use three",
+            "topic=%s", o->name);
+    }
     o->version = answer->version;
     o->is_answered = true;
     uint64_t now = env_now_ns(o->cluster->env);

@@ -6,27 +6,16 @@
  * election or a new topic. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
-#include <stdarg.h>
-#include <stdio.h>
+#include <inttypes.h>
 
 /* Elections take less; a node that is cut off from the majority is told apart from them by lasting. */
 static const uint64_t election_grace_ns = 3000 * NS_PER_MS;
 
-__attribute__((format(printf, 3, 4))) static bool not_ready(char *reason, size_t reason_size,
-                                                            const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(reason, reason_size, format, arguments);
-    va_end(arguments);
-    return false;
-}
-
 struct tally {
     unsigned total;
     unsigned not_running;
-    unsigned failed;
     unsigned behind;
+    struct group_backlog backlog; /* of all replicas together */
 };
 
 /* On a full disk it may fall behind at any moment; where nobody has room, nobody does. */
@@ -69,16 +58,55 @@ unsigned readiness_without_room(const struct cluster *c)
     return without_room;
 }
 
+static bool is_leaving(const struct replica *r)
+{
+    return (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->is_reopened;
+}
+
+static enum problem_kind kind_of_failure(int error)
+{
+    return error == ERR_IO ? PROBLEM_DISK_FAILED : PROBLEM_REPLICA_STOPPED;
+}
+
+static void check_failures(const struct cluster *c, struct problem_list *list)
+{
+    const struct replica *first = NULL;
+    unsigned total = 0, failed = 0;
+    for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
+        total += is_leaving(r) ? 0 : 1;
+        if (!is_leaving(r) && replica_failed(r, running_group(c, r)) && failed++ == 0) {
+            first = r;
+        }
+    }
+    if (c->group0.has_failed) {
+        problem_add(list, kind_of_failure(c->group0.failure),
+                    "the metadata replica failed (%s), and %u of %u other replicas",
+                    error_text(c->group0.failure), failed, total);
+    } else if (first != NULL) {
+        char name[REPLICA_NAME_SIZE];
+        const char *reason = "";
+        const struct group *group = running_group(c, first);
+        int error = group != NULL ? group_failure(group, &reason) : first->failure;
+        problem_add(list, kind_of_failure(error), "%u of %u replicas failed%s; %s: %s", failed, total,
+                    error == ERR_IO ? " after a disk error" : "", replica_name(c, first->group_id, name),
+                    reason[0] != '\0' ? reason : error_text(error != 0 ? error : ERR_UNKNOWN));
+    }
+}
+
 static void count(const struct cluster *c, struct replica *r, struct tally *tally)
 {
-    if ((r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->is_reopened) {
+    if (is_leaving(r)) {
         return;
     }
     tally->total++;
     const struct group *group = running_group(c, r);
     if (replica_failed(r, group)) {
-        tally->failed++;
-    } else if (group == NULL) {
+        return;
+    }
+    if (group != NULL) {
+        group_add_backlog(group, &tally->backlog);
+    }
+    if (group == NULL) {
         tally->not_running += r->was_there ? 1 : 0;
     } else if (!keeps_up(group, &r->has_caught_up)) {
         tally->behind += r->was_there ? 1 : 0;
@@ -87,23 +115,24 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
     }
 }
 
-static bool replicas_ready(struct cluster *c, char *reason, size_t reason_size)
+static void check_replicas(struct cluster *c, struct problem_list *list)
 {
     struct tally tally = {0};
     for (struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         count(c, r, &tally);
     }
-    if (tally.failed > 0) {
-        return not_ready(reason, reason_size, "%u of %u replicas failed", tally.failed, tally.total);
-    }
     if (tally.not_running > 0) {
-        return not_ready(reason, reason_size, "%u of %u replicas are starting", tally.not_running,
-                         tally.total);
+        problem_add(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running, tally.total);
     }
-    if (tally.behind > 0) {
-        return not_ready(reason, reason_size, "%u of %u replicas are catching up", tally.behind, tally.total);
+    const struct group_backlog *b = &tally.backlog;
+    if (tally.behind > 0 && b->missing > 0) {
+        problem_add(list, PROBLEM_CATCHING_UP,
+                    "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64 " batches to go",
+                    tally.behind, tally.total, 100 * b->stored / (b->stored + b->missing), b->missing);
+    } else if (tally.behind > 0) {
+        problem_add(list, PROBLEM_CATCHING_UP, "%u of %u replicas are catching up: waiting for their leaders",
+                    tally.behind, tally.total);
     }
-    return true;
 }
 
 bool cluster_tables_current(const struct cluster *c)
@@ -141,38 +170,57 @@ static bool has_controller(struct cluster *c)
 void readiness_step(struct cluster *c)
 {
     struct readiness *readiness = &c->readiness;
-    if (cluster_controller(c) != 0) {
+    if (cluster_node_alive(c, cluster_controller(c))) {
         readiness->lost_ns = 0;
     } else if (readiness->lost_ns == 0) {
         readiness->lost_ns = env_now_ns(c->env);
     }
 }
 
-bool cluster_ready(struct cluster *c, char *reason, size_t reason_size)
+static void report_no_controller(const struct cluster *c, struct problem_list *list)
+{
+    unsigned reached = 0;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        reached += cluster_node_alive(c, c->peers[i].id) ? 1 : 0;
+    }
+    if (2 * reached <= c->peer_count) {
+        problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is not in reach");
+    } else {
+        problem_add(list, PROBLEM_NO_CONTROLLER, "no controller, although %u of %u nodes are reachable",
+                    reached, c->peer_count);
+    }
+}
+
+/* Returns true if the metadata shows which replicas this node must run; otherwise adds the reason. */
+static bool check_metadata(struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->group0.metadata;
-    if (c->phase != CLUSTER_RUNNING) {
-        return not_ready(reason, reason_size, "the node is starting or shutting down");
-    }
-    if (c->group0.has_failed) {
-        return not_ready(reason, reason_size, "the metadata replica failed, see the log");
-    }
-    if (!has_controller(c)) {
-        return not_ready(reason, reason_size, "no controller: a majority of the nodes is not in reach");
-    }
-    if (!keeps_up(c->group0.group, &c->readiness.tables_caught_up)) {
-        return not_ready(reason, reason_size, "the metadata is catching up");
-    }
     membership_check_loaded(c);
-    if (!cluster_metadata_loaded(c)) {
-        return not_ready(reason, reason_size, "this node is not registered yet");
+    if (!has_controller(c)) {
+        report_no_controller(c, list);
+    } else if (!keeps_up(c->group0.group, &c->readiness.tables_caught_up)) {
+        problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
+    } else if (!cluster_metadata_loaded(c)) {
+        problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
+    } else if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
+        problem_add(list, PROBLEM_STARTING, OFFSETS_TOPIC " is not created yet");
+    } else if (!c->readiness.was_ready && c->reconciler.version != metadata_version(m)) {
+        problem_add(list, PROBLEM_STARTING, "replicas are being started");
+    } else {
+        return true;
     }
-    if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
-        return not_ready(reason, reason_size, OFFSETS_TOPIC " is not created yet");
+    return false;
+}
+
+void readiness_check(struct cluster *c, struct problem_list *list)
+{
+    if (c->phase != CLUSTER_RUNNING) {
+        problem_add(list, PROBLEM_STARTING, "the node is starting or shutting down");
+        return;
     }
-    if (!c->readiness.was_ready && c->reconciler.version != metadata_version(m)) {
-        return not_ready(reason, reason_size, "replicas are being started");
+    check_failures(c, list);
+    if (!c->group0.has_failed && check_metadata(c, list)) {
+        check_replicas(c, list);
+        c->readiness.was_ready = list->count == 0;
     }
-    c->readiness.was_ready = replicas_ready(c, reason, reason_size);
-    return c->readiness.was_ready;
 }

@@ -49,17 +49,15 @@ static void drop(struct reconciler *r, struct replica *replica)
     free(replica);
 }
 
-enum { NAME_SIZE = TOPIC_NAME_MAX + 16 };
-
 /* As all lines name it: "orders/3"; or, once its topic is gone, by the number that its directory has. */
-static const char *name_of(const struct cluster *c, uint64_t group_id, char name[NAME_SIZE])
+const char *replica_name(const struct cluster *c, uint64_t group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, group_id, &partition);
     if (topic != NULL) {
-        snprintf(name, NAME_SIZE, "%s/%" PRIu32, topic->name, partition->index);
+        snprintf(name, REPLICA_NAME_SIZE, "%s/%" PRIu32, topic->name, partition->index);
     } else {
-        snprintf(name, NAME_SIZE, "%016" PRIx64, group_id);
+        snprintf(name, REPLICA_NAME_SIZE, "%016" PRIx64, group_id);
     }
     return name;
 }
@@ -114,10 +112,10 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
     c->reconciler.stopping--;
     if (replica->is_reopened && c->phase == CLUSTER_RUNNING) {
         replica->is_reopened = false;
-        char name[NAME_SIZE];
+        char name[REPLICA_NAME_SIZE];
         uint64_t pause_ms = fail(c, replica, reopen_pause_ns);
         LOG(c->logger, LOG_WARN, "a replica that stopped is opened again soon",
-            "group=%s after_ms=%" PRIu64 " failures=%u", name_of(c, group_id, name), pause_ms,
+            "group=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, group_id, name), pause_ms,
             replica->retry.failures);
         c->reconciler.has_run = false; /* it may have been deleted meanwhile */
     } else {
@@ -132,6 +130,8 @@ void cluster_replica_failed(struct cluster *c, uint64_t group_id)
     if (replica == NULL || replica->state != REPLICA_RUNNING || c->phase != CLUSTER_RUNNING) {
         return;
     }
+    const struct group *group = c->options.replicas->group(c->options.replicas_data, group_id);
+    replica->failure = group != NULL ? group_failure(group, NULL) : 0;
     replica->is_reopened = true;
     leave(&c->reconciler, replica, false);
     cluster_wake(c);
@@ -278,10 +278,11 @@ void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
         }
         retry_note_success(&replica->retry, env_now_ns(c->env));
     } else {
-        char name[NAME_SIZE];
+        char name[REPLICA_NAME_SIZE];
+        replica->failure = status;
         uint64_t pause_ms = fail(c, replica, retry_pause_ns);
         LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
-            "group=%s error=%s after_ms=%" PRIu64 " failures=%u", name_of(c, group_id, name),
+            "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, group_id, name),
             error_name(status), pause_ms, replica->retry.failures);
     }
     check_after_start(c, replica);
@@ -393,9 +394,9 @@ static void check_orphan(void *data, uint64_t group_id)
     if (!metadata_group_was_deleted(c->group0.metadata, group_id) || find(&c->reconciler, group_id) != NULL) {
         return;
     }
-    char name[NAME_SIZE];
+    char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_INFO, "erasing the files of a deleted partition", "group=%s",
-        name_of(c, group_id, name));
+        replica_name(c, group_id, name));
     leave(&c->reconciler, add(&c->reconciler, group_id), true);
 }
 

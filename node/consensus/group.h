@@ -96,6 +96,16 @@ bool group_under_replicated(const struct group *g);
 bool group_caught_up(const struct group *g);
 /* So far behind that it is being sent files, or damaged and being repaired. */
 bool group_catching_up(const struct group *g);
+/* Log entries, for progress reports. */
+struct group_backlog {
+    uint64_t stored;  /* in this replica's log */
+    uint64_t missing; /* known to be committed, and not in this log yet */
+};
+/* Adds this replica's counts to `sum`. */
+void group_add_backlog(const struct group *g, struct group_backlog *sum);
+/* Returns the error that stopped this replica, or 0. Unless `message` is NULL, points it to the reason, which
+ * is valid until the group is closed. */
+int group_failure(const struct group *g, const char **message);
 /* With abstains_when_new: false while this replica knows nothing, or stands on a replaced disk and has not
  * applied all that there was before. */
 bool group_joined(const struct group *g);

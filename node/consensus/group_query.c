@@ -1,5 +1,5 @@
 /* What others ask of a group: the rooms above, and the files of this one. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/catchup.h"
 
 int group_replica_position(const struct group *g, uint32_t node_id)
 {
@@ -123,6 +123,24 @@ bool group_caught_up(const struct group *g)
 bool group_catching_up(const struct group *g)
 {
     return g->damaged || g->catchup != NULL;
+}
+
+void group_add_backlog(const struct group *g, struct group_backlog *sum)
+{
+    if (g->log == NULL)
+        return;
+    uint64_t last = log_last_index(g->log), target = g->announced_commit;
+    if (g->catchup != NULL && g->catchup->install.m.install_snapshot.last_index > target)
+        target = g->catchup->install.m.install_snapshot.last_index;
+    sum->stored += last + 1 - log_first_index(g->log);
+    sum->missing += target > last ? target - last : 0;
+}
+
+int group_failure(const struct group *g, const char **message)
+{
+    if (message != NULL)
+        *message = g->failed_message;
+    return g->failed_status;
 }
 
 /* Entries that the core might need again after a restart stay: those after the snapshot that is durable. */

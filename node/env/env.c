@@ -235,7 +235,23 @@ int env_dir_remove(struct env *env, const char *path)
 
 int env_free_space(struct env *env, const char *path, uint64_t *bytes)
 {
-    return env->ops->free_space(env, path, bytes);
+    struct env_disk_usage usage;
+    int rv = env_disk_usage(env, path, &usage);
+    if (rv == 0)
+        *bytes = usage.free_bytes;
+    return rv;
+}
+
+int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage)
+{
+    return env->ops->disk_usage(env, path, usage);
+}
+
+void env_process_usage(struct env *env, struct env_process_usage *usage)
+{
+    *usage = (struct env_process_usage){0};
+    if (env->ops->process_usage != NULL)
+        env->ops->process_usage(env, usage);
 }
 
 /* ---- memory ---- */

@@ -148,11 +148,25 @@ int env_remove(struct env *env, const char *path);     /* a file; ERR_NOT_FOUND 
 int env_dir_remove(struct env *env, const char *path); /* a directory with its files, recursively */
 /* Free bytes of the file system that holds `path`. */
 int env_free_space(struct env *env, const char *path, uint64_t *bytes);
+struct env_disk_usage {
+    uint64_t free_bytes; /* available to this process */
+    uint64_t size_bytes;
+};
+/* Both figures of that file system. */
+int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 
 /* ---- memory ---- */
 
 /* Of the machine, or what the process's control group may use of it. 0: not known. */
 uint64_t env_memory_bytes(struct env *env);
+
+/* What this process uses of the operating system; 0 where a figure is not known, as in the simulator. */
+struct env_process_usage {
+    uint64_t resident_bytes; /* without pages of files, which the kernel can reclaim */
+    uint64_t open_fds;
+    uint64_t max_fds;
+};
+void env_process_usage(struct env *env, struct env_process_usage *usage);
 
 /* ---- streams ---- */
 

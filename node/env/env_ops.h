@@ -28,7 +28,8 @@ struct env_ops {
     int (*rename)(struct env *env, const char *from, const char *to);
     int (*remove)(struct env *env, const char *path);
     int (*dir_remove)(struct env *env, const char *path);
-    int (*free_space)(struct env *env, const char *path, uint64_t *bytes);
+    int (*disk_usage)(struct env *env, const char *path, struct env_disk_usage *usage);
+    void (*process_usage)(struct env *env, struct env_process_usage *usage); /* may be NULL */
 
     int (*connect)(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
                    struct env_stream **stream, void (*cb)(void *data, struct env_stream *stream, int status),

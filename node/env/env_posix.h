@@ -10,6 +10,7 @@ int posix_dir_sync(struct env *env, const char *path);
 int posix_dir_list(struct env *env, const char *path, void (*each)(void *data, const char *name), void *data);
 int posix_rename(struct env *env, const char *from, const char *to);
 uint64_t posix_clock_ns(void); /* monotonic */
-int posix_free_space(struct env *env, const char *path, uint64_t *bytes);
+int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
+void posix_process_usage(struct env *env, struct env_process_usage *usage);
 
 #endif

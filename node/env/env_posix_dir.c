@@ -63,12 +63,13 @@ int posix_rename(struct env *env, const char *from, const char *to)
     return rename(from, to) == 0 ? 0 : error_from_errno(errno);
 }
 
-int posix_free_space(struct env *env, const char *path, uint64_t *bytes)
+int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage)
 {
     (void)env;
     struct statvfs status;
     if (statvfs(path, &status) != 0)
         return error_from_errno(errno);
-    *bytes = (uint64_t)status.f_bavail * status.f_frsize;
+    usage->free_bytes = (uint64_t)status.f_bavail * status.f_frsize;
+    usage->size_bytes = (uint64_t)status.f_blocks * status.f_frsize;
     return 0;
 }

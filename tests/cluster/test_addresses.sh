@@ -26,7 +26,7 @@ start() { # NODE OPTION...
 }
 restart() { kill "${pids[$1]}" && wait "${pids[$1]}" && start "$@"; }
 is_ready() { curl --silent --fail --noproxy '*' --output /dev/null "http://$2:$((base + 20 + $1))/readyz"; } # NODE HOST
-status_has() { flotilla cluster status "${@:2}" >"$directory/status" && grep -qF -- "$1" "$directory/status"; }
+status_has() { flotilla cluster status "${@:2}" >"$directory/status" || true; grep -qF -- "$1" "$directory/status"; }
 
 for node in 1 2 3; do start $node; done
 for node in 1 2 3; do wait_for "node $node is ready" is_ready $node '[::1]'; done
@@ -34,14 +34,14 @@ flotilla topic create orders --partitions 3 >/dev/null
 seq 100 | flotilla produce orders
 [ "$(flotilla consume orders --from beginning --exit-at-end | wc -l)" -eq 100 ] || fail "records are missing"
 wait_for "an address that can be given to --bootstrap" status_has "[::1]:$((base + 13))"
-! status_has 'does not answer' || fail "$(cat "$directory/status")"
+! status_has 'does not respond' || fail "$(cat "$directory/status")"
 
 restart 3 --listen-host :: --advertise-host 127.0.0.1
 wait_for 'HTTP on "::" takes IPv4, like the other ports' is_ready 3 127.0.0.1
 wait_for "node 3 answers over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\":$((base + 13)),\"alive\":true,\"answered\":true" --json
 
 restart 3 --advertise-host 127.0.0.1
-wait_for "the status says whom it could not ask" status_has "Node 3 is up, but does not answer at 127.0.0.1:$((base + 13))"
+wait_for "the status says whom it could not ask" status_has "node 3: up, but does not respond at 127.0.0.1:$((base + 13))"
 status_has '"alive":true,"answered":false' --json || fail "$(cat "$directory/status")"
 
 doctor() { flotilla doctor --json -- --node-id 1 --peers "$peers" --data-dir "$directory/1" "$@" || true; }

@@ -41,7 +41,12 @@ expect 1 'nosuch' flotilla topic describe nosuch
 expect 0 '"leader":[123]' flotilla topic describe orders --json
 expect 0 'altered' flotilla topic alter orders --partitions 8 --config max.message.bytes=100000
 expect 1 'partitions' flotilla topic alter orders --partitions 2
-expect 0 'controller' flotilla cluster status
+eventually 0 'controller' flotilla cluster status
+eventually 0 '"healthy":true' flotilla cluster status --json
+expect 0 'warning: topic pair has two replicas' flotilla topic create pair --partitions 1 --replicas 2
+eventually 0 'warning: topic pair has two replicas' flotilla topic describe pair
+grep -qr 'two replicas tolerates no failure.*topic=pair\|topic=pair.*two replicas' "$directory"/c/node-*/log || fail "no warning in the log"
+expect 0 'deleted' flotilla topic delete pair
 
 seq 1 5000 >"$directory/in"
 flotilla produce orders --file "$directory/in"
@@ -152,10 +157,12 @@ flotilla cluster log-level 2 info >/dev/null
 expect 0 'holds a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"
 flotilla local kill 3 --dir "$directory/c"
 expect 1 'node 3 does not run' flotilla local kill 3 --dir "$directory/c"
-says_down() { for ((i = 0; i < 100; i++)); do timeout 2 flotilla cluster status | grep -qE '^ *3 +down' && return; sleep 0.05; done; return 1; }
+says_down() { for ((i = 0; i < 100; i++)); do grep -qE '^ *3 +down' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
 says_down || fail "no word of the node that is down"
+expect 5 'node 3: down or unreachable' flotilla cluster status
+expect 5 '"healthy":false,"problems":.*"node":3,"code":"node_down"' flotilla cluster status --json
 flotilla local kill 2 --dir "$directory/c"
-lost_majority() { for ((i = 0; i < 100; i++)); do timeout 2 flotilla cluster status | grep -q 'no majority' && return; sleep 0.05; done; return 1; }
+lost_majority() { for ((i = 0; i < 100; i++)); do grep -q 'no majority' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
 lost_majority || fail "no word of the lost majority"
 # Unknown (3) if the survivor was the controller and took it, else certainly not done (1).
 expect '[13]' 'majority' flotilla topic create late --timeout 1s

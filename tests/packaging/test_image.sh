@@ -40,7 +40,7 @@ until FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck ready 2>/dev/null; d
     sleep 0.05
 done
 FLOTILLA_HTTP_PORT=$((port + 2)) flotilla-healthcheck || fail "not alive"
-flotilla cluster status --bootstrap 127.0.0.2:$port | grep -qE '^ *3 ' || fail "it is not node 3: $(flotilla cluster status --bootstrap 127.0.0.2:$port)"
+grep -qE '^ *3 ' <(flotilla cluster status --bootstrap 127.0.0.2:$port) || fail "it is not node 3: $(flotilla cluster status --bootstrap 127.0.0.2:$port)"
 kill -TERM $node
 wait $node || fail "its end was not planned: $(tail -n 3 "$work/log")"
 node=

@@ -425,14 +425,15 @@ int sim_dir_remove(struct env *env, const char *path)
     return 0;
 }
 
-int sim_free_space(struct env *env, const char *path, uint64_t *bytes)
+int sim_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage)
 {
     struct place place;
     int rv = locate_existing(env, path, &place);
     if (rv != 0)
         return rv;
     const struct sim_disk *disk = sim_process_of(env)->host->disk;
-    *bytes = disk->used < disk->capacity ? disk->capacity - disk->used : 0;
+    usage->free_bytes = disk->used < disk->capacity ? disk->capacity - disk->used : 0;
+    usage->size_bytes = disk->capacity;
     return 0;
 }
 

@@ -164,7 +164,7 @@ int sim_dir_list(struct env *env, const char *path, void (*each)(void *data, con
 int sim_rename(struct env *env, const char *from, const char *to);
 int sim_remove(struct env *env, const char *path);
 int sim_dir_remove(struct env *env, const char *path);
-int sim_free_space(struct env *env, const char *path, uint64_t *bytes);
+int sim_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 
 /* ---- network (env_sim_net.c, env_sim_stream.c) ---- */
 

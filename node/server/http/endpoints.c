@@ -1,6 +1,6 @@
 #include "node/server/http/endpoints.h"
 #include "node/base/memory.h"
-#include <stdio.h>
+#include "node/cluster/health.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,21 +17,27 @@ static bool answer_live(struct endpoints *e, struct http_answer *answer)
     return true;
 }
 
+/* The first line is the verdict; each further line is one more problem. */
 static bool answer_ready(struct endpoints *e, struct http_answer *answer)
 {
-    char reason[256] = "the cluster's metadata is not open yet";
-    bool ready = e->cluster != NULL && cluster_ready(e->cluster, reason, sizeof(reason));
-    if (ready && e->stopping) {
-        snprintf(reason, sizeof(reason), "the node is stopping");
-        ready = false;
+    struct problem_list list = {.count = 0};
+    unsigned next = 0;
+    const char *reason = e->stopping ? "the node is stopping" : NULL;
+    if (e->cluster == NULL)
+        reason = "the cluster's metadata is not open yet";
+    else
+        cluster_problems(e->cluster, &list);
+    if (list.count > 0 && list.items[0].severity == SEVERITY_NOT_READY)
+        reason = list.items[next++].message;
+    if (reason != NULL) {
+        answer->status = 503;
+        add_text(answer, "not ready: ");
     }
-    if (ready) {
-        add_text(answer, "ready\n");
-        return true;
+    add_text(answer, reason != NULL ? reason : "ready");
+    for (; next < list.count; next++) {
+        add_text(answer, "\n");
+        add_text(answer, list.items[next].message);
     }
-    answer->status = 503;
-    add_text(answer, "not ready: ");
-    add_text(answer, reason);
     add_text(answer, "\n");
     return true;
 }

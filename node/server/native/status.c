@@ -1,5 +1,6 @@
 /* The state of the cluster and of one topic, as far as the answering node knows. */
 #include "node/base/units.h"
+#include "node/cluster/health.h"
 #include "node/server/native/dispatch.h"
 #include "node/server/native/lookup.h"
 #include "node/server/native/node_info.h"
@@ -33,8 +34,10 @@ static void count_partition(struct cluster_count *count, const struct partition_
     Flotilla__ClusterStatusResponse *response = count->response;
     int32_t epoch;
     uint32_t leader = cluster_leader(count->server->cluster, p->group_id, &epoch);
-    Flotilla__NodeStatus *node = node_status(response, leader);
     response->partitions++;
+    if (!cluster_node_alive(count->server->cluster, leader))
+        leader = 0;
+    Flotilla__NodeStatus *node = node_status(response, leader);
     response->leaderless += leader == 0;
     if (node != NULL)
         node->leads++;
@@ -80,6 +83,26 @@ static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *respo
     return true;
 }
 
+/* The response points into `list`. */
+static bool fill_problems(struct request *r, struct problem_list *list,
+                          Flotilla__ClusterStatusResponse *response)
+{
+    Flotilla__NodeProblem *problems = request_array(r, PROBLEM_KINDS, sizeof(*problems));
+    response->problems = request_array(r, PROBLEM_KINDS, sizeof(*response->problems));
+    if (problems == NULL || response->problems == NULL)
+        return false;
+    cluster_problems(r->server->cluster, list);
+    for (unsigned i = 0; i < list->count; i++) {
+        flotilla__node_problem__init(&problems[i]);
+        problems[i].code = (char *)(uintptr_t)list->items[i].code;
+        problems[i].message = list->items[i].message;
+        problems[i].advice = (char *)(uintptr_t)list->items[i].advice;
+        problems[i].warning = list->items[i].severity == SEVERITY_WARNING;
+        response->problems[response->n_problems++] = &problems[i];
+    }
+    return true;
+}
+
 void native_cluster_status(struct request *r, const ProtobufCMessage *message)
 {
     (void)message;
@@ -87,14 +110,18 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__ClusterStatusResponse response = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
     struct cluster_count count = {s, &response};
-    if (!fill_nodes(r, &response)) {
+    struct problem_list problems;
+    if (!fill_nodes(r, &response) || !fill_problems(r, &problems, &response)) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
     }
-    metadata_each_topic(cluster_metadata(s->cluster), count_topic, &count);
+    response.metadata_missing = !cluster_metadata_loaded(s->cluster);
+    if (!response.metadata_missing)
+        metadata_each_topic(cluster_metadata(s->cluster), count_topic, &count);
     response.status = &status;
     response.cluster_id = (char *)(uintptr_t)cluster_id(s->cluster);
-    response.controller_id = cluster_controller(s->cluster);
+    uint32_t controller = cluster_controller(s->cluster);
+    response.controller_id = cluster_node_alive(s->cluster, controller) ? controller : 0;
     response.answered_by = cluster_self(s->cluster);
     request_respond(r, &response.base);
 }

@@ -533,6 +533,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         break;
     case FRAME_CLUSTER_STATUS:
         cluster.controller_id = s->broker->status_requests++ == 0 ? 0 : 2;
+        cluster.metadata_missing = cluster.controller_id == 0;
         answer(s, head, &cluster.base);
         break;
     case FRAME_PING:

@@ -417,6 +417,26 @@ bool group_caught_up(const struct group *g)
     return g->id != METADATA_GROUP_ID || g->applied == g->world->committed;
 }
 
+void group_add_backlog(const struct group *g, struct group_backlog *sum)
+{
+    (void)g;
+    (void)sum;
+}
+
+int group_failure(const struct group *g, const char **message)
+{
+    if (message != NULL) {
+        *message = "";
+    }
+    return group_role(g) == GROUP_FAILED ? ERR_IO : 0;
+}
+
+const char *data_dir_journal_path(const struct data_dir *dir)
+{
+    (void)dir;
+    return "/";
+}
+
 bool group_catching_up(const struct group *g)
 {
     return g->id != METADATA_GROUP_ID && g->world->catching_up_node == g->node_id;

@@ -1,0 +1,284 @@
+/* The state of the cluster, merged from the reports of all nodes. Each node reports its own problems; those
+ * that only show by comparing reports, such as a broken link, are derived here. */
+#include "client/api/client.h"
+#include <stdarg.h>
+
+enum {
+    NODE_TIMEOUT_MS = 1000,
+    /* For a node that the first one does not reach: it is probably down, but the first one may be cut off. */
+    SUSPECT_TIMEOUT_MS = 200,
+    /* A node that has just started has no metadata yet; it, or the next one, soon will. */
+    STARTING_MS = 1000,
+    STARTING_PAUSE_MS = 20,
+    NODE_PROBLEMS_MAX = 32, /* taken from one report */
+    MESSAGE_SIZE = 400,
+};
+
+struct report {
+    uint32_t node_id;
+    const Flotilla__ClusterStatusResponse *response;
+};
+
+struct survey {
+    struct flotilla_cluster_info *info; /* owns all memory */
+    struct report *reports;             /* of the nodes that responded */
+    size_t report_count;
+    struct flotilla_problem **problems;
+    size_t problem_capacity;
+};
+
+static int status_ask(struct flotilla_client *client, enum core_target target, uint32_t node_id,
+                      uint64_t timeout_ns, void *result, Flotilla__ClusterStatusResponse **answer,
+                      char *error, size_t error_size)
+{
+    Flotilla__ClusterStatusRequest m = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
+    struct client_request request = {
+        .call = {.target = target,
+                 .node_id = node_id,
+                 .type = FRAME_CLUSTER_STATUS,
+                 .timeout_ns = timeout_ns},
+        .message = &m.base,
+    };
+
+    return client_request_run(client, &request, client_result_arena(result),
+                              &flotilla__cluster_status_response__descriptor, answer, NULL, error,
+                              error_size);
+}
+
+static void node_fill(struct flotilla_node_info *node, const Flotilla__NodeStatus *m)
+{
+    const Flotilla__NodeInfo *info = m->node;
+
+    node->host = node->rack = node->software = "";
+    if (info != NULL) {
+        node->id = info->id;
+        node->host = info->host;
+        node->port = (uint16_t)info->port;
+        node->http_port = (uint16_t)info->http_port;
+        node->kafka_port = (uint16_t)info->kafka_port;
+        node->rack = info->rack;
+        node->alive = info->alive;
+        node->draining = info->draining;
+    }
+    node->leads = m->leads;
+    node->replicas = m->replicas;
+    node->preferred = m->preferred;
+    node->uptime_ms = m->uptime_ms;
+    node->software = m->software;
+}
+
+static int compare_nodes(const void *a, const void *b)
+{
+    uint32_t left = (*(const struct flotilla_node_info *const *)a)->id;
+    uint32_t right = (*(const struct flotilla_node_info *const *)b)->id;
+
+    return (left > right) - (left < right);
+}
+
+static const Flotilla__ClusterStatusResponse *report_of(const struct survey *s, uint32_t node_id)
+{
+    for (size_t i = 0; i < s->report_count; i++)
+        if (s->reports[i].node_id == node_id)
+            return s->reports[i].response;
+    return NULL;
+}
+
+/* Returns what the reporting node knows of `node_id`, or NULL. */
+static const Flotilla__NodeStatus *view_of(const Flotilla__ClusterStatusResponse *m, uint32_t node_id)
+{
+    for (size_t i = 0; m != NULL && i < m->n_nodes; i++)
+        if (m->nodes[i]->node != NULL && m->nodes[i]->node->id == node_id)
+            return m->nodes[i];
+    return NULL;
+}
+
+static bool reaches(const Flotilla__ClusterStatusResponse *m, uint32_t node_id)
+{
+    const Flotilla__NodeStatus *view = view_of(m, node_id);
+    return view != NULL && view->node->alive;
+}
+
+/* ---- collecting reports ---- */
+
+static int ask_any(struct flotilla_client *client, uint64_t deadline_ns, void *result,
+                   Flotilla__ClusterStatusResponse **response, char *error, size_t error_size)
+{
+    uint64_t now = client_now_ns(), until = now + client_timeout_ns(STARTING_MS);
+    int rc;
+
+    while ((rc = status_ask(client, CORE_ANY, 0, deadline_ns - now, result, response, error, error_size)) ==
+               0 &&
+           (*response)->metadata_missing && (now = client_now_ns()) < until && now < deadline_ns)
+        nanosleep(&(struct timespec){.tv_nsec = STARTING_PAUSE_MS * 1000000}, NULL);
+    return rc;
+}
+
+static void ask_others(struct flotilla_client *client, struct survey *s,
+                       const Flotilla__ClusterStatusResponse *first, uint64_t deadline_ns)
+{
+    s->reports = client_result_alloc(s->info, (first->n_nodes + 1) * sizeof(*s->reports));
+    s->reports[s->report_count++] = (struct report){first->answered_by, first};
+    for (size_t i = 0; i < first->n_nodes; i++) {
+        const Flotilla__NodeInfo *node = first->nodes[i]->node;
+        Flotilla__ClusterStatusResponse *m = NULL;
+        uint64_t now = client_now_ns();
+        if (node == NULL || node->id == first->answered_by || now >= deadline_ns)
+            continue;
+        uint64_t limit = client_timeout_ns(node->alive ? NODE_TIMEOUT_MS : SUSPECT_TIMEOUT_MS);
+        if (deadline_ns - now < limit)
+            limit = deadline_ns - now;
+        if (status_ask(client, CORE_NODE, node->id, limit, s->info, &m, NULL, 0) == 0)
+            s->reports[s->report_count++] = (struct report){node->id, m};
+    }
+}
+
+/* ---- the overview ---- */
+
+static int rank(const Flotilla__ClusterStatusResponse *m)
+{
+    return m->metadata_missing ? 0 : m->controller_id == 0 ? 1 : 2;
+}
+
+/* Prefers a node on the majority's side of a network partition. */
+static const Flotilla__ClusterStatusResponse *best_report(const struct survey *s)
+{
+    const Flotilla__ClusterStatusResponse *best = s->reports[0].response;
+    for (size_t i = 1; i < s->report_count; i++)
+        if (rank(s->reports[i].response) > rank(best))
+            best = s->reports[i].response;
+    return best;
+}
+
+static void fill_overview(struct survey *s)
+{
+    const Flotilla__ClusterStatusResponse *m = best_report(s);
+    struct flotilla_cluster_info *info = s->info;
+    struct flotilla_node_info **nodes = client_result_alloc(info, (m->n_nodes + 1) * sizeof(*nodes));
+
+    for (size_t i = 0; i < m->n_nodes; i++) {
+        nodes[i] = client_result_alloc(info, sizeof(**nodes));
+        node_fill(nodes[i], m->nodes[i]);
+        const Flotilla__ClusterStatusResponse *own = report_of(s, nodes[i]->id);
+        const Flotilla__NodeStatus *own_view = view_of(own, nodes[i]->id);
+        nodes[i]->answered = own != NULL;
+        nodes[i]->uptime_ms = own_view != NULL ? own_view->uptime_ms : 0;
+        info->under_replicated += own != NULL && nodes[i]->alive ? own->under_replicated : 0;
+    }
+    qsort(nodes, m->n_nodes, sizeof(*nodes), compare_nodes);
+    info->cluster_id = m->cluster_id;
+    info->controller_id = m->controller_id;
+    info->topics = m->topics;
+    info->partitions = m->partitions;
+    info->leaderless = m->leaderless;
+    info->metadata_missing = m->metadata_missing;
+    info->nodes = (const struct flotilla_node_info *const *)nodes;
+    info->node_count = m->n_nodes;
+}
+
+/* ---- problems ---- */
+
+static void add(struct survey *s, struct flotilla_problem problem)
+{
+    if (!problem.warning)
+        s->info->healthy = false;
+    if (s->info->problem_count == s->problem_capacity)
+        return;
+    struct flotilla_problem *copy = client_result_alloc(s->info, sizeof(*copy));
+    *copy = problem;
+    s->problems[s->info->problem_count++] = copy;
+}
+
+__attribute__((format(printf, 5, 6))) static void derive(struct survey *s, uint32_t node_id, const char *code,
+                                                         const char *advice, const char *format, ...)
+{
+    char message[MESSAGE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(message, sizeof(message), format, arguments);
+    va_end(arguments);
+    char *copy = memcpy(client_result_alloc(s->info, strlen(message) + 1), message, strlen(message));
+    add(s, (struct flotilla_problem){.node_id = node_id, .code = code, .message = copy, .advice = advice});
+}
+
+static void check_silent_node(struct survey *s, const struct flotilla_node_info *node)
+{
+    bool is_ipv6 = strchr(node->host, ':') != NULL;
+    if (node->alive)
+        derive(s, node->id, "no_response",
+               "If this lasts, open the port to clients, or set the node's advertise-host.",
+               "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "",
+               node->host, is_ipv6 ? "]" : "", node->port);
+    else
+        derive(s, node->id, "node_down",
+               "Start the node, or repair the network to it. If it has exited, the end of its log says why.",
+               "down or unreachable");
+}
+
+static void check_node(struct survey *s, const struct flotilla_node_info *node, bool has_majority)
+{
+    const Flotilla__ClusterStatusResponse *m = report_of(s, node->id);
+    if (m == NULL) {
+        check_silent_node(s, node);
+        return;
+    }
+    for (size_t i = 0; i < m->n_problems && i < NODE_PROBLEMS_MAX; i++) {
+        const Flotilla__NodeProblem *p = m->problems[i];
+        if (has_majority || strcmp(p->code, "no_majority") != 0) /* reported once, for the cluster */
+            add(s, (struct flotilla_problem){node->id, p->code, p->message, p->advice, p->warning});
+    }
+    for (size_t i = 0; i < s->info->node_count; i++) {
+        const struct flotilla_node_info *peer = s->info->nodes[i];
+        if ((peer->alive || peer->answered) && !reaches(m, peer->id))
+            derive(s, node->id, "link_down",
+                   "Check the network and the peer port between the two; this node's log has the reason.",
+                   "cannot reach node %u", peer->id);
+    }
+}
+
+static void find_problems(struct survey *s)
+{
+    struct flotilla_cluster_info *info = s->info;
+    size_t alive = 0;
+    for (size_t i = 0; i < info->node_count; i++)
+        alive += info->nodes[i]->alive != 0;
+    bool has_majority = 2 * alive > info->node_count;
+
+    s->problem_capacity = (info->node_count + 1) * NODE_PROBLEMS_MAX;
+    s->problems = client_result_alloc(info, s->problem_capacity * sizeof(*s->problems));
+    info->problems = (const struct flotilla_problem *const *)s->problems;
+    info->healthy = true;
+    for (size_t i = 0; i < info->node_count; i++)
+        check_node(s, info->nodes[i], has_majority);
+    if (!has_majority)
+        derive(s, 0, "no_majority", "Bring more nodes back. No acknowledged record is lost by waiting.",
+               "no majority: only %zu of %zu nodes are connected", alive, info->node_count);
+    if (info->leaderless > 0)
+        derive(s, 0, "leaderless",
+               "A partition needs a majority of its replicas: see flotilla topic describe.",
+               "partitions that accept no records because they have no leader: %u", info->leaderless);
+    if (info->under_replicated > 0)
+        derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",
+               "partitions with a replica that is not in sync: %u", info->under_replicated);
+}
+
+int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
+                            const struct flotilla_cluster_info **out, char *error, size_t error_size)
+{
+    uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
+    struct survey s = {.info = client_result_create(sizeof(*s.info))};
+    Flotilla__ClusterStatusResponse *first = NULL;
+
+    *out = NULL;
+    if (s.info == NULL)
+        return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
+    int rc = ask_any(client, deadline_ns, s.info, &first, error, error_size);
+    if (rc != 0) {
+        flotilla_result_free(s.info);
+        return rc;
+    }
+    ask_others(client, &s, first, deadline_ns);
+    fill_overview(&s);
+    find_problems(&s);
+    *out = s.info;
+    return 0;
+}

@@ -1,0 +1,59 @@
+/* The problems of one node, as that node knows them. /readyz and `flotilla cluster status` both show this
+ * list. Loop only. */
+#ifndef CLUSTER_HEALTH_H
+#define CLUSTER_HEALTH_H
+
+#include <stdbool.h>
+
+struct cluster;
+
+enum problem_severity {
+    SEVERITY_WARNING,   /* no effect yet */
+    SEVERITY_UNHEALTHY, /* needs attention, but taking the node out of service would not help */
+    SEVERITY_NOT_READY, /* the node does not carry its share: /readyz fails */
+};
+
+/* X(NAME, code, severity, what to do next). The codes are public: docs/operations.md lists them. */
+#define PROBLEM_TABLE(X)                                                                                     \
+    X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
+    X(NO_MAJORITY, "no_majority", NOT_READY,                                                                 \
+      "Start the other nodes, or repair the network to their peer ports.")                                   \
+    X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \
+      "Fix the problems of the other nodes: a majority must be able to vote and to write.")                  \
+    X(CATCHING_UP, "catching_up", NOT_READY, "Wait, and stop no other node until it is done.")               \
+    X(DISK_FAILED, "disk_failed", NOT_READY,                                                                 \
+      "Check the disk (dmesg), repair or replace it, and restart the node.")                                 \
+    X(REPLICA_STOPPED, "replica_stopped", NOT_READY,                                                         \
+      "Read the node's log. Do not delete the replica's files unless the log line says so.")                 \
+    X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
+      "Enlarge the disk or shorten retention (flotilla topic alter). Do not delete files in the data "       \
+      "directory.")                                                                                          \
+    X(CLOCK_SKEWED, "clock_skewed", UNHEALTHY,                                                               \
+      "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
+    X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
+    X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
+
+enum problem_kind {
+#define X(name, code, severity, advice) PROBLEM_##name,
+    PROBLEM_TABLE(X)
+#undef X
+        PROBLEM_KINDS
+};
+
+struct problem {
+    enum problem_severity severity;
+    const char *code;   /* static */
+    const char *advice; /* static */
+    char message[400];
+};
+
+/* At most one problem of each kind; those that make the node not ready come first. */
+struct problem_list {
+    struct problem items[PROBLEM_KINDS];
+    unsigned count;
+};
+
+/* Replaces the contents of `list`. Visits every replica of the node, and reads the free disk space. */
+void cluster_problems(struct cluster *c, struct problem_list *list);
+
+#endif

@@ -1,0 +1,34 @@
+/* The resources that this process uses, from /proc. */
+#include "node/base/slack.h"
+#include "node/env/env_posix.h"
+#include <sys/resource.h>
+#include <sys/stat.h>
+
+static void count_entry(void *data, const char *name)
+{
+    (void)name;
+    ++*(uint64_t *)data;
+}
+
+/* Since Linux 6.2 the directory's size is the count, which saves listing every descriptor. */
+static uint64_t count_fds(struct env *env, uint64_t max_fds)
+{
+    static const char directory[] = "/proc/self/fd";
+    struct stat status;
+    uint64_t count = 0;
+    if (stat(directory, &status) != 0)
+        return 0;
+    if (status.st_size > 0)
+        return (uint64_t)status.st_size;
+    /* Listing needs a descriptor itself, and fails when none is left. */
+    return posix_dir_list(env, directory, count_entry, &count) == 0 ? count - 1 : max_fds;
+}
+
+void posix_process_usage(struct env *env, struct env_process_usage *usage)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
+        usage->max_fds = limit.rlim_cur;
+    usage->open_fds = count_fds(env, usage->max_fds);
+    usage->resident_bytes = slack_anonymous_bytes();
+}
