@@ -191,7 +191,7 @@ static void join_named(const struct joining *j)
         join->instance_id != NULL ? classic_group_instance(g, join->instance_id) : NULL;
     if (instance != NULL && instance != m) {
         refuse(j, KAFKA_ERR_FENCED_INSTANCE_ID);
-    } else if (m != NULL) {
+    } else if (m != NULL && (join->instance_id == NULL || instance != NULL)) {
         rejoin(j, m);
     } else if (pending != NULL && join->instance_id == NULL) {
         classic_group_drop_pending(g, pending);

@@ -54,6 +54,14 @@ static inline bool kafka_string_equal(struct kafka_string a, struct kafka_string
     return a.size == b.size && (a.size <= 0 || memcmp(a.data, b.data, (size_t)a.size) == 0);
 }
 
+/* Orders strings by their bytes, like strcmp; null comes first. */
+static inline int kafka_string_compare(struct kafka_string a, struct kafka_string b)
+{
+    int32_t common = a.size < b.size ? a.size : b.size;
+    int order = common > 0 ? memcmp(a.data, b.data, (size_t)common) : 0;
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
 /* False for null. */
 static inline bool kafka_string_is(struct kafka_string s, const char *text)
 {

@@ -1,6 +1,6 @@
 #include "node/server/kafka/admin_call.h"
+#include "node/server/kafka/repeats.h"
 #include "proto/error.h"
-#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -25,6 +25,7 @@ struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
     memset(items, 0, count * sizeof(*items));
     for (size_t i = 0; i < count; i++) {
         items[i].call = call;
+        items[i].key = kafka_string_null();
         items[i].op.data = &items[i];
     }
     return call;
@@ -36,46 +37,32 @@ void admin_refuse(struct admin_item *item, int16_t error, const char *message)
     item->message = message;
 }
 
-void admin_item_set_topic(struct admin_item *item, struct kafka_string name)
+void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int16_t error_if_invalid)
 {
     const char *text = name.size <= TOPIC_NAME_MAX ? kafka_request_text(item->call->request, name) : NULL;
+    item->key = name;
     if (text == NULL || topic_name_check(text) != 0)
-        admin_refuse(item, KAFKA_ERR_INVALID_TOPIC_EXCEPTION, error_text(ERR_INVALID_TOPIC));
+        admin_refuse(item, error_if_invalid, error_text(ERR_INVALID_TOPIC));
     else
         item->name = text;
 }
 
-/* ---- the same topic twice ---- */
-
-static int by_name(const void *a, const void *b)
+static struct kafka_string item_key(const void *items, size_t index)
 {
-    const struct admin_item *const *x = a, *const *y = b;
-    return strcmp((*x)->name, (*y)->name);
-}
-
-static size_t collect_named(struct admin_call *call, struct admin_item **out)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < call->count; i++)
-        if (call->items[i].name != NULL)
-            out[count++] = &call->items[i];
-    return count;
+    return ((const struct admin_item *)items)[index].key;
 }
 
 void admin_refuse_duplicates(struct admin_call *call)
 {
-    static const char message[] = "the request names this topic more than once";
-    struct admin_item **sorted =
-        arena_alloc(&call->request->arena, call->count * sizeof(struct admin_item *));
-    if (sorted == NULL)
-        return; /* then the first one wins, and the others hear so from the cluster */
-    size_t count = collect_named(call, sorted);
-    qsort(sorted, count, sizeof(sorted[0]), by_name);
-    for (size_t i = 1; i < count; i++) {
-        if (strcmp(sorted[i - 1]->name, sorted[i]->name) != 0)
-            continue;
-        admin_refuse(sorted[i - 1], KAFKA_ERR_INVALID_REQUEST, message);
-        admin_refuse(sorted[i], KAFKA_ERR_INVALID_REQUEST, message);
+    const enum repeat *repeats = repeats_find(&call->request->arena, call->items, call->count, item_key);
+    for (size_t i = 0; i < call->count; i++) {
+        struct admin_item *item = &call->items[i];
+        if (repeats == NULL) {
+            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request lists too many topics");
+        } else if (repeats[i] != REPEAT_NONE) {
+            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request names this topic more than once");
+            item->is_repeat = repeats[i] == REPEAT_LATER;
+        }
     }
 }
 

@@ -10,6 +10,9 @@ struct admin_call;
 struct admin_item {
     struct cluster_op op;
     struct admin_call *call;
+    struct kafka_string
+        key;             /* identifies the topic within the request, even if its name is invalid; or null */
+    bool is_repeat;      /* an earlier item has the same key */
     const char *name;    /* of the topic; NULL: none. In the arena */
     int16_t error;       /* Kafka's; an item that has one already is not begun */
     const char *message; /* NULL: none */
@@ -33,9 +36,9 @@ struct admin_call {
 struct admin_call *admin_call_create(struct kafka_request *r, size_t count);
 /* `message` is static or in the arena. */
 void admin_refuse(struct admin_item *item, int16_t error, const char *message);
-/* A topic's name as the cluster takes it; refuses the item if it can't be one. */
-void admin_item_set_topic(struct admin_item *item, struct kafka_string name);
-/* Refuses all of the items that name the same topic: which of them is meant? */
+/* Sets the item's key and name. Rejects the item with `error_if_invalid` if no topic can have that name. */
+void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int16_t error_if_invalid);
+/* Rejects all items that share a key, because they may contradict each other, and sets their `is_repeat`. */
 void admin_refuse_duplicates(struct admin_call *call);
 /* Begins what has not been refused. `call` may be gone afterwards. */
 void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *item, size_t index),

@@ -39,7 +39,8 @@ static void set_resource(struct admin_call *call, size_t index, int8_t type, str
         admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, not_a_topic);
         return;
     }
-    admin_item_set_topic(item, name);
+    admin_item_set_topic(item, name,
+                         name.size > 0 ? KAFKA_ERR_INVALID_TOPIC_EXCEPTION : KAFKA_ERR_INVALID_REQUEST);
     if (item->error == KAFKA_ERR_NONE && kafka_topic_by_name(s, name) == NULL)
         admin_refuse(item, kafka_unknown_topic(s), "there is no such topic");
 }

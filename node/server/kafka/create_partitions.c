@@ -48,11 +48,14 @@ static void answer(struct admin_call *call)
         kafka_refuse_too_large(r);
         return;
     }
-    response.results.count = (int32_t)call->count;
     for (size_t i = 0; i < call->count; i++) {
-        response.results.items[i].name = m->topics.items[i].name;
-        response.results.items[i].error_code = call->items[i].error;
-        response.results.items[i].error_message = kafka_string_of(call->items[i].message);
+        if (call->items[i].is_repeat)
+            continue;
+        struct kafka_create_partitions_response_result *result =
+            &response.results.items[response.results.count++];
+        result->name = m->topics.items[i].name;
+        result->error_code = call->items[i].error;
+        result->error_message = kafka_string_of(call->items[i].message);
     }
     kafka_respond(r, &response);
 }
@@ -64,7 +67,7 @@ void kafka_create_partitions(struct kafka_request *r)
     if (call == NULL)
         return;
     for (size_t i = 0; i < call->count; i++) {
-        admin_item_set_topic(&call->items[i], m->topics.items[i].name);
+        admin_item_set_topic(&call->items[i], m->topics.items[i].name, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
         if (call->items[i].error == KAFKA_ERR_NONE)
             check(&call->items[i], &m->topics.items[i]);
     }

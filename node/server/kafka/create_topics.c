@@ -2,6 +2,7 @@
 #include "node/server/kafka/config_change.h"
 #include "node/server/kafka/config_view.h"
 #include "node/server/kafka/dispatch.h"
+#include "node/server/kafka/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -83,10 +84,31 @@ static bool fill_configs(struct kafka_request *r, const struct kafka_create_topi
     return true;
 }
 
+/* Applications create their topics at every start and ignore TOPIC_ALREADY_EXISTS. As in Kafka, that error
+ * therefore takes precedence over the rejection of any parameter. */
+static bool exists_with_other_parameters(const struct admin_item *item)
+{
+    switch (item->error) {
+    case KAFKA_ERR_INVALID_TOPIC_EXCEPTION: /* an internal topic */
+    case KAFKA_ERR_INVALID_PARTITIONS:
+    case KAFKA_ERR_INVALID_REPLICATION_FACTOR:
+    case KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT:
+    case KAFKA_ERR_INVALID_CONFIG:
+        return kafka_topic_by_name(item->call->request->server, item->key) != NULL;
+    default:
+        return false;
+    }
+}
+
 static bool fill(const struct admin_item *item, const struct kafka_create_topics_request_topic *asked,
                  struct kafka_create_topics_response_topic *t)
 {
     t->name = asked->name;
+    if (exists_with_other_parameters(item)) {
+        t->error_code = KAFKA_ERR_TOPIC_ALREADY_EXISTS;
+        t->error_message = kafka_string_of(error_text(ERR_TOPIC_EXISTS));
+        return true;
+    }
     if (!is_created(item)) {
         t->error_code = item->error;
         t->error_message = kafka_string_of(item->message);
@@ -105,9 +127,10 @@ static void answer(struct admin_call *call)
     struct kafka_create_topics_response response = kafka_create_topics_response_default;
     response.topics.items = KAFKA_NEW(&r->arena, create_topics_response_topic, call->count);
     bool fits = response.topics.items != NULL;
-    response.topics.count = (int32_t)call->count;
     for (size_t i = 0; i < call->count && fits; i++)
-        fits = fill(&call->items[i], &message_of(call)->topics.items[i], &response.topics.items[i]);
+        if (!call->items[i].is_repeat)
+            fits = fill(&call->items[i], &message_of(call)->topics.items[i],
+                        &response.topics.items[response.topics.count++]);
     if (fits)
         kafka_respond(r, &response);
     else
@@ -121,7 +144,7 @@ void kafka_create_topics(struct kafka_request *r)
     if (call == NULL)
         return;
     for (size_t i = 0; i < call->count; i++) {
-        admin_item_set_topic(&call->items[i], m->topics.items[i].name);
+        admin_item_set_topic(&call->items[i], m->topics.items[i].name, KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
         if (call->items[i].error == KAFKA_ERR_NONE)
             check_numbers(&call->items[i], &m->topics.items[i]);
     }

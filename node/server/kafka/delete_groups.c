@@ -1,7 +1,7 @@
-#include "node/base/hash.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
+#include "node/server/kafka/repeats.h"
 
 enum { GROUPS_MAX = 10000 };
 
@@ -9,7 +9,6 @@ struct delete_item {
     struct delete_call *call;
     struct kafka_delete_groups_response_result *answer;
     struct group_forget_req forget;
-    UT_hash_handle hh; /* by name, while they are begun */
 };
 
 struct delete_call {
@@ -44,24 +43,24 @@ static void begin(struct delete_item *item, struct kafka_string group_id)
         release(item->call);
 }
 
-/* A name that is repeated gets one answer: each deletion costs a record per offset of the group. */
-static void begin_each_once(struct delete_call *call, const struct kafka_delete_groups_request *m)
+static struct kafka_string group_id_at(const void *group_ids, size_t index)
 {
-    struct delete_item *begun = NULL, *item;
+    return ((const struct kafka_string *)group_ids)[index];
+}
+
+/* A repeated group id is deleted once: each deletion writes a record per offset of the group. */
+static void begin_each_once(struct delete_call *call, const struct kafka_delete_groups_request *m,
+                            const enum repeat *repeats)
+{
     for (int32_t i = 0; i < m->groups_names.count; i++) {
-        struct kafka_string name = m->groups_names.items[i];
-        const char *key = name.size > 0 ? name.data : "";
-        HASH_FIND(hh, begun, key, (unsigned)name.size, item);
-        if (item != NULL)
+        if (repeats[i] == REPEAT_LATER)
             continue;
-        item = &call->items[i];
+        struct delete_item *item = &call->items[i];
         item->call = call;
         item->answer = &call->response.results.items[call->response.results.count++];
-        HASH_ADD_KEYPTR(hh, begun, key, (unsigned)name.size, item);
         call->pending++;
-        begin(item, name);
+        begin(item, m->groups_names.items[i]);
     }
-    HASH_CLEAR(hh, begun);
 }
 
 void kafka_delete_groups(struct kafka_request *r)
@@ -77,10 +76,11 @@ void kafka_delete_groups(struct kafka_request *r)
     call->pending = 1; /* for this function */
     call->response = kafka_delete_groups_response_default;
     call->response.results.items = KAFKA_NEW(&r->arena, delete_groups_response_result, (size_t)count);
-    if (call->response.results.items == NULL) {
+    const enum repeat *repeats = repeats_find(&r->arena, m->groups_names.items, (size_t)count, group_id_at);
+    if (call->response.results.items == NULL || repeats == NULL) {
         kafka_refuse_too_large(r);
         return;
     }
-    begin_each_once(call, m);
+    begin_each_once(call, m, repeats);
     release(call);
 }

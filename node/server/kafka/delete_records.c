@@ -22,7 +22,7 @@ static int16_t check(const struct server *s, const struct topic_meta *topic,
     uint64_t group_id;
     *low_watermark = -1;
     if (topic != NULL && topic->internal)
-        return KAFKA_ERR_POLICY_VIOLATION;
+        return KAFKA_ERR_INVALID_TOPIC_EXCEPTION;
     int16_t error = kafka_find_leader(s, topic, asked->partition_index, -1, &partition, &group_id);
     if (error != KAFKA_ERR_NONE)
         return error;

@@ -5,26 +5,41 @@
 
 enum { FIRST_WITH_IDS = 6 };
 
-static void set_by_id(struct admin_item *item, struct kafka_uuid id)
+static void set_by_name(struct admin_item *item, struct kafka_string name)
 {
-    const struct topic_meta *topic = kafka_topic_by_id(item->call->request->server, id);
-    if (topic == NULL)
-        admin_refuse(item, kafka_unknown_topic_id(item->call->request->server),
-                     "this node knows no topic with this id");
+    admin_item_set_topic(item, name, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+}
+
+static void set_by_id(struct admin_item *item, const struct kafka_uuid *id)
+{
+    const struct topic_meta *topic = kafka_topic_by_id(item->call->request->server, *id);
+    if (topic != NULL) {
+        set_by_name(item, kafka_string_of(topic->name));
+        return;
+    }
+    item->key = (struct kafka_string){(const char *)id->bytes, sizeof(id->bytes)};
+    admin_refuse(item, kafka_unknown_topic_id(item->call->request->server),
+                 "this node knows no topic with this id");
+}
+
+static void set_by_name_or_id(struct admin_item *item, const struct kafka_delete_topics_request_topic *asked)
+{
+    bool has_name = !kafka_string_is_null(asked->name), has_id = !kafka_uuid_is_zero(asked->topic_id);
+    if (has_name == has_id)
+        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "give either the topic's name or its id");
+    else if (has_name)
+        set_by_name(item, asked->name);
     else
-        admin_item_set_topic(item, kafka_string_of(topic->name));
+        set_by_id(item, &asked->topic_id);
 }
 
 static void set_topics(struct admin_call *call, const struct kafka_delete_topics_request *m)
 {
     for (size_t i = 0; i < call->count; i++) {
-        struct admin_item *item = &call->items[i];
         if (call->request->header.api_version < FIRST_WITH_IDS)
-            admin_item_set_topic(item, m->topic_names.items[i]);
-        else if (kafka_string_is_null(m->topics.items[i].name))
-            set_by_id(item, m->topics.items[i].topic_id);
+            set_by_name(&call->items[i], m->topic_names.items[i]);
         else
-            admin_item_set_topic(item, m->topics.items[i].name);
+            set_by_name_or_id(&call->items[i], &m->topics.items[i]);
     }
 }
 
@@ -57,7 +72,7 @@ static void fill(const struct admin_call *call, size_t index, struct kafka_delet
     t->name = item->name != NULL ? kafka_string_of(item->name) : asked_name(call, index);
     memcpy(t->topic_id.bytes, item->op.topic_id, sizeof(t->topic_id.bytes));
     if (call->request->header.api_version >= FIRST_WITH_IDS &&
-        kafka_string_is_null(m->topics.items[index].name))
+        !kafka_uuid_is_zero(m->topics.items[index].topic_id))
         t->topic_id = m->topics.items[index].topic_id;
 }
 
@@ -70,9 +85,9 @@ static void answer(struct admin_call *call)
         kafka_refuse_too_large(r);
         return;
     }
-    response.responses.count = (int32_t)call->count;
     for (size_t i = 0; i < call->count; i++)
-        fill(call, i, &response.responses.items[i]);
+        if (!call->items[i].is_repeat)
+            fill(call, i, &response.responses.items[response.responses.count++]);
     kafka_respond(r, &response);
 }
 

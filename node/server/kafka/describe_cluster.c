@@ -49,7 +49,6 @@ void kafka_describe_cluster(struct kafka_request *r)
 {
     const struct kafka_describe_cluster_request *m = r->message;
     struct kafka_describe_cluster_response response = kafka_describe_cluster_response_default;
-    response.endpoint_type = m->endpoint_type;
     if (m->endpoint_type != ENDPOINT_BROKERS) {
         bool known = m->endpoint_type == ENDPOINT_CONTROLLERS;
         response.error_code =

@@ -79,7 +79,7 @@ static void describe_topic(struct description *d)
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
     if (topic == NULL) {
-        refuse(d, kafka_unknown_topic(d->request->server), "there is no such topic");
+        refuse(d, kafka_missing_topic(d->request, d->asked->resource_name), "there is no such topic");
         return;
     }
     if (!make_room(d, count))

@@ -21,17 +21,10 @@ struct description {
 
 /* ---- which topics ---- */
 
-static int compare(struct kafka_string a, struct kafka_string b)
-{
-    size_t size = (size_t)(a.size < b.size ? a.size : b.size);
-    int order = size > 0 ? memcmp(a.data, b.data, size) : 0;
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 static int by_name(const void *a, const void *b)
 {
     const struct kafka_string *x = a, *y = b;
-    return compare(*x, *y);
+    return kafka_string_compare(*x, *y);
 }
 
 static void add_name(void *data, const struct topic_meta *topic)
@@ -44,7 +37,7 @@ static void drop_repeats(struct description *d)
 {
     size_t kept = 0;
     for (size_t i = 0; i < d->name_count; i++)
-        if (kept == 0 || compare(d->names[kept - 1], d->names[i]) != 0)
+        if (kept == 0 || kafka_string_compare(d->names[kept - 1], d->names[i]) != 0)
             d->names[kept++] = d->names[i];
     d->name_count = kept;
 }
@@ -116,7 +109,8 @@ static void fill_topic(struct description *d, struct kafka_string name)
         t->error_code = kafka_missing_topic(r, name);
         return;
     }
-    bool goes_on = d->from != NULL && compare(d->from->topic_name, name) == 0 && d->from->partition_index > 0;
+    bool goes_on = d->from != NULL && kafka_string_compare(d->from->topic_name, name) == 0 &&
+                   d->from->partition_index > 0;
     t->name = kafka_string_of(topic->name);
     t->topic_id = kafka_topic_uuid(topic);
     t->is_internal = topic->internal;
@@ -126,7 +120,7 @@ static void fill_topic(struct description *d, struct kafka_string name)
 static void fill_topics(struct description *d)
 {
     for (size_t i = 0; i < d->name_count && !d->full && d->response.next_cursor == NULL; i++) {
-        if (d->from != NULL && compare(d->names[i], d->from->topic_name) < 0)
+        if (d->from != NULL && kafka_string_compare(d->names[i], d->from->topic_name) < 0)
             continue;
         if (d->room > 0)
             fill_topic(d, d->names[i]);
@@ -146,7 +140,7 @@ void kafka_describe_topic_partitions(struct kafka_request *r)
         .request = r, .response = kafka_describe_topic_partitions_response_default, .from = m->cursor};
     d.room = m->response_partition_limit < PARTITIONS_MAX ? m->response_partition_limit : PARTITIONS_MAX;
     if (d.room < 1)
-        d.room = 1; /* the cursor must advance */
+        d.room = 1; /* every response makes progress */
     d.full = !collect_names(&d, m);
     if (!d.full) {
         d.response.topics.items =

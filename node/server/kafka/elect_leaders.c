@@ -9,6 +9,7 @@
 
 enum {
     ELECT_PREFERRED = 0,
+    ELECT_UNCLEAN = 1,
     LOOK_AGAIN_MS = 100,
     DEFAULT_TIMEOUT_MS = 30000,
     MAX_TIMEOUT_MS = 10 * 60 * 1000,
@@ -59,9 +60,11 @@ static void begin_partition(struct election *e, struct kafka_string topic,
     const struct server *s = e->request->server;
     const struct kafka_elect_leaders_request *m = e->request->message;
     const struct partition_meta *meta = find(s, topic, p->partition_id);
-    if (meta == NULL)
+    if (m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN)
+        set(p, KAFKA_ERR_INVALID_REQUEST, "unknown election type");
+    else if (meta == NULL)
         set(p, kafka_unknown_topic(s), "there is no such partition");
-    else if (m->election_type != ELECT_PREFERRED)
+    else if (m->election_type == ELECT_UNCLEAN)
         judge_unclean(s, meta, p);
     else if (is_preferred(s, meta))
         set(p, KAFKA_ERR_ELECTION_NOT_NEEDED, "the preferred replica leads already");

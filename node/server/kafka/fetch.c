@@ -204,6 +204,8 @@ static size_t min_size(size_t a, size_t b)
     return a < b ? a : b;
 }
 
+enum { SESSION_EPOCH_INITIAL = 0, SESSION_EPOCH_FINAL = -1 }; /* KIP-227 */
+
 static void refuse_session(struct kafka_request *r)
 {
     struct kafka_fetch_response response = kafka_fetch_response_default;
@@ -226,7 +228,9 @@ void kafka_fetch(struct kafka_request *r)
 {
     const struct kafka_fetch_request *m = r->message;
     unsigned count = count_items(m);
-    if (m->session_id != 0) {
+    /* These two epochs close the session and request everything, which works without knowing the session. */
+    bool is_full_fetch = m->session_epoch == SESSION_EPOCH_INITIAL || m->session_epoch == SESSION_EPOCH_FINAL;
+    if (m->session_id != 0 && !is_full_fetch) {
         refuse_session(r);
         return;
     }

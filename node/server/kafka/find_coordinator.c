@@ -5,6 +5,7 @@
 
 enum {
     KEY_GROUP = 0,
+    KEY_TRANSACTION = 1,
     OLDEST_WITH_BATCH = 4,
     AWAIT_MAX = 100, /* groups: for more, an election is not waited out */
 };
@@ -16,10 +17,15 @@ static void find(struct kafka_request *r, struct kafka_string key, int8_t key_ty
     const char *group = kafka_request_text(r, key);
     c->key = key;
     c->node_id = c->port = -1;
-    if (key_type != KEY_GROUP) {
+    if (key_type == KEY_TRANSACTION) {
         /* The one error at which every client gives up; at others librdkafka asks again for ever. */
         c->error_code = KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         c->error_message = kafka_string_of("transactions are not supported");
+        return;
+    }
+    if (key_type != KEY_GROUP) {
+        c->error_code = KAFKA_ERR_INVALID_REQUEST;
+        c->error_message = kafka_string_of("unknown key type");
         return;
     }
     if (group == NULL) {

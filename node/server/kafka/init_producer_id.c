@@ -29,7 +29,10 @@ void kafka_init_producer_id(struct kafka_request *r)
 {
     const struct kafka_init_producer_id_request *m = r->message;
     if (!kafka_string_is_null(m->transactional_id)) {
-        answer(r, KAFKA_ERR_INVALID_REQUEST, -1, -1);
+        /* Transactions are not supported; FindCoordinator returns the same error. */
+        bool is_valid = m->transactional_id.size > 0;
+        answer(r, is_valid ? KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_ERR_INVALID_REQUEST, -1,
+               -1);
         return;
     }
     struct init_call *call = kafka_request_state(r, sizeof(*call));

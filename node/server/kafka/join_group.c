@@ -51,6 +51,8 @@ static void turn_away(struct kafka_request *r, int16_t error)
     struct kafka_join_group_response response = kafka_join_group_response_default;
     response.error_code = error;
     response.member_id = m->member_id;
+    if (r->header.api_version >= OLDEST_WITH_NULL_PROTOCOL)
+        response.protocol_name = kafka_string_null();
     kafka_respond(r, &response);
 }
 
@@ -88,6 +90,13 @@ static const char *host_of(struct kafka_request *r)
     return host;
 }
 
+/* The client id is only a label, so a zero byte ends it instead of failing the request. */
+static const char *client_id_of(struct kafka_request *r)
+{
+    struct kafka_string id = r->header.client_id;
+    return kafka_string_is_empty(id) ? "" : arena_strndup(&r->arena, id.data, (size_t)id.size);
+}
+
 static bool take(struct kafka_request *r, const struct kafka_join_group_request *m, struct classic_join *join)
 {
     struct kafka_member_texts texts;
@@ -95,7 +104,7 @@ static bool take(struct kafka_request *r, const struct kafka_join_group_request 
         return false;
     join->member_id = texts.member_id;
     join->instance_id = texts.instance_id;
-    join->client_id = kafka_request_text(r, r->header.client_id);
+    join->client_id = client_id_of(r);
     join->client_host = host_of(r);
     join->protocol_type = kafka_request_text(r, m->protocol_type);
     join->session_timeout_ms = m->session_timeout_ms;

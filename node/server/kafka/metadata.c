@@ -9,6 +9,7 @@
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/leader_wait.h"
 #include "node/server/kafka/lookup.h"
+#include "node/server/kafka/repeats.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -36,8 +37,7 @@ struct metadata_call {
     struct creation *creations; /* in the arena */
     unsigned creation_count;
     unsigned pending;
-    size_t room; /* for so many partitions */
-    bool full;   /* that, or the arena's bound, is reached */
+    bool full; /* the arena's limit is reached */
 };
 
 /* ---- nodes ---- */
@@ -99,14 +99,12 @@ static void fill_topic(struct metadata_call *call, const struct topic_meta *topi
     t->name = kafka_string_of(topic->name);
     t->topic_id = kafka_topic_uuid(topic);
     t->is_internal = topic->internal;
-    if (topic->partition_count <= call->room)
-        t->partitions.items =
-            KAFKA_NEW(&call->request->arena, metadata_response_partition, topic->partition_count);
+    t->partitions.items =
+        KAFKA_NEW(&call->request->arena, metadata_response_partition, topic->partition_count);
     if (t->partitions.items == NULL) {
         call->full = true;
         return;
     }
-    call->room -= topic->partition_count;
     t->partitions.count = (int32_t)topic->partition_count;
     for (uint32_t i = 0; i < topic->partition_count && !call->full; i++)
         call->full = !fill_partition(call, &topic->partitions[i], &t->partitions.items[i]);
@@ -172,6 +170,15 @@ static bool wants_all(const struct kafka_request *r, const struct kafka_metadata
     return r->header.api_version == 0 ? m->topics.count <= 0 : m->topics.count < 0;
 }
 
+static struct kafka_string id_or_name(const void *topics, size_t index)
+{
+    const struct kafka_metadata_request_topic *asked =
+        (const struct kafka_metadata_request_topic *)topics + index;
+    if (kafka_uuid_is_zero(asked->topic_id))
+        return asked->name;
+    return (struct kafka_string){(const char *)asked->topic_id.bytes, sizeof(asked->topic_id.bytes)};
+}
+
 static void fill_topics(struct metadata_call *call, struct kafka_metadata_response *response)
 {
     struct kafka_request *r = call->request;
@@ -188,9 +195,11 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
         metadata_each_topic(tables, add_topic, &t);
         return;
     }
-    response->topics.count = m->topics.count;
-    for (int32_t i = 0; i < m->topics.count && !call->full; i++)
-        answer_topic(call, &m->topics.items[i], &response->topics.items[i]);
+    const enum repeat *repeats = repeats_find(&r->arena, m->topics.items, count, id_or_name);
+    call->full = repeats == NULL;
+    for (size_t i = 0; i < count && !call->full; i++)
+        if (repeats[i] != REPEAT_LATER)
+            answer_topic(call, &m->topics.items[i], &response->topics.items[response->topics.count++]);
 }
 
 /* ---- what is on its way: leaders that are just changing, topics that are new ---- */
@@ -242,7 +251,6 @@ static void answer(struct kafka_request *r)
 {
     struct metadata_call *call = r->state;
     struct kafka_metadata_response response = kafka_metadata_response_default;
-    call->room = server_partitions_told(r->server);
     if (fill_brokers(call, &response))
         fill_topics(call, &response);
     else
@@ -299,7 +307,8 @@ static void collect_missing(struct metadata_call *call)
     if (most <= 0 || !may_ask(r))
         return;
     call->creations = arena_alloc(&r->arena, (size_t)most * sizeof(*call->creations));
-    for (int32_t i = 0; i < most && call->creations != NULL; i++) {
+    for (int32_t i = 0; call->creations != NULL && i < m->topics.count && call->creation_count < CREATE_MAX;
+         i++) {
         const char *name = missing_name(r, &m->topics.items[i]);
         if (name != NULL)
             call->creations[call->creation_count++] =

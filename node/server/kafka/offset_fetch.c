@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { OLDEST_WITH_GROUPS = 8, OLDEST_WITH_ERROR = 2, GROUPS_MAX = 1000 };
+enum { OLDEST_WITH_GROUPS = 8, OLDEST_WITH_ERROR = 2 };
 
 struct fetch_group {
     struct offsets_call *call;
@@ -89,7 +89,7 @@ static bool answer_asked(struct fetch_group *g, struct partition *coordinator)
 
 static bool grow(struct fetch_group *g)
 {
-    size_t capacity = g->capacity == 0 ? 64 : g->capacity * 2;
+    size_t capacity = g->capacity == 0 ? 4 : g->capacity * 2;
     struct offset_commit *found = arena_alloc(&g->call->request->arena, capacity * sizeof(*found));
     if (found == NULL)
         return false;
@@ -258,10 +258,6 @@ void kafka_offset_fetch(struct kafka_request *r)
     const struct kafka_offset_fetch_request *m = r->message;
     bool single = r->header.api_version < OLDEST_WITH_GROUPS;
     int32_t count = single ? 1 : m->groups.count;
-    if (count > GROUPS_MAX) {
-        kafka_refuse(r, "too many groups in one request");
-        return;
-    }
     struct offsets_call *call =
         kafka_request_state(r, sizeof(*call) + (size_t)count * sizeof(call->groups[0]));
     call->request = r;

@@ -79,7 +79,8 @@ static void deleted_records_stay_deleted(void **state)
     assert_int_equal(delete_records(n, 2, name, 0, 3 * RECORDS + 1).error, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(delete_records(n, 2, name, 0, -2).error, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(delete_records(n, 2, name, 4, 0).error, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
-    assert_int_equal(delete_records(n, 2, "__consumer_offsets", 0, 0).error, KAFKA_ERR_POLICY_VIOLATION);
+    assert_int_equal(delete_records(n, 2, "__consumer_offsets", 0, 0).error,
+                     KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
 
     kafka_node_restart(n);
     kafka_node_produce(n, name, RECORDS);

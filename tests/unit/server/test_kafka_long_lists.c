@@ -32,11 +32,10 @@ static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
     return least;
 }
 
-/* All there is may be asked for, but not again and again in one request. */
 static void one_request_gets_no_topic_again_and_again(void **state)
 {
     struct kafka_node *n = *state;
-    enum { TIMES = 50, ALLOWED = 20 };
+    enum { TIMES = 50 };
     static struct kafka_metadata_request_topic topics[TIMES];
     struct kafka_metadata_request request = kafka_metadata_request_default;
     struct kafka_metadata_response response;
@@ -44,16 +43,11 @@ static void one_request_gets_no_topic_again_and_again(void **state)
     kafka_client_create_topic(&n->client, "repeated", MANY, 1);
     for (int i = 0; i < TIMES; i++)
         topics[i].name = kafka_string_of("repeated");
-    SET_ITEMS(request.topics, topics, ALLOWED);
+    SET_ITEMS(request.topics, topics, TIMES);
     kafka_client_call(&n->client, KAFKA_API_METADATA, newest_version(KAFKA_API_METADATA), &request,
                       &response);
-    assert_int_equal(response.topics.items[ALLOWED - 1].partitions.count, MANY);
-    struct kafka_client greedy;
-    kafka_client_open(&greedy, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
-    SET_ITEMS(request.topics, topics, TIMES);
-    kafka_client_send(&greedy, KAFKA_API_METADATA, newest_version(KAFKA_API_METADATA), &request);
-    kafka_client_wait_end(&greedy);
-    kafka_client_close(&greedy);
+    assert_int_equal(response.topics.count, 1);
+    assert_int_equal(response.topics.items[0].partitions.count, MANY);
     assert_int_equal(kafka_client_delete_topic(&n->client, "repeated"), 0);
 }
 

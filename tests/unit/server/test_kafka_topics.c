@@ -94,7 +94,7 @@ static void a_topic_named_twice_is_not_created(void **state)
     kafka_client_call(&n->client, KAFKA_API_CREATE_TOPICS, 5, &request, &response);
     assert_int_equal(response.topics.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
     assert_int_equal(response.topics.items[1].error_code, 0);
-    assert_int_equal(response.topics.items[2].error_code, KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(response.topics.count, 2); /* librdkafka rejects a response that repeats a name */
     assert_int_equal(kafka_client_delete_topic(&n->client, "once"), 0);
 }
 
@@ -146,6 +146,44 @@ static void topics_grow(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "growing"), 0);
 }
 
+static void test_create_existing_topic_with_invalid_parameters_reports_exists(void **state)
+{
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "orders", 1, 1);
+    assert_int_equal(create(n, "orders", 0), KAFKA_ERR_TOPIC_ALREADY_EXISTS);
+    assert_int_equal(create(n, "__consumer_offsets", 1), KAFKA_ERR_TOPIC_ALREADY_EXISTS);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
+}
+
+static void test_delete_topic_with_name_and_id_is_rejected(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_delete_topics_request_topic topic = {.name = kafka_string_of("orders"), .topic_id = {{1}}};
+    struct kafka_delete_topics_request request = kafka_delete_topics_request_default;
+    struct kafka_delete_topics_response response;
+
+    kafka_client_create_topic(&n->client, "orders", 1, 1);
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&n->client, KAFKA_API_DELETE_TOPICS, 6, &request, &response);
+    assert_int_equal(response.responses.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
+}
+
+static void test_metadata_missing_topic_late_in_a_long_list_is_created(void **state)
+{
+    enum { COUNT = 200 };
+    struct kafka_node *n = *state;
+    static struct kafka_metadata_request_topic topics[COUNT];
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    struct kafka_metadata_response response;
+
+    for (size_t i = 0; i < COUNT; i++)
+        topics[i].name = kafka_string_of(i < COUNT - 1 ? "__consumer_offsets" : "late");
+    SET_ITEMS(request.topics, topics, COUNT);
+    kafka_client_call(&n->client, KAFKA_API_METADATA, 12, &request, &response);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "late"), 0);
+}
+
 static void a_name_does_not_end_at_a_zero_byte(void **state)
 {
     struct kafka_node *n = *state;
@@ -168,6 +206,9 @@ int main(void)
         cmocka_unit_test(a_topic_named_twice_is_not_created),
         cmocka_unit_test(topics_are_deleted_by_id),
         cmocka_unit_test(topics_grow),
+        cmocka_unit_test(test_create_existing_topic_with_invalid_parameters_reports_exists),
+        cmocka_unit_test(test_delete_topic_with_name_and_id_is_rejected),
+        cmocka_unit_test(test_metadata_missing_topic_late_in_a_long_list_is_created),
         cmocka_unit_test(a_name_does_not_end_at_a_zero_byte),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
