@@ -1,5 +1,4 @@
 #include "proto/batch.h"
-#include "proto/batch_internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/record.h"
@@ -129,34 +128,7 @@ static const char *batch_check_header(const struct batch_header *header)
         return "no records";
     if (header->last_offset_delta != header->record_count - 1)
         return "record count and last offset delta disagree";
-    if (header->max_timestamp_ms < header->base_timestamp_ms && !batch_is_log_append_time(header))
-        return "max timestamp is before base timestamp";
     return NULL;
-}
-
-static bool record_headers_ok(struct record_fields *f)
-{
-    struct record_header h;
-
-    for (size_t i = 0; i < f->header_count; i++)
-        if (!record_header_read(&f->headers, &h))
-            return false;
-    return reader_left(&f->headers) == 0;
-}
-
-static const char *batch_check_records(const unsigned char *data, const struct batch_header *header)
-{
-    struct record_fields f;
-    struct reader r;
-
-    reader_init(&r, data + BATCH_HEADER_SIZE, header->size - BATCH_HEADER_SIZE);
-    for (int32_t i = 0; i < header->record_count; i++) {
-        if (!record_read(&r, &f) || (f.header_count > 0 && !record_headers_ok(&f)))
-            return "malformed record";
-        if (f.offset_delta != i)
-            return "offset deltas do not count up from 0";
-    }
-    return reader_left(&r) == 0 ? NULL : "bytes after the last record";
 }
 
 int batch_validate(const void *data, size_t size, struct batch_header *header, char *reason,
@@ -169,12 +141,58 @@ int batch_validate(const void *data, size_t size, struct batch_header *header, c
         rc = ERR_INVALID_ARGUMENT;
         problem = batch_check_header(header);
     }
-    if (problem == NULL && batch_codec_of(header) == BATCH_NONE)
-        problem = batch_check_records(data, header);
     if (problem == NULL)
         return 0;
     snprintf(reason, reason_size, "%s", problem);
     return rc;
+}
+
+static bool record_headers_ok(struct record_fields *f)
+{
+    struct record_header h;
+
+    for (size_t i = 0; i < f->header_count; i++)
+        if (!record_header_read(&f->headers, &h))
+            return false;
+    return reader_left(&f->headers) == 0;
+}
+
+/* Reads the record at position `index`. Returns NULL, or a description of the problem. */
+static inline const char *record_check(struct reader *r, int32_t index, struct record_fields *f)
+{
+    if (!record_read(r, f))
+        return "is missing or malformed";
+    if (f->header_count > 0 && !record_headers_ok(f))
+        return "has malformed headers";
+    return f->offset_delta == index ? NULL : "has a wrong offset delta: deltas must count up from 0";
+}
+
+int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
+                           struct batch_timestamps *timestamps, char *reason, size_t reason_size)
+{
+    struct batch_timestamps range = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
+    struct record_fields f;
+    struct reader r;
+
+    reader_init(&r, records, size);
+    for (int32_t i = 0; i < header->record_count; i++) {
+        const char *problem = record_check(&r, i, &f);
+        if (problem != NULL) {
+            snprintf(reason, reason_size, "record %d of %d %s", i, header->record_count, problem);
+            return ERR_INVALID_ARGUMENT;
+        }
+        int64_t timestamp_ms = record_create_time(header, &f);
+        if (timestamp_ms == BATCH_NO_TIMESTAMP)
+            continue;
+        range.min_ms = timestamp_ms < range.min_ms ? timestamp_ms : range.min_ms;
+        range.max_ms = timestamp_ms > range.max_ms ? timestamp_ms : range.max_ms;
+    }
+    if (reader_left(&r) != 0) {
+        snprintf(reason, reason_size, "%zu bytes follow the last record", reader_left(&r));
+        return ERR_INVALID_ARGUMENT;
+    }
+    *timestamps = range;
+    return 0;
 }
 
 /* ---- control batches ---- */

@@ -8,7 +8,8 @@
  *       12    4 partitionLeaderEpoch  the Raft term; stamped by the leader; not covered by the CRC
  *       16    1 magic                 2
  *       17    4 crc                   CRC-32C of everything from offset 21 on
- *       21    2 attributes            bits 0-2 codec, 3 log-append time, 4 transactional, 5 control
+ *       21    2 attributes            bits 0-2 codec, 3 log-append time, 4 transactional, 5 control,
+ *                                     6 delete horizon
  *       23    4 lastOffsetDelta       records - 1; -1 in our control batches, which take no offset
  *       27    8 baseTimestamp         ms since the epoch
  *       35    8 maxTimestamp
@@ -47,6 +48,9 @@ enum {
     BATCH_LENGTH_OFFSET = 12,     /* size of baseOffset and batchLength: batchLength counts what follows */
     BATCH_CONTROL_BODY_SIZE = 28, /* of a control batch, before its payload */
     BATCH_COMMAND_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
+    /* The limit for a stored batch, and for its records after decompression. */
+    BATCH_MAX_SIZE = 64 * 1024 * 1024,
+    BATCH_NO_TIMESTAMP = -1,
 };
 
 enum batch_codec { BATCH_NONE = 0, BATCH_GZIP = 1, BATCH_SNAPPY = 2, BATCH_LZ4 = 3, BATCH_ZSTD = 4 };
@@ -111,14 +115,29 @@ static inline bool sequence_is_before(int32_t a, int32_t b)
 /* Whether `data` (whole batch, header->size bytes) matches its CRC. */
 bool batch_crc_ok(const void *data, const struct batch_header *header);
 
-/* Full check of a batch that a client sent: header, exact size, CRC, codec known, count = lastOffsetDelta + 1
- * >= 1, not control, max timestamp >= base; when uncompressed also that each record parses and that deltas
- * count up from 0. What is compressed stays so: its records are checked by who reads them. Returns 0;
- * ERR_CORRUPT when the bytes are not those of a batch or not those that were sent; ERR_INVALID_ARGUMENT when
- * they are, but may not be produced. An error comes with a reason of at most `reason_size` bytes, terminator
- * included; `header` is filled unless ERR_CORRUPT. */
+/* Validates everything but the records of a batch that a client sent: exact size, CRC, a known codec, not a
+ * control batch, and count = lastOffsetDelta + 1 >= 1. Returns 0; ERR_CORRUPT if the bytes are not a batch or
+ * were changed in transit; ERR_INVALID_ARGUMENT if the batch is intact but may not be produced. On an error,
+ * `reason` receives at most `reason_size` bytes, terminator included. Fills `header` unless ERR_CORRUPT. */
 int batch_validate(const void *data, size_t size, struct batch_header *header, char *reason,
                    size_t reason_size);
+
+/* The range of the record timestamps of a batch. Records with BATCH_NO_TIMESTAMP are left out; if there are
+ * no others, min_ms > max_ms. */
+struct batch_timestamps {
+    int64_t min_ms;
+    int64_t max_ms;
+};
+
+/* Validates the uncompressed records of a batch in one pass: each record and each of its headers parses, the
+ * offset deltas count up from 0, and exactly header->record_count records fill the `size` bytes. Derives
+ * `timestamps` from the records. Returns 0, or ERR_INVALID_ARGUMENT with a `reason` as above. */
+int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
+                           struct batch_timestamps *timestamps, char *reason, size_t reason_size);
+
+/* Writes `header` in front of the records at data + BATCH_HEADER_SIZE, and computes the CRC. Ignores the
+ * `magic` and `crc` fields of `header`. */
+void batch_seal(void *data, const struct batch_header *header);
 
 /* In-place patches. The first touches nothing that the CRC covers; the second sets the log-append-time bit
  * and recomputes the CRC. */

@@ -1,5 +1,4 @@
 #include "proto/batch.h"
-#include "proto/batch_internal.h"
 #include "proto/codec.h"
 #include "proto/error.h"
 #include "proto/record.h"

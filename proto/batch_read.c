@@ -28,7 +28,7 @@ int batch_reader_reset(struct batch_reader *r, const void *data, size_t size, si
         return ERR_CORRUPT;
     if (!batch_is_control(&header) && batch_codec_of(&header) != BATCH_NONE) {
         int rc = codec_decompress(batch_codec_of(&header), records, size - BATCH_HEADER_SIZE,
-                                  max_uncompressed, &r->uncompressed);
+                                  max_uncompressed, &r->uncompressed, NULL);
         if (rc != 0)
             return rc;
         reader_init(&r->at, r->uncompressed.data, r->uncompressed.size);
@@ -98,10 +98,8 @@ int batch_reader_next(struct batch_reader *r, struct record *record)
 
     r->index++;
     record->offset = (int64_t)((uint64_t)r->header.base_offset + (uint64_t)f.offset_delta);
-    record->timestamp_ms =
-        batch_is_log_append_time(&r->header)
-            ? r->header.max_timestamp_ms
-            : (int64_t)((uint64_t)r->header.base_timestamp_ms + (uint64_t)f.timestamp_delta);
+    record->timestamp_ms = batch_is_log_append_time(&r->header) ? r->header.max_timestamp_ms
+                                                                : record_create_time(&r->header, &f);
     record->key = f.key;
     record->key_size = f.key_size;
     record->value = f.value;

@@ -60,22 +60,32 @@ int codec_compress(struct codec_encoder *e, enum batch_codec codec, int level, c
     }
 }
 
-int codec_decompress(enum batch_codec codec, const void *data, size_t size, size_t max_size,
-                     struct bytes *out)
+static int decompress(enum batch_codec codec, const void *data, size_t size, struct codec_output *o)
 {
     switch (codec) {
     case BATCH_GZIP:
-        return gzip_decompress(data, size, max_size, out);
+        return gzip_decompress(data, size, o);
     case BATCH_SNAPPY:
-        return snappy_frame_decompress(data, size, max_size, out);
+        return snappy_frame_decompress(data, size, o);
     case BATCH_LZ4:
-        return lz4_frame_decompress(data, size, max_size, out);
+        return lz4_frame_decompress(data, size, o);
     case BATCH_ZSTD:
-        return zstd_frame_decompress(data, size, max_size, out);
+        return zstd_frame_decompress(data, size, o);
     case BATCH_NONE:
     default:
         return ERR_UNSUPPORTED;
     }
+}
+
+int codec_decompress(enum batch_codec codec, const void *data, size_t size, size_t max_size,
+                     struct bytes *out, bool *portable)
+{
+    struct codec_output o = {.out = out, .left = max_size, .portable = true};
+    int rc = decompress(codec, data, size, &o);
+
+    if (portable != NULL)
+        *portable = o.portable;
+    return rc;
 }
 
 size_t codec_output_room(struct codec_output *o, size_t input_size, unsigned char **at)

@@ -20,8 +20,12 @@ int codec_compress(struct codec_encoder *e, enum batch_codec codec, int level, c
 
 /* Appends `data` decompressed to `out`, at most `max_size` bytes; not for BATCH_NONE. Memory grows with what
  * was really decompressed, not with what the data claims. Returns 0, ERR_TOO_LARGE, ERR_CORRUPT,
- * ERR_OUT_OF_MEMORY, or ERR_UNSUPPORTED for an unknown codec; after an error `out` may hold a part. */
+ * ERR_OUT_OF_MEMORY, or ERR_UNSUPPORTED for an unknown codec; after an error `out` may hold a part.
+ *
+ * The formats allow more than Kafka clients can read, such as several frames in a row or LZ4 blocks that
+ * depend on each other. On success, `*portable` (unless NULL) is set to whether `data` avoids all such
+ * features. The output of codec_compress does. */
 int codec_decompress(enum batch_codec codec, const void *data, size_t size, size_t max_size,
-                     struct bytes *out);
+                     struct bytes *out, bool *portable);
 
 #endif

@@ -68,8 +68,12 @@ static int gzip_step(z_stream *stream, struct codec_output *o)
         return ERR_TOO_LARGE;
     if (!full)
         codec_output_advance(o, room - stream->avail_out);
-    if (rc == Z_STREAM_END)
-        return stream->avail_in == 0 ? 1 : inflateReset(stream) == Z_OK ? 0 : ERR_UNKNOWN;
+    if (rc == Z_STREAM_END && stream->avail_in == 0)
+        return 1;
+    if (rc == Z_STREAM_END) {
+        o->portable = false; /* librdkafka stops after the first member */
+        return inflateReset(stream) == Z_OK ? 0 : ERR_UNKNOWN;
+    }
     if (rc == Z_MEM_ERROR)
         return ERR_OUT_OF_MEMORY;
     if (rc != Z_OK || (stream->avail_in == 0 && stream->avail_out > 0))
@@ -77,9 +81,8 @@ static int gzip_step(z_stream *stream, struct codec_output *o)
     return 0;
 }
 
-int gzip_decompress(const void *data, size_t size, size_t max_size, struct bytes *out)
+int gzip_decompress(const void *data, size_t size, struct codec_output *o)
 {
-    struct codec_output o = {out, max_size};
     z_stream stream = {0};
     int rc;
 
@@ -90,7 +93,7 @@ int gzip_decompress(const void *data, size_t size, size_t max_size, struct bytes
     stream.next_in = (const Bytef *)data;
     stream.avail_in = (uInt)size;
     do {
-        rc = gzip_step(&stream, &o);
+        rc = gzip_step(&stream, o);
     } while (rc == 0);
     inflateEnd(&stream);
     return rc > 0 ? 0 : rc;

@@ -43,9 +43,42 @@ static int lz4_step(LZ4F_dctx *context, struct reader *r, struct codec_output *o
     return used == 0 && written == 0 ? ERR_CORRUPT : 0;
 }
 
-int lz4_frame_decompress(const void *data, size_t size, size_t max_size, struct bytes *out)
+/* Returns true for exactly one frame of independent, non-empty blocks without a dictionary id: the Java
+ * client reads nothing else. Layout: lz4_Frame_format.md in the LZ4 sources. */
+static bool lz4_is_portable(const void *data, size_t size)
 {
-    struct codec_output o = {out, max_size};
+    enum {
+        MAGIC = 0x184D2204,
+        FLAG_DICTIONARY = 0x01,
+        FLAG_CONTENT_CHECKSUM = 0x04,
+        FLAG_CONTENT_SIZE = 0x08,
+        FLAG_BLOCK_CHECKSUM = 0x10,
+        FLAG_INDEPENDENT = 0x20,
+        BLOCK_SIZE_MASK = 0x7fffffff,
+        CHECKSUM_SIZE = 4,
+    };
+    struct reader r;
+
+    reader_init(&r, data, size);
+    uint32_t magic = __builtin_bswap32(reader_u32(&r));
+    uint8_t flags = reader_u8(&r);
+    if (magic != MAGIC || !(flags & FLAG_INDEPENDENT) || (flags & FLAG_DICTIONARY))
+        return false;
+    reader_u8(&r); /* maximum block size */
+    if (flags & FLAG_CONTENT_SIZE)
+        reader_u64(&r);
+    reader_u8(&r); /* header checksum */
+    for (;;) {
+        size_t block_size = __builtin_bswap32(reader_u32(&r)) & BLOCK_SIZE_MASK;
+        if (block_size == 0)
+            break;
+        reader_bytes(&r, block_size + (flags & FLAG_BLOCK_CHECKSUM ? CHECKSUM_SIZE : 0));
+    }
+    return !r.failed && reader_left(&r) == (flags & FLAG_CONTENT_CHECKSUM ? CHECKSUM_SIZE : 0);
+}
+
+int lz4_frame_decompress(const void *data, size_t size, struct codec_output *o)
+{
     struct reader r;
     LZ4F_dctx *context;
     int rc;
@@ -54,8 +87,9 @@ int lz4_frame_decompress(const void *data, size_t size, size_t max_size, struct 
         return ERR_OUT_OF_MEMORY;
     reader_init(&r, data, size);
     do {
-        rc = lz4_step(context, &r, &o);
+        rc = lz4_step(context, &r, o);
     } while (rc == 0);
     LZ4F_freeDecompressionContext(context);
+    o->portable = lz4_is_portable(data, size);
     return rc > 0 ? 0 : rc;
 }

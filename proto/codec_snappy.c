@@ -53,21 +53,24 @@ static int snappy_block_decompress(const void *data, size_t size, struct codec_o
     return 0;
 }
 
-int snappy_frame_decompress(const void *data, size_t size, size_t max_size, struct bytes *out)
+int snappy_frame_decompress(const void *data, size_t size, struct codec_output *o)
 {
-    struct codec_output o = {out, max_size};
     struct reader r;
 
     if (size < XERIAL_HEADER_SIZE || memcmp(data, xerial_magic, sizeof(xerial_magic)) != 0)
-        return snappy_block_decompress(data, size, &o);
+        return snappy_block_decompress(data, size, o);
     reader_init(&r, data, size);
-    reader_bytes(&r, XERIAL_HEADER_SIZE);
+    reader_bytes(&r, sizeof(xerial_magic));
+    uint32_t version = reader_u32(&r);
+    uint32_t oldest_version = reader_u32(&r);
+    /* kafka-python takes a header with other versions for a bare block. */
+    o->portable = version == XERIAL_VERSION && oldest_version == XERIAL_VERSION;
     while (reader_left(&r) > 0) {
         uint32_t block_size = reader_u32(&r);
         const unsigned char *block = reader_bytes(&r, block_size);
         if (r.failed)
             return ERR_CORRUPT;
-        int rc = snappy_block_decompress(block, block_size, &o);
+        int rc = snappy_block_decompress(block, block_size, o);
         if (rc != 0)
             return rc;
     }

@@ -1,6 +1,18 @@
 #include "proto/codec_internal.h"
 #include "proto/error.h"
 
+enum {
+    /* Higher levels use windows of up to 128 MiB, and tables of several times that size. They get the window
+     * of this level instead, 8 MiB, which RFC 8878 asks every decoder to support. */
+    ZSTD_LAST_NORMAL_LEVEL = 19,
+    ZSTD_NORMAL_WINDOW_LOG = 23,
+    /* libzstd's streaming decoder, which the Java client uses, rejects larger windows. */
+    ZSTD_PORTABLE_WINDOW_LOG = 27,
+    /* For a frame without a content size, librdkafka triples its buffer until the records fit, and gives up
+     * beyond 100 MB (receive.message.max.bytes). */
+    ZSTD_PORTABLE_UNSIZED_BYTES = 32 * 1000 * 1000,
+};
+
 int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t size, struct bytes *out)
 {
     if (*context == NULL)
@@ -11,8 +23,11 @@ int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t
         level = ZSTD_maxCLevel();
     size_t bound = ZSTD_compressBound(size);
     bytes_reserve(out, bound);
-    /* Level 0 is the library's name for its default, too. */
-    size_t compressed_size = ZSTD_compressCCtx(*context, out->data + out->size, bound, data, size, level);
+    ZSTD_CCtx_reset(*context, ZSTD_reset_session_and_parameters);
+    ZSTD_CCtx_setParameter(*context, ZSTD_c_compressionLevel, level); /* 0 is its default, too */
+    if (level > ZSTD_LAST_NORMAL_LEVEL)
+        ZSTD_CCtx_setParameter(*context, ZSTD_c_windowLog, ZSTD_NORMAL_WINDOW_LOG);
+    size_t compressed_size = ZSTD_compress2(*context, out->data + out->size, bound, data, size);
     if (ZSTD_isError(compressed_size))
         return ERR_OUT_OF_MEMORY;
     out->size += compressed_size;
@@ -66,25 +81,43 @@ static bool zstd_one_shot_size(const void *data, size_t size, size_t max_size, s
     return ZSTD_findFrameCompressedSize(data, size) == size;
 }
 
-int zstd_frame_decompress(const void *data, size_t size, size_t max_size, struct bytes *out)
+/* Returns true for exactly one standard frame that clients can decode with their default limits.
+ * kafka-python stops after the first frame. Layout: RFC 8878, section 3.1.1.1. */
+static bool zstd_is_portable(const unsigned char *data, size_t size, size_t content_size)
 {
-    struct codec_output o = {out, max_size};
+    enum { FLAGS_AT = 4, WINDOW_AT = 5, FLAG_SINGLE_SEGMENT = 0x20, WINDOW_LOG_MIN = 10, MANTISSA_BITS = 3 };
+
+    if (size <= WINDOW_AT || load_le32(data) != ZSTD_MAGICNUMBER ||
+        ZSTD_findFrameCompressedSize(data, size) != size)
+        return false;
+    if (!(data[FLAGS_AT] & FLAG_SINGLE_SEGMENT) &&
+        data[WINDOW_AT] > (ZSTD_PORTABLE_WINDOW_LOG - WINDOW_LOG_MIN) << MANTISSA_BITS)
+        return false;
+    return content_size <= ZSTD_PORTABLE_UNSIZED_BYTES ||
+           ZSTD_getFrameContentSize(data, size) != ZSTD_CONTENTSIZE_UNKNOWN;
+}
+
+int zstd_frame_decompress(const void *data, size_t size, struct codec_output *o)
+{
+    struct bytes *out = o->out;
+    size_t start = out->size;
     size_t content_size;
     int rc = 0;
     ZSTD_DCtx *context = ZSTD_createDCtx();
     if (context == NULL)
         return ERR_OUT_OF_MEMORY;
 
-    if (zstd_one_shot_size(data, size, max_size, &content_size)) {
+    if (zstd_one_shot_size(data, size, o->left, &content_size)) {
         bytes_reserve(out, content_size + 1); /* so that an empty frame has a place too */
         size_t n = ZSTD_decompressDCtx(context, out->data + out->size, content_size, data, size);
         if (ZSTD_isError(n))
             rc = ERR_CORRUPT;
         else
-            codec_output_advance(&o, n);
+            codec_output_advance(o, n);
     } else {
-        rc = zstd_decompress_stream(context, data, size, &o);
+        rc = zstd_decompress_stream(context, data, size, o);
     }
     ZSTD_freeDCtx(context);
+    o->portable = rc == 0 && zstd_is_portable(data, size, out->size - start);
     return rc;
 }

@@ -30,10 +30,20 @@ struct record_fields {
     struct reader headers; /* exactly the encoded headers, not walked yet */
 };
 
+/* Reads a varint that the format defines as 32 bits wide. The Java client fails on more than five bytes. */
+static inline int64_t record_read_int(struct reader *r)
+{
+    enum { INT_MAX_SIZE = 5 };
+    const unsigned char *start = r->at;
+    int64_t value = reader_varint(r);
+    r->failed |= r->at - start > INT_MAX_SIZE;
+    return value;
+}
+
 /* A length and that many bytes; NULL for the length -1. Other negative lengths fail. */
 static inline const unsigned char *record_read_nullable(struct reader *r, size_t *size)
 {
-    int64_t length = reader_varint(r);
+    int64_t length = record_read_int(r);
     if (length < 0) {
         r->failed |= length != -1;
         *size = 0;
@@ -46,18 +56,18 @@ static inline const unsigned char *record_read_nullable(struct reader *r, size_t
 /* Reads one record and moves `r` behind it. Returns false on malformed bytes. */
 static inline bool record_read(struct reader *r, struct record_fields *f)
 {
-    int64_t length = reader_varint(r);
-    if (length < RECORD_MIN_SIZE - 1 || (uint64_t)length > reader_left(r))
+    int64_t length = record_read_int(r);
+    if (r->failed || length < RECORD_MIN_SIZE - 1 || (uint64_t)length > reader_left(r))
         return false;
 
     struct reader body = {r->at, r->at + length, false};
     r->at = body.end;
     body.at++; /* attributes */
     f->timestamp_delta = reader_varint(&body);
-    f->offset_delta = reader_varint(&body);
+    f->offset_delta = record_read_int(&body);
     f->key = record_read_nullable(&body, &f->key_size);
     f->value = record_read_nullable(&body, &f->value_size);
-    int64_t header_count = reader_varint(&body);
+    int64_t header_count = record_read_int(&body);
     if (body.failed || header_count < 0 ||
         (uint64_t)header_count > reader_left(&body) / RECORD_HEADER_MIN_SIZE)
         return false;
@@ -66,9 +76,16 @@ static inline bool record_read(struct reader *r, struct record_fields *f)
     return f->header_count > 0 || reader_left(&body) == 0;
 }
 
+/* Returns the timestamp that the producer gave the record. The sum wraps around, as it does in the Java
+ * client. */
+static inline int64_t record_create_time(const struct batch_header *header, const struct record_fields *f)
+{
+    return (int64_t)((uint64_t)header->base_timestamp_ms + (uint64_t)f->timestamp_delta);
+}
+
 static inline bool record_header_read(struct reader *r, struct record_header *h)
 {
-    int64_t length = reader_varint(r);
+    int64_t length = record_read_int(r);
     if (length < 0)
         return false;
     h->key_size = (size_t)length;

@@ -13,6 +13,7 @@ struct broker *broker_create(const struct broker_options *options)
     b->env = options->env;
     queue_init(&b->completed);
     queue_init(&b->searches);
+    produce_workers_init(&b->workers);
     broker_metrics_init(&b->metrics, b, options->metrics);
     retention_start(b);
     scrub_start(b);

@@ -18,6 +18,9 @@ void compaction_configure(const struct env *env, struct topic_config *config)
     if (config->segment_bytes > most)
         config->segment_bytes = most;
     config->max_message_bytes = COMPACTION_MESSAGE_BYTES;
+    config->compression = TOPIC_COMPRESSION_PRODUCER;
+    config->timestamp_before_max_ms = INT64_MAX;
+    config->timestamp_after_max_ms = INT64_MAX;
     config->retention_ms = -1;
     config->retention_bytes = -1;
 }

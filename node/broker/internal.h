@@ -6,8 +6,10 @@
 #include "node/base/log_limit.h"
 #include "node/broker/metrics.h"
 #include "node/broker/partition.h"
+#include "node/broker/produce_queue.h"
 #include "node/broker/producer_state.h"
 #include "node/broker/scrub.h"
+#include "node/broker/validation.h"
 
 struct broker {
     struct broker_options options;
@@ -23,6 +25,7 @@ struct broker {
     uint64_t answers_queued, answers_given; /* of produce requests, in the same order */
     struct queue searches;                  /* by time: list_offset_req that wait */
     unsigned searching;
+    struct produce_workers workers;
     struct env_timer retention;
     struct log_limit producer_log_limit;
     struct scrub scrub;
@@ -56,6 +59,7 @@ struct partition {
     uint64_t applied_bytes;           /* of all batches since the replica was opened */
     uint64_t refused_answer; /* the last for want of room or of a leader, by its place among the answers */
     int refusal;             /* and its error */
+    struct produce_queue produce_queue;
     struct producer_table *producers;
     struct proposal expiry_proposal;
     bool expiry_is_proposed;
@@ -127,6 +131,14 @@ bool fetch_fail_turns(struct partition *p, unsigned most); /* fetch.c */
 
 /* Gives the answers that are due. */
 void produce_complete_due(struct broker *b);
+/* Returns 0 if the request's acks are valid and this node has led the partition since its arrival. */
+int produce_check_partition(const struct partition *p, struct produce_req *req);
+/* Returns 0, or the retriable error of an earlier batch whose callback is still due. */
+int produce_check_order(const struct partition *p, struct produce_req *req);
+/* Each request ends with one of these two. */
+void produce_reject(struct partition *p, struct produce_req *req, int status);
+void produce_submit(struct partition *p, struct produce_req *req, const struct slice *batch,
+                    const struct validation *validation);
 
 /* ---- producer_limits.c ---- */
 

@@ -56,6 +56,11 @@ static double producer_state_bytes(void *data)
     return (double)(((const struct broker *)data)->producer_count * PRODUCER_ENTRY_BYTES);
 }
 
+static double queued_bytes(void *data)
+{
+    return (double)((const struct broker *)data)->workers.queued_bytes;
+}
+
 void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metrics *registry)
 {
     struct metric *next = m->metrics;
@@ -75,6 +80,13 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
     metrics_add_counter(registry, next++, "flotilla_producers_expired_total",
                         "Idle idempotent producers that were removed from a replica of this node", "",
                         &m->producers_expired);
+    metrics_add_counter(registry, next++, "flotilla_produce_headers_repaired_total",
+                        "Batches whose maximum timestamp or attributes were corrected", "",
+                        &m->headers_repaired);
+    metrics_add_counter(registry, next++, "flotilla_produce_recompressed_total",
+                        "Batches that were converted to another codec or framing", "", &m->recompressed);
+    metrics_add_gauge(registry, next++, "flotilla_produce_queued_bytes",
+                      "Produced bytes that wait for validation or are being validated", "", queued_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_fetches_total", "Fetch requests", "", &m->fetches);
     metrics_add_counter(registry, next++, "flotilla_fetch_waits_total",
                         "Fetches that had to wait for records", "", &m->fetch_waits);

@@ -9,7 +9,7 @@ struct broker;
 
 /* The stages of a produce request that this room sees. `store` and `commit` both begin at the proposal. */
 enum produce_stage {
-    STAGE_VALIDATE, /* checks, CRC included, until the proposal */
+    STAGE_VALIDATE, /* from arrival to the proposal: waiting for a worker, checks, recompression */
     STAGE_STORE, /* proposal to durable on the leader's disk: queue, write and sync; unless a quorum is faster
                   */
     STAGE_REPLICATE, /* durable on the leader's disk to durable on a quorum's and applied; likewise */
@@ -31,12 +31,14 @@ struct error_counters {
 };
 void error_counters_add(struct error_counters *e, int code);
 
-enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 8 };
+enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 11 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
     uint64_t acks[PRODUCE_DURABILITIES]; /* answers by the durability they stand for */
     uint64_t duplicates;
     uint64_t producers_expired;
+    uint64_t headers_repaired;
+    uint64_t recompressed;
     uint64_t fetches;
     uint64_t fetch_waits;
     struct error_counters produce_errors;

@@ -168,6 +168,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->deleted_below = meta->start_offset;
     p->found_offset = INT64_MAX; /* not known yet */
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
+    produce_queue_init(&p->produce_queue);
     queue_init(&p->turns);
     queue_init(&p->watchers);
     if (strcmp(topic->name, OFFSETS_TOPIC) == 0)

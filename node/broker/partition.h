@@ -2,9 +2,7 @@
  * reading, waiting readers, retention. One struct partition per replica on this node; it owns the replica's
  * Raft group.
  *
- * What it is not: it knows no protocol and no connection, and it never looks into a compressed batch. A batch
- * is stored as the producer sent it: `compression.type` of a topic is a wish told to clients by `describe`,
- * the node never re-encodes.
+ * It knows no protocol and no connection.
  *
  * Callback rule for requests: they call back exactly once, never from inside the submitting call, also with
  * an error. The request struct belongs to the caller and must stay in place until then. Loop only. */
@@ -87,9 +85,6 @@ int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32
 
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
-/* A record may claim to be from at most this far in the future (the node's clock decides). */
-enum { PRODUCE_TIMESTAMP_AHEAD_MAX_MS = 60 * 60 * 1000 };
-
 /* The base sequences of the first and the last batch that a producer has sent before, in the same epoch, to
  * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
  * were rejected with a retriable error. */
@@ -109,14 +104,20 @@ struct produce_req {
     char message[160]; /* on an error: what and why, or "" */
     void (*cb)(struct produce_req *req, int status); /* private from here */
     struct queue node;
+    struct slice batch; /* while it waits in the produce queue */
+    uint64_t term;      /* at its arrival */
+    bool has_timestamps;
     int acks;
     int status;
     uint64_t started_ns;
 };
-/* Validates the batch (one whole v2 batch), checks the idempotent producer's sequence, and proposes it. Takes
- * a reference of `batch` and stamps it in place. Calls back with 0, or an error; also with acks = 0, once it
- * is proposed, so that the caller can free the request. A repeat of a batch that is not committed yet waits
- * for it.
+/* Validates the batch (one complete v2 batch, see validation.h), checks the idempotent producer's sequence,
+ * and proposes it. Takes a reference of `batch` and may rewrite its header in place, on a worker thread: the
+ * caller must not access the bytes before the callback. Calls back with 0, or an error; with acks = 0 as soon
+ * as the batch is proposed, so that the caller can free the request. A retry of a batch that is not committed
+ * yet waits for that batch.
+ *
+ * The batches of one partition are proposed or rejected in the order of the calls.
  *
  * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
  * `earlier` explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a producer may fail

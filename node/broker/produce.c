@@ -1,5 +1,5 @@
-/* From a client's batch to its answer: checks, the producer's sequence, the proposal, and who is answered
- * when. */
+/* A produce request after validation (produce_queue.c): the producer's sequence, the proposal and the
+ * response. */
 #include "node/broker/internal.h"
 
 #include "node/base/assert.h"
@@ -83,53 +83,6 @@ static int refuse(struct produce_req *req, int status, const char *format, ...)
     return status;
 }
 
-/* ---- checks ---- */
-
-static int check_timestamps(const struct partition *p, struct produce_req *req,
-                            const struct batch_header *header)
-{
-    if (p->config.log_append_time)
-        return 0;
-    int64_t latest_ms = partition_time_ms(p) + PRODUCE_TIMESTAMP_AHEAD_MAX_MS;
-    if ((header->max_timestamp_ms > latest_ms && partition_clock_trusted(p)) || header->max_timestamp_ms < -1)
-        return refuse(req, ERR_INVALID_TIMESTAMP,
-                      "timestamp %lld ms is out of bounds: at most an hour after the node's clock",
-                      (long long)header->max_timestamp_ms);
-    return 0;
-}
-
-static int check_batch(const struct partition *p, struct produce_req *req, const struct slice *batch,
-                       struct batch_header *header)
-{
-    if (batch->size > p->config.max_message_bytes)
-        return refuse(req, ERR_TOO_LARGE, "a batch of %zu bytes is over the topic's max.message.bytes=%u",
-                      batch->size, p->config.max_message_bytes);
-    int status = batch_validate(batch->data, batch->size, header, req->message, sizeof req->message);
-    if (status != 0)
-        return status;
-    if (batch_is_transactional(header))
-        return refuse(req, ERR_UNSUPPORTED, "transactional batches are not supported");
-    if (header->producer_id < -1)
-        return refuse(req, ERR_INVALID_ARGUMENT, "producer id %lld is negative",
-                      (long long)header->producer_id);
-    return check_timestamps(p, req, header);
-}
-
-/* Cheap checks first: a node that does not lead the partition spends no time on checksums. Whether there is
- * room is asked in propose(): a repeat is answered without any. */
-static int check(const struct partition *p, struct produce_req *req, const struct slice *batch,
-                 struct batch_header *header)
-{
-    if (req->acks != ACKS_ALL && req->acks != ACKS_LEADER && req->acks != ACKS_NONE)
-        return refuse(req, ERR_INVALID_ARGUMENT, "acks=%d is none of -1 (all), 0, 1", req->acks);
-    uint32_t leader_id;
-    int32_t leader_epoch;
-    int status = partition_check_leader(p, &leader_id, &leader_epoch);
-    if (status != 0)
-        return status;
-    return check_batch(p, req, batch, header);
-}
-
 /* ---- outcome of a proposal ---- */
 
 static void answer_waiting(struct in_flight *f, struct queue *node, int status, int durability)
@@ -192,7 +145,10 @@ static int check_room(const struct partition *p, struct produce_req *req, size_t
     if (req->acks != ACKS_ALL)
         return 0;
     unsigned in_sync = group_in_sync_count(p->group);
-    if (in_sync < p->config.min_insync_replicas)
+    unsigned replicas;
+    group_replicas(p->group, &replicas);
+    /* As in Kafka, a setting above the number of replicas requires all of them. */
+    if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
         return refuse(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
                       in_sync, p->config.min_insync_replicas);
     return 0;
@@ -211,10 +167,10 @@ static void await_durability(struct in_flight *f, struct produce_req *req)
     }
 }
 
-/* Retention would take records without a time for the oldest of all. */
-static bool gets_append_time(const struct partition *p, const struct batch_header *header)
+/* Records without a timestamp get one, or retention would delete them as the oldest of all. */
+static bool gets_append_time(const struct partition *p, const struct produce_req *req)
 {
-    return p->config.log_append_time || header->max_timestamp_ms < 0;
+    return p->config.log_append_time || !req->has_timestamps;
 }
 
 /* A batch whose asker may let it wait here (server/parking.h), and does not know of it yet: later ones must
@@ -254,7 +210,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     f->idempotent = header->producer_id >= 0;
     f->proposal.stored = on_stored;
     queue_init(&f->waiting);
-    if (gets_append_time(p, header)) {
+    if (gets_append_time(p, req)) {
         f->log_append_time_ms = partition_time_ms(p);
         batch_set_log_append_time(batch->data, batch->size, f->log_append_time_ms);
     }
@@ -351,6 +307,41 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
     }
 }
 
+/* ---- validation ---- */
+
+int produce_check_partition(const struct partition *p, struct produce_req *req)
+{
+    if (req->acks != ACKS_ALL && req->acks != ACKS_LEADER && req->acks != ACKS_NONE)
+        return refuse(req, ERR_INVALID_ARGUMENT, "acks=%d is none of -1 (all), 0, 1", req->acks);
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    if (status != 0)
+        return status;
+    /* Earlier batches of this client may have failed when the previous term ended. */
+    return req->term == group_term(p->group) ? 0 : ERR_NOT_LEADER;
+}
+
+int produce_check_order(const struct partition *p, struct produce_req *req)
+{
+    return follows_refused(p) ? refuse_as_well(p, req) : 0;
+}
+
+void produce_reject(struct partition *p, struct produce_req *req, int status)
+{
+    complete(p->broker, req, status);
+    note_refusal(p, status);
+}
+
+void produce_submit(struct partition *p, struct produce_req *req, const struct slice *batch,
+                    const struct validation *validation)
+{
+    req->has_timestamps = validation->has_timestamps;
+    int status = submit(p, req, batch, &validation->header);
+    if (status != 0)
+        produce_reject(p, req, status);
+}
+
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status))
 {
@@ -363,12 +354,6 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     queue_init(&req->node);
     req->acks = acks;
     req->started_ns = env_clock_ns(p->broker->env);
-
-    struct batch_header header;
-    int status = check(p, req, batch, &header);
-    if (status == 0)
-        status = submit(p, req, batch, &header);
-    if (status != 0)
-        complete(p->broker, req, status);
-    note_refusal(p, status);
+    req->term = partition_is_running(p) ? group_term(p->group) : 0;
+    produce_queue_add(p, req, batch);
 }

@@ -150,6 +150,7 @@ struct cluster_op {
 struct cluster_config_entry {
     const char *name;
     const char *value; /* NULL in an alter: back to the default */
+    enum topic_config_operation operation;
 };
 /* A timeout of 0 stands for 15 s. Messages say what failed and why, also beside a status of 0 when there is
  * something to know.

@@ -35,6 +35,8 @@ struct plan {
     struct partition_meta *partitions;
     Flotilla__PartitionRecord *records;
     Flotilla__PartitionRecord **record_list;
+    struct planned_setting *settings;
+    Flotilla__TopicConfigRecord **setting_list;
 };
 
 enum plan_result {

@@ -413,3 +413,14 @@ size_t metadata_partition_count(const struct metadata *m)
 {
     return m->partition_count;
 }
+
+int topic_name_check(const char *name)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    size_t size = strlen(name);
+    if (size == 0 || size > TOPIC_NAME_MAX || strspn(name, allowed) != size || strcmp(name, ".") == 0 ||
+        strcmp(name, "..") == 0) {
+        return ERR_INVALID_TOPIC;
+    }
+    return 0;
+}

@@ -4,6 +4,7 @@
 #ifndef CLUSTER_METADATA_H
 #define CLUSTER_METADATA_H
 
+#include "node/cluster/topic_config.h"
 #include "proto/bytes.h"
 #include "proto/metadata.pb-c.h"
 #include <stdbool.h>
@@ -20,18 +21,6 @@ enum {
 };
 
 #define OFFSETS_TOPIC "__consumer_offsets"
-
-/* Effective configuration of a topic: defaults with the topic's own settings over them. */
-struct topic_config {
-    int64_t retention_ms;    /* -1: no limit */
-    int64_t retention_bytes; /* per partition; -1: no limit */
-    uint64_t segment_bytes;
-    uint64_t segment_ms;
-    uint32_t max_message_bytes;
-    uint32_t min_insync_replicas;
-    int compression;      /* enum batch_codec, or -1: as the producer sent it */
-    bool log_append_time; /* message.timestamp.type=LogAppendTime */
-};
 
 struct partition_meta {
     uint32_t index;
@@ -110,21 +99,8 @@ size_t metadata_topic_count(const struct metadata *m);
 size_t metadata_node_count(const struct metadata *m);
 size_t metadata_partition_count(const struct metadata *m);
 
-/* ---- configuration (topic_config.c) ---- */
-
-struct topic_config_key {
-    const char *name;
-    const char *default_value;
-    const char *help; /* one line with range and unit */
-};
-/* The table of all known keys, for `describe`, documentation and completion. */
-const struct topic_config_key *topic_config_keys(size_t *count);
-void topic_config_defaults(struct topic_config *config);
-/* Sets one key from its text. ERR_INVALID_CONFIG, the configuration unchanged, with a reason that names the
- * key, the value, what is allowed and, for an unknown key, the nearest name. */
-int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
-                     size_t reason_size);
-bool topic_config_equal(const struct topic_config *a, const struct topic_config *b);
+/* Returns the value that was set for the topic, or NULL if the default applies. */
+const char *topic_setting(const struct topic_meta *topic, const char *name);
 int topic_name_check(const char *name); /* 0 or ERR_INVALID_TOPIC */
 
 #endif

@@ -7,8 +7,6 @@
 #include "node/cluster/metadata.h"
 
 enum {
-    TOPIC_CONFIG_ENTRIES_MAX = 64,
-    TOPIC_CONFIG_VALUE_MAX = 1024,
     NODE_TEXT_MAX = 255,
     PRODUCER_ID_BLOCK_MAX = 1000000,
     DELETED_TOPICS_MAX = 256,

@@ -322,6 +322,7 @@ static void settings_fill(struct settings *s, const struct cluster_config_entry 
         flotilla__topic_config_record__init(record);
         record->name = (char *)config[i].name;
         record->value = (char *)config[i].value;
+        record->operation = config[i].operation;
         s->set[s->set_count] = record;
         s->set_count++;
     }

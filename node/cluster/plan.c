@@ -88,23 +88,25 @@ void plan_free(struct plan *plan)
     free(plan->partitions);
     free(plan->records);
     free(plan->record_list);
+    free(plan->settings);
+    free(plan->setting_list);
 }
 
 /* ---- checks ---- */
 
-static int check_settings(struct controller_request *r, Flotilla__TopicConfigRecord *const *settings,
-                          size_t count)
+/* Applies the settings to `config` and checks the result. */
+static int check_settings(struct controller_request *r, struct topic_config *config,
+                          Flotilla__TopicConfigRecord *const *settings, size_t count)
 {
-    struct topic_config config;
     char reason[256];
-    topic_config_defaults(&config);
-    for (size_t i = 0; i < count; i++) {
-        int rc = topic_config_set(&config, settings[i]->name, settings[i]->value, reason, sizeof reason);
-        if (rc != 0) {
-            return controller_refuse(r, rc, "%s", reason);
-        }
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++) {
+        rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
     }
-    return 0;
+    if (rc == 0) {
+        rc = topic_config_check(config, reason, sizeof reason);
+    }
+    return rc == 0 ? 0 : controller_refuse(r, rc, "%s", reason);
 }
 
 static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
@@ -160,7 +162,9 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     if (request->id.len != TOPIC_ID_SIZE) {
         return controller_refuse(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
     }
-    return check_settings(r, request->config, request->n_config);
+    struct topic_config config;
+    topic_config_defaults(&config);
+    return check_settings(r, &config, request->config, request->n_config);
 }
 
 static void fill_create(struct plan *plan, const char *name, const uint8_t id[TOPIC_ID_SIZE],
@@ -250,24 +254,42 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
 
 /* ---- alter ---- */
 
-static int check_reset(struct controller_request *r, char *const *names, size_t count)
+/* A setting of an alter request with its complete new value. */
+struct planned_setting {
+    Flotilla__TopicConfigRecord record;
+    char value[TOPIC_CONFIG_VALUE_MAX + 1];
+};
+
+/* Fills plan->setting_list and checks the configuration that the topic would have. List operations are
+ * resolved here because only the controller is certain to know the current value. */
+static int plan_settings(struct controller_request *r, const struct topic_meta *topic, struct plan *plan)
 {
-    size_t key_count;
-    const struct topic_config_key *keys = topic_config_keys(&key_count);
-    struct topic_config scratch;
+    const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
+    struct topic_config config = topic->config;
     char reason[256];
-    topic_config_defaults(&scratch);
-    for (size_t i = 0; i < count; i++) {
-        size_t k = 0;
-        while (k < key_count && strcmp(keys[k].name, names[i]) != 0) {
-            k++;
-        }
-        if (k == key_count) { /* refused with the nearest name */
-            int rc = topic_config_set(&scratch, names[i], "", reason, sizeof reason);
-            return controller_refuse(r, rc, "%s", reason);
-        }
+    int rc = request_check_size(r->request, reason, sizeof reason);
+    if (rc != 0) {
+        return controller_refuse(r, rc, "%s", reason);
     }
-    return 0;
+    plan->settings = memory_zalloc((request->n_set + 1) * sizeof *plan->settings);
+    plan->setting_list = memory_zalloc((request->n_set + 1) * sizeof *plan->setting_list);
+    for (size_t i = 0; i < request->n_set && rc == 0; i++) {
+        const Flotilla__TopicConfigRecord *asked = request->set[i];
+        struct planned_setting *planned = &plan->settings[i];
+        flotilla__topic_config_record__init(&planned->record);
+        planned->record.name = asked->name;
+        planned->record.value = planned->value;
+        plan->setting_list[i] = &planned->record;
+        rc = topic_config_resolve(asked->name, topic_setting(topic, asked->name), asked->operation,
+                                  asked->value, planned->value, reason, sizeof reason);
+    }
+    for (size_t i = 0; i < request->n_reset && rc == 0; i++) {
+        rc = topic_config_set(&config, request->reset[i], NULL, reason, sizeof reason);
+    }
+    if (rc != 0) {
+        return controller_refuse(r, rc, "%s", reason);
+    }
+    return check_settings(r, &config, plan->setting_list, request->n_set);
 }
 
 static int check_alter(struct controller_request *r, const struct topic_meta *topic)
@@ -287,13 +309,9 @@ static int check_alter(struct controller_request *r, const struct topic_meta *to
                                  topic->name);
     }
     if (request->partitions > topic->partition_count) {
-        int rc = check_partition_count(r, request->partitions, request->partitions - topic->partition_count);
-        if (rc != 0) {
-            return rc;
-        }
+        return check_partition_count(r, request->partitions, request->partitions - topic->partition_count);
     }
-    int rc = check_settings(r, request->set, request->n_set);
-    return rc != 0 ? rc : check_reset(r, request->reset, request->n_reset);
+    return 0;
 }
 
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
@@ -301,7 +319,7 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
 {
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
     const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, request->name);
-    if (check_alter(r, topic) != 0) {
+    if (check_alter(r, topic) != 0 || plan_settings(r, topic, plan) != 0) {
         return PLAN_ANSWER;
     }
     uint32_t before = topic->partition_count;
@@ -322,7 +340,7 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);
     plan->alter.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan->topic_id};
     plan->alter.n_set = request->n_set;
-    plan->alter.set = request->set;
+    plan->alter.set = plan->setting_list;
     plan->alter.n_reset = request->n_reset;
     plan->alter.reset = request->reset;
     plan->alter.n_add_partitions = after - before;

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SETTING_VALUE_MAX = 32 }; /* the longest that makes sense is a number of 19 digits */
+enum { SETTING_VALUE_MAX = 32 }; /* except for lists; the longest number has 19 digits */
 
 static int check_topic_name(const char *name, int error, char *reason, size_t reason_size)
 {
@@ -23,9 +23,11 @@ static int check_setting(const char *name, const char *value, char *reason, size
         (void)snprintf(reason, reason_size, "unknown setting %.64s...", name);
         return ERR_INVALID_CONFIG;
     }
-    if (strlen(value) > SETTING_VALUE_MAX) {
-        (void)snprintf(reason, reason_size, "%.64s=%.*s...: too long, allowed: at most %d bytes", name,
-                       SETTING_VALUE_MAX, value, SETTING_VALUE_MAX);
+    const struct topic_config_key *key = topic_config_key(name);
+    size_t limit = key != NULL && key->type == TOPIC_CONFIG_LIST ? TOPIC_CONFIG_VALUE_MAX : SETTING_VALUE_MAX;
+    if (strlen(value) > limit) {
+        (void)snprintf(reason, reason_size, "%.64s=%.*s...: too long, allowed: at most %zu bytes", name,
+                       SETTING_VALUE_MAX, value, limit);
         return ERR_INVALID_CONFIG;
     }
     return 0;

@@ -4,18 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_known(const char *name)
-{
-    size_t count;
-    const struct topic_config_key *keys = topic_config_keys(&count);
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(keys[i].name, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Where the name stands, or where it would be inserted. */
 static size_t position(const struct topic_meta *topic, const char *name, bool *found)
 {
@@ -25,6 +13,13 @@ static size_t position(const struct topic_meta *topic, const char *name, bool *f
     }
     *found = i < topic->config_count && strcmp(topic->config_names[i], name) == 0;
     return i;
+}
+
+const char *topic_setting(const struct topic_meta *topic, const char *name)
+{
+    bool found;
+    size_t at = position(topic, name, &found);
+    return found ? topic->config_values[at] : NULL;
 }
 
 static void insert(struct topic_meta *topic, size_t at, const char *name, const char *value)
@@ -45,7 +40,8 @@ int settings_set(struct topic_meta *topic, const char *name, const char *value)
     char reason[256];
     size_t name_size = strlen(name);
     if (name_size == 0 || name_size > TOPIC_NAME_MAX || strlen(value) > TOPIC_CONFIG_VALUE_MAX ||
-        (is_known(name) && topic_config_set(&topic->config, name, value, reason, sizeof reason) != 0)) {
+        (topic_config_key(name) != NULL &&
+         topic_config_set(&topic->config, name, value, reason, sizeof reason) != 0)) {
         return ERR_INVALID_CONFIG;
     }
     bool found;

@@ -11,6 +11,7 @@
     X(APPEND_PIECE, "append_pieces")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
     X(LOAD_CHUNK, "load_chunks")                                                                             \
+    X(INLINE_VALIDATION, "worker_validations")                                                               \
     X(JOURNAL, "journal_compactions")                                                                        \
     X(COMPACTED_LOG, "log_compactions")
 

@@ -2,6 +2,7 @@
 #include "node/server/cluster_id.h"
 #include "node/server/group_front.h"
 #include "node/server/node_internal.h"
+#include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,10 +11,7 @@
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
 
-enum {
-    LINK_QUEUE_BYTES = 64 * 1024 * 1024,
-    MAX_BATCH_BYTES = 64 * 1024 * 1024, /* the largest max.message.bytes */
-};
+enum { LINK_QUEUE_BYTES = 64 * 1024 * 1024 };
 
 struct start {
     struct node *node;
@@ -189,7 +187,7 @@ static int start_consensus(struct start *s)
                                               .inflight_bytes = c->inflight_bytes,
                                               .link_queue_bytes = LINK_QUEUE_BYTES,
                                               .catchup_bytes_per_s = c->catchup_bytes_per_s,
-                                              .max_batch_bytes = MAX_BATCH_BYTES,
+                                              .max_batch_bytes = BATCH_MAX_SIZE,
                                               .guards = GUARD_ALL & ~c->guards_off,
                                               .leader_changed = on_leader_changed,
                                               .peer_changed = on_peer_changed,

@@ -195,8 +195,7 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
         return offset;
     QUEUE_FOREACH (node, &log->segments) {
         const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
-        if (s->end.offset > limit_offset ||
-            !retention_expired(s, size, s == log_active(log) ? -1 : retention_bytes, oldest_timestamp_ms))
+        if (s->end.offset > limit_offset || !retention_expired(s, size, retention_bytes, oldest_timestamp_ms))
             break;
         size -= s->end.position;
         if (s->end.offset > offset)

@@ -4,11 +4,7 @@
 #include "node/storage/walker.h"
 #include <stdlib.h>
 
-enum {
-    FIND_MAX_TIMESTAMP = -3,
-    /* A few bytes can decompress to any size. */
-    FIND_UNCOMPRESSED_MAX = 32 * 1024 * 1024,
-};
+enum { FIND_MAX_TIMESTAMP = -3 };
 
 /* A search goes segment by segment, one job each. For the greatest timestamp, what it is comes first: from
  * the segments' own maxima, and a header walk over the one that holds the limit. */
@@ -43,15 +39,16 @@ static void find_take(struct find *f, int64_t offset, int64_t timestamp_ms)
     f->req->timestamp_ms = f->req->offset < 0 ? -1 : timestamp_ms;
 }
 
-/* 1: found; 0: not in this batch, of which only a part is still in the log. Nobody looks into compressed
- * batches when they come: where the records can't be read, or don't reach the time that the header names, the
- * batch is found as a whole. That is no damage, and no reason to decompress those behind it. */
+/* Returns 1 if found, or 0 if the only matching records of this batch are deleted. Earlier versions stored
+ * compressed batches without validating them. If the records cannot be read, or none reaches the header's
+ * timestamp, the result is the start of the batch: that is not corruption, and no reason to decompress the
+ * following batches. */
 static int find_in_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
 {
     struct batch_reader reader;
     struct record record;
     bool found = false;
-    int result = batch_reader_init(&reader, bytes, header->size, FIND_UNCOMPRESSED_MAX);
+    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
 
     while (result >= 0 && !found && (result = batch_reader_next(&reader, &record)) == 1)
         found = record.timestamp_ms >= f->target_ms && record.offset >= f->from_offset;
@@ -76,7 +73,7 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
 {
     struct batch_reader reader;
     struct record record;
-    int result = batch_reader_init(&reader, bytes, header->size, FIND_UNCOMPRESSED_MAX);
+    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
 
     while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
         if (record.offset >= f->from_offset && record.timestamp_ms <= header->max_timestamp_ms)

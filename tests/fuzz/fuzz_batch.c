@@ -1,5 +1,6 @@
 /* Record batches from the network: whatever the bytes, they are refused or consistent. */
 #include "node/base/assert.h"
+#include "node/broker/validation.h"
 #include "proto/batch.h"
 #include "proto/crc32c.h"
 #include <string.h>
@@ -61,18 +62,47 @@ static void check_rebuild(struct batch_builder *b, int count, uint32_t sum)
     bytes_close(&out);
 }
 
+/* Whatever a broker accepts can be read in full, and its header agrees with its records. */
+static void check_stored(const struct slice *batch, const struct batch_header *header)
+{
+    struct batch_reader r;
+    struct record record;
+    int64_t max_ms = BATCH_NO_TIMESTAMP;
+    int32_t count = 0;
+    int rc;
+
+    ASSERT(batch_reader_init(&r, batch->data, batch->size, BATCH_MAX_SIZE) == 0);
+    ASSERT(batch_crc_ok(batch->data, &r.header));
+    while ((rc = batch_reader_next(&r, &record)) == 1) {
+        max_ms = record.timestamp_ms > max_ms ? record.timestamp_ms : max_ms;
+        count++;
+    }
+    ASSERT(rc == 0 && count == header->record_count && max_ms == r.header.max_timestamp_ms);
+    batch_reader_close(&r);
+}
+
+static void check_validation(const uint8_t *data, size_t size)
+{
+    struct validation_options options = {0};
+    struct validation v;
+    struct slice batch = slice_copy(data, size);
+
+    topic_config_defaults(&options.config);
+    options.config.compression = (int32_t)(size % (BATCH_ZSTD + 2)) + TOPIC_COMPRESSION_PRODUCER;
+    if (validation_run(&v, &batch, &options) == 0)
+        check_stored(v.recompressed.size > 0 ? &v.recompressed : &batch, &v.header);
+    slice_unref(&v.recompressed);
+    slice_unref(&batch);
+}
+
 static void check_walk(const uint8_t *data, size_t size)
 {
     struct batch_builder copy;
-    struct batch_header header;
-    char reason[64];
     uint32_t sum = 0;
 
+    check_validation(data, size);
     batch_builder_init(&copy);
-    int valid = batch_validate(data, size, &header, reason, sizeof(reason));
     int count = batch_walk(data, size, MAX_UNCOMPRESSED, &copy, &sum);
-    if (valid == 0 && batch_codec_of(&header) == BATCH_NONE)
-        ASSERT(count == header.record_count);
     if (count > 0)
         check_rebuild(&copy, count, sum);
     batch_builder_close(&copy);

@@ -72,6 +72,7 @@ static const char *const must_occur[] = {"elections",
                                          "append_pieces",
                                          "catchup_chunks",
                                          "load_chunks",
+                                         "worker_validations",
                                          "journal_compactions",
                                          "log_compactions"};
 

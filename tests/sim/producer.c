@@ -98,6 +98,7 @@ struct sim_producer *producer_create(struct sim_client *client, struct history *
                        : options->acks == 0 ? ACKS_OPTION_NONE
                                             : ACKS_OPTION_LEADER;
     p->settings.idempotence = options->idempotent;
+    p->settings.compression = client_random(client, 4) == 0 ? BATCH_LZ4 : BATCH_NONE;
     p->settings.block_ms = 0; /* nobody else runs while an application waits */
     p->number = history_add_producer(history, options->acks, options->idempotent);
     p->accumulator =

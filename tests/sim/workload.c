@@ -53,7 +53,8 @@ static void make_topic(struct workload *w)
     Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     Flotilla__ConfigEntry segment = FLOTILLA__CONFIG_ENTRY__INIT;
     Flotilla__ConfigEntry retention = FLOTILLA__CONFIG_ENTRY__INIT;
-    Flotilla__ConfigEntry *config[] = {&segment, &retention};
+    Flotilla__ConfigEntry compression = FLOTILLA__CONFIG_ENTRY__INIT;
+    Flotilla__ConfigEntry *config[] = {&segment, &compression, &retention};
     char retention_bytes[16];
     char name[16];
     w->making_topic = true;
@@ -61,6 +62,8 @@ static void make_topic(struct workload *w)
     segment.name = (char *)(uintptr_t) "segment.bytes";
     bool small = w->topics_made == HISTORY_RETAINED || sim_random(w->sim, 2) == 0;
     segment.value = (char *)(uintptr_t)(small ? "65536" : "1048576");
+    compression.name = (char *)(uintptr_t) "compression.type";
+    compression.value = (char *)(uintptr_t)(sim_random(w->sim, 4) == 0 ? "snappy" : "producer");
     snprintf(retention_bytes, sizeof(retention_bytes), "%d", HISTORY_RETENTION_BYTES);
     retention.name = (char *)(uintptr_t) "retention.bytes";
     retention.value = retention_bytes;
@@ -68,7 +71,7 @@ static void make_topic(struct workload *w)
     m.partitions = w->partitions[w->topics_made];
     m.replicas = w->replicas;
     m.config = config;
-    m.n_config = w->topics_made == HISTORY_RETAINED ? 2 : 1;
+    m.n_config = w->topics_made == HISTORY_RETAINED ? 3 : 2;
     m.timeout_ms = CALL_MS;
     const struct client_call call = {.target = CORE_ANY,
                                      .type = FRAME_CREATE_TOPIC,

@@ -4,9 +4,10 @@
 #include "node/server/kafka/config_view.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/lookup.h"
+#include <string.h>
 
 /* Kafka's numbers for what is done to a setting. */
-enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1 };
+enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1, CONFIG_APPEND = 2, CONFIG_SUBTRACT = 3 };
 
 static const char not_a_topic[] =
     "only topics can be altered; a node's settings are in its configuration file";
@@ -53,9 +54,35 @@ static void fill_results(struct admin_call *call)
     }
 }
 
+/* Adds a change. A null value is a malformed request here, but an invalid setting in CreateTopics. */
+static bool add_change(struct config_change *c, struct kafka_string name,
+                       enum topic_config_operation operation, struct kafka_string value)
+{
+    if (!kafka_string_is_null(value))
+        return config_change_add(c, name, operation, value);
+    admin_refuse(c->item, KAFKA_ERR_INVALID_REQUEST, "a setting has a null value");
+    return false;
+}
+
+/* The check is quadratic, so it is skipped for lists that the cluster rejects as too long. */
+static bool has_duplicates(const struct config_change *c)
+{
+    if (c->count > TOPIC_CONFIG_ENTRIES_MAX)
+        return false;
+    for (size_t i = 0; i < c->count; i++)
+        for (size_t k = 0; k < i; k++)
+            if (strcmp(c->entries[i].name, c->entries[k].name) == 0)
+                return true;
+    return false;
+}
+
 static void alter(const struct config_change *c, bool only_check)
 {
     struct admin_item *item = c->item;
+    if (has_duplicates(c)) {
+        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "a setting is named more than once");
+        return;
+    }
     item->op.only_check = only_check;
     cluster_alter_topic(item->call->request->server->cluster, &item->op, item->name, 0, c->entries, c->count,
                         0, admin_item_done);
@@ -92,7 +119,7 @@ static void begin_replacing(struct admin_item *item, size_t index)
     struct config_change c;
     bool fits = config_change_init(&c, item, (size_t)asked->configs.count + own);
     for (int32_t i = 0; i < asked->configs.count && fits; i++)
-        fits = config_change_set(&c, asked->configs.items[i].name, asked->configs.items[i].value);
+        fits = add_change(&c, asked->configs.items[i].name, TOPIC_CONFIG_SET, asked->configs.items[i].value);
     if (fits && (topic == NULL || reset_others(&c, asked, topic)))
         alter(&c, m->validate_only);
 }
@@ -125,12 +152,16 @@ static bool change(struct config_change *c,
 {
     switch (asked->config_operation) {
     case CONFIG_SET:
-        return config_change_set(c, asked->name, asked->value);
+        return add_change(c, asked->name, TOPIC_CONFIG_SET, asked->value);
+    case CONFIG_APPEND:
+        return add_change(c, asked->name, TOPIC_CONFIG_APPEND, asked->value);
+    case CONFIG_SUBTRACT:
+        return add_change(c, asked->name, TOPIC_CONFIG_SUBTRACT, asked->value);
     case CONFIG_DELETE:
         return config_change_reset(c, asked->name);
     default:
-        admin_refuse(c->item, KAFKA_ERR_INVALID_CONFIG,
-                     "no setting is a list that can be added to or taken from");
+        admin_refuse(c->item, KAFKA_ERR_INVALID_REQUEST,
+                     "unknown operation, allowed: SET, DELETE, APPEND, SUBTRACT");
         return false;
     }
 }

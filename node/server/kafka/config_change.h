@@ -12,8 +12,9 @@ struct config_change {
 
 /* Room for `capacity` of them. False, like the others: the item has been refused. */
 bool config_change_init(struct config_change *c, struct admin_item *item, size_t capacity);
-/* Leaves out what has no effect here (config_harmless.h). */
-bool config_change_set(struct config_change *c, struct kafka_string name, struct kafka_string value);
-bool config_change_reset(struct config_change *c, struct kafka_string name); /* to the default */
+bool config_change_add(struct config_change *c, struct kafka_string name,
+                       enum topic_config_operation operation, struct kafka_string value);
+/* Restores the default. Like Kafka, ignores an unknown name. */
+bool config_change_reset(struct config_change *c, struct kafka_string name);
 
 #endif

@@ -34,7 +34,8 @@ static void begin(struct admin_item *item, size_t index)
     struct config_change c;
     bool fits = config_change_init(&c, item, (size_t)asked->configs.count);
     for (int32_t i = 0; i < asked->configs.count && fits; i++)
-        fits = config_change_set(&c, asked->configs.items[i].name, asked->configs.items[i].value);
+        fits = config_change_add(&c, asked->configs.items[i].name, TOPIC_CONFIG_SET,
+                                 asked->configs.items[i].value);
     if (!fits)
         return;
     uint32_t partitions = asked->num_partitions == BY_DEFAULT ? 0 : (uint32_t)asked->num_partitions;
@@ -73,12 +74,15 @@ static bool fill_configs(struct kafka_request *r, const struct kafka_create_topi
     t->configs.items = KAFKA_NEW(&r->arena, create_topics_response_config, count);
     if (t->configs.items == NULL)
         return false;
-    t->configs.count = (int32_t)count;
+    t->configs.count = 0;
     for (size_t i = 0; i < count; i++) {
-        struct kafka_create_topics_response_config *c = &t->configs.items[i];
         bool is_own;
+        const char *value = asked_value(r, asked, &keys[i], &is_own);
+        if (!is_own && keys[i].support == TOPIC_CONFIG_UNLISTED)
+            continue;
+        struct kafka_create_topics_response_config *c = &t->configs.items[t->configs.count++];
         c->name = kafka_string_of(keys[i].name);
-        c->value = kafka_string_of(asked_value(r, asked, &keys[i], &is_own));
+        c->value = kafka_string_of(value);
         c->config_source = is_own ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT;
     }
     return true;

@@ -68,9 +68,10 @@ static void add_synonyms(struct description *d, struct kafka_describe_configs_re
     if (c->config_source == CONFIG_SOURCE_TOPIC)
         c->synonyms.items[c->synonyms.count++] =
             (struct kafka_describe_configs_response_synonym){c->name, c->value, CONFIG_SOURCE_TOPIC};
+    if (key->broker_name == NULL)
+        return;
     c->synonyms.items[c->synonyms.count++] = (struct kafka_describe_configs_response_synonym){
-        kafka_string_of(config_view_broker_name(key)), kafka_string_of(key->default_value),
-        CONFIG_SOURCE_DEFAULT};
+        kafka_string_of(key->broker_name), kafka_string_of(key->default_value), CONFIG_SOURCE_DEFAULT};
 }
 
 static void describe_topic(struct description *d)
@@ -85,13 +86,12 @@ static void describe_topic(struct description *d)
     if (!make_room(d, count))
         return;
     for (size_t i = 0; i < count && !d->full; i++) {
-        if (!is_wanted(d, keys[i].name))
+        const char *own = topic_setting(topic, keys[i].name);
+        if (!is_wanted(d, keys[i].name) || (own == NULL && keys[i].support == TOPIC_CONFIG_UNLISTED))
             continue;
-        bool is_own;
-        const char *value = config_view_value(topic, &keys[i], &is_own);
         struct kafka_describe_configs_response_config *c =
-            add(d, keys[i].name, value, config_view_type(&keys[i]),
-                is_own ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT);
+            add(d, keys[i].name, own != NULL ? own : keys[i].default_value, config_view_type(&keys[i]),
+                own != NULL ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT);
         c->documentation =
             d->message->include_documentation ? kafka_string_of(keys[i].help) : kafka_string_null();
         add_synonyms(d, c, &keys[i]);
@@ -138,13 +138,12 @@ static void describe_node(struct description *d)
     add_setting(d, "auto.create.topics.enable", CONFIG_TYPE_BOOLEAN, "%s",
                 config->auto_create_topics ? "true" : "false");
     add_setting(d, "delete.topic.enable", CONFIG_TYPE_BOOLEAN, "true");
-    add_setting(d, "unclean.leader.election.enable", CONFIG_TYPE_BOOLEAN, "false");
     add_setting(d, "auto.leader.rebalance.enable", CONFIG_TYPE_BOOLEAN, "true");
     add_setting(d, "offsets.topic.num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->offsets_partitions);
     add_setting(d, "max.connections", CONFIG_TYPE_INT, "%" PRIu32, config->max_connections);
     for (size_t i = 0; i < count; i++)
-        add_setting(d, config_view_broker_name(&keys[i]), config_view_type(&keys[i]), "%s",
-                    keys[i].default_value);
+        if (keys[i].broker_name != NULL)
+            add_setting(d, keys[i].broker_name, config_view_type(&keys[i]), "%s", keys[i].default_value);
 }
 
 /* An empty name is that of settings which all nodes share; there are none that can be changed. */

@@ -128,14 +128,7 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
 
 /* ---- one topic ---- */
 
-static const char *own_value(const struct topic_meta *topic, const char *name)
-{
-    for (size_t i = 0; i < topic->config_count; i++)
-        if (strcmp(topic->config_names[i], name) == 0)
-            return topic->config_values[i];
-    return NULL;
-}
-
+/* Lists the settings that have an effect, and any others that were set for the topic. */
 static bool fill_config(struct request *r, const struct topic_meta *topic,
                         Flotilla__DescribeTopicResponse *response)
 {
@@ -146,14 +139,15 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
     if (entries == NULL || response->config == NULL)
         return false;
     for (size_t i = 0; i < count; i++) {
-        const char *value = own_value(topic, keys[i].name);
+        const char *value = topic_setting(topic, keys[i].name);
+        if (value == NULL && keys[i].support != TOPIC_CONFIG_OBEYED)
+            continue;
         flotilla__config_entry__init(&entries[i]);
         entries[i].name = (char *)(uintptr_t)keys[i].name;
         entries[i].is_default = value == NULL;
         entries[i].value = (char *)(uintptr_t)(value != NULL ? value : keys[i].default_value);
-        response->config[i] = &entries[i];
+        response->config[response->n_config++] = &entries[i];
     }
-    response->n_config = count;
     return true;
 }
 

@@ -32,9 +32,9 @@ static struct cluster_config_entry *config_entries(struct request *r, Flotilla__
     if (entries == NULL)
         return NULL;
     for (size_t i = 0; i < set_count; i++)
-        entries[i] = (struct cluster_config_entry){set[i]->name, set[i]->value};
+        entries[i] = (struct cluster_config_entry){.name = set[i]->name, .value = set[i]->value};
     for (size_t i = 0; i < reset_count; i++)
-        entries[set_count + i] = (struct cluster_config_entry){reset[i], NULL};
+        entries[set_count + i] = (struct cluster_config_entry){.name = reset[i]};
     return entries;
 }
 

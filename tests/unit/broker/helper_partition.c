@@ -29,14 +29,10 @@ void fixture_init(struct fixture *f)
     f->meta = (struct partition_meta){.index = 3, .group_id = 42, .replicas = {1, 2, 3}, .replica_count = 3};
     snprintf(f->topic.name, sizeof f->topic.name, "orders");
     memset(f->topic.id, 7, sizeof f->topic.id);
-    f->topic.config = (struct topic_config){
-        .retention_ms = -1,
-        .retention_bytes = -1,
-        .segment_bytes = 1 << 20,
-        .max_message_bytes = 64 * 1024,
-        .min_insync_replicas = 1,
-        .compression = -1,
-    };
+    topic_config_defaults(&f->topic.config);
+    f->topic.config.retention_ms = -1;
+    f->topic.config.segment_bytes = 1 << 20;
+    f->topic.config.max_message_bytes = 64 * 1024;
 }
 
 void fixture_start(struct fixture *f)
@@ -106,8 +102,10 @@ struct slice make_batch(const struct batch_spec *spec)
     for (int32_t i = 0; i < (spec->count > 0 ? spec->count : 1); i++)
         batch_builder_add(&builder, timestamp_ms, "key", 3, value, spec->value_size, NULL, 0);
     free(value);
-    struct batch_options options = {
-        .producer_id = spec->producer_id, .producer_epoch = spec->epoch, .base_sequence = spec->sequence};
+    struct batch_options options = {.codec = spec->codec,
+                                    .producer_id = spec->producer_id,
+                                    .producer_epoch = spec->epoch,
+                                    .base_sequence = spec->sequence};
     struct bytes out;
     bytes_init(&out);
     int status = batch_builder_finish(&builder, &options, &out);
@@ -129,12 +127,14 @@ static void on_produced(struct produce_req *req, int status)
 {
     struct produce *p = (struct produce *)req;
     p->answers++;
+    p->position = ((struct fixture *)req->data)->produce_callbacks++;
     p->status = status;
 }
 
 void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec, int acks)
 {
     p->answers = 0;
+    p->req.data = f;
     struct slice batch = make_batch(spec);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);

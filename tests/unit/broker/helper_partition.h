@@ -28,6 +28,7 @@ struct fixture {
     struct topic_meta topic;
     struct partition *partition;
     struct fake_group *group;
+    unsigned produce_callbacks;
 };
 void fixture_init(struct fixture *f);
 void fixture_start(struct fixture *f); /* creates the broker, starts the replica, leads in term 1 */
@@ -50,6 +51,7 @@ struct batch_spec {
     int32_t count;        /* of records; 0 means 1 */
     int64_t timestamp_ms; /* of each; 0: the fake wall clock's start */
     size_t value_size;
+    enum batch_codec codec;
 };
 struct slice make_batch(const struct batch_spec *spec);
 static inline struct slice plain_batch(int32_t count)
@@ -67,6 +69,7 @@ static inline struct batch_spec idempotent_batch(int32_t sequence, int32_t count
 struct produce {
     struct produce_req req;
     unsigned answers;
+    unsigned position; /* of its callback among all callbacks */
     int status;
 };
 /* It has been answered, once. */

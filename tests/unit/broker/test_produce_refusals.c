@@ -74,7 +74,7 @@ static void a_batch_that_is_too_large_is_refused(void **state)
 static void timestamps_from_the_far_future_are_refused(void **state)
 {
     struct fixture *f = *state;
-    int64_t limit_ms = f->env.wall_ms + PRODUCE_TIMESTAMP_AHEAD_MAX_MS;
+    int64_t limit_ms = f->env.wall_ms + f->topic.config.timestamp_after_max_ms;
     struct produce p;
     produce(f, &p, &(struct batch_spec){.producer_id = -1, .timestamp_ms = limit_ms + 1}, ACKS_ALL);
     fixture_turn(f);
@@ -155,6 +155,20 @@ static void acks_all_needs_enough_replicas_in_sync(void **state)
     fake_group_commit(f->group, 1);
     fixture_turn(f);
     assert_answer(&p, 0, 1);
+}
+
+static void test_min_insync_above_replica_count_requires_all_replicas(void **state)
+{
+    struct fixture *f = *state;
+    f->topic.config.min_insync_replicas = 100;
+    broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
+    f->group->in_sync = f->group->replicas - 1;
+    struct produce p;
+    produce_plain(f, &p, 1, ACKS_ALL);
+    fixture_turn(f);
+    assert_refused(f, &p, ERR_NOT_ENOUGH_REPLICAS);
+    f->group->in_sync = f->group->replicas;
+    append_committed(f, 1);
 }
 
 static void overload_is_told_until_it_is_over(void **state)
@@ -258,6 +272,7 @@ int main(void)
         TEST(a_follower_refuses_and_knows_who_leads),
         TEST(a_refusal_of_the_group_leaves_no_trace),
         TEST(acks_all_needs_enough_replicas_in_sync),
+        TEST(test_min_insync_above_replica_count_requires_all_replicas),
         TEST(overload_is_told_until_it_is_over),
         TEST(nothing_passes_a_batch_that_found_no_room),
         TEST(nothing_passes_a_batch_that_found_no_leader),

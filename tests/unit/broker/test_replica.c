@@ -198,6 +198,12 @@ static void test_retention(void **state)
     assert_int_equal(f->group->count, 2); /* no limits are set */
 
     f->topic.config.retention_ms = 5000;
+    f->topic.config.cleanup_delete = false;
+    broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
+    fake_env_advance(&f->env, 1000);
+    assert_int_equal(f->group->count, 2); /* an empty cleanup.policy keeps all records */
+
+    f->topic.config.cleanup_delete = true;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->retention_oldest_ms, f->env.wall_ms - 5000);

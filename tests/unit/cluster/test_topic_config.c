@@ -78,11 +78,25 @@ static void refuses_with_a_reason_and_changes_nothing(void **state)
         {"retention.ms", "99999999999999999999", "out of range"},
         {"retention.ms", "7d", "not a whole number"},
         {"retention.ms", "", "not a whole number"},
-        {"retention.ms", " 5", "not a whole number"},
-        {"segment.bytes", "65535", "65536 to 1073741824"},
-        {"max.message.bytes", "67108865", "1024 to 67108864"},
-        {"min.insync.replicas", "0", "1 to 7"},
-        {"compression.type", "brotli", "allowed: producer, none, gzip, snappy, lz4, zstd"},
+        {"retention.ms", "5 5", "not a whole number"},
+        {"segment.bytes", "65535", "65536 to 2147483647"},
+        {"max.message.bytes", "2147483648", "0 to 2147483647"},
+        {"min.insync.replicas", "0", "1 to 2147483647"},
+        {"compression.type", "brotli", "allowed: producer, uncompressed, gzip, snappy, lz4, zstd"},
+        {"compression.gzip.level", "0", "1 to 9, or -1"},
+        {"compression.gzip.level", "10", "out of range"},
+        {"compression.lz4.level", "18", "1 to 17"},
+        {"flush.messages", "0", "out of range"},
+        {"flush.ms", "soon", "not a whole number"},
+        {"preallocate", "1", "true, false"},
+        {"min.cleanable.dirty.ratio", "1.01", "0 to 1"},
+        {"leader.replication.throttled.replicas", "*,0:1", "PARTITION:BROKER"},
+        {"leader.replication.throttled.replicas", "0:1,2", "PARTITION:BROKER"},
+        {"unclean.leader.election.enable", "true", "never becomes leader"},
+        {"remote.storage.enable", "TRUE", "no remote storage"},
+        {"message.timestamp.difference.max.ms", "5", "use message.timestamp.before.max.ms"},
+        {"cleanup.policy", "delete,compact", "compaction is not supported"},
+        {"cleanup.policy", "delete,", "allowed: delete"},
         {"message.timestamp.type", "createtime", "allowed: CreateTime, LogAppendTime"},
         {"cleanup.policy", "compact", "allowed: delete"},
         {"retention.mss", "1", "did you mean retention.ms?"},
@@ -101,6 +115,72 @@ static void refuses_with_a_reason_and_changes_nothing(void **state)
         assert_non_null(strstr(reason, r->name));
         assert_true(topic_config_equal(&config, &defaults));
     }
+}
+
+/* The ends of the ranges, and the spellings, that Kafka 4.3 accepts. */
+static void test_set_legal_kafka_values_are_accepted(void **state)
+{
+    (void)state;
+    static const char *const legal[][2] = {
+        {"cleanup.policy", " delete , delete"},
+        {"compression.type", " gzip"},
+        {"compression.zstd.level", "-131072"},
+        {"compression.zstd.level", "22"},
+        {"follower.replication.throttled.replicas", "0:1, 1:2,"},
+        {"leader.replication.throttled.replicas", "*"},
+        {"local.retention.ms", "1000"},
+        {"max.message.bytes", "0"},
+        {"max.message.bytes", "2147483647"},
+        {"message.timestamp.after.max.ms", "0"},
+        {"min.cleanable.dirty.ratio", "1e-1"},
+        {"min.insync.replicas", "2147483647"},
+        {"preallocate", "TRUE "},
+        {"remote.storage.enable", "False"},
+        {"retention.bytes", "-9223372036854775808"},
+        {"retention.ms", " +5 "},
+        {"segment.bytes", "2147483647"},
+        {"segment.ms", "1"},
+    };
+    struct topic_config config;
+    char reason[256];
+    topic_config_defaults(&config);
+    for (size_t i = 0; i < sizeof legal / sizeof legal[0]; i++) {
+        if (topic_config_set(&config, legal[i][0], legal[i][1], reason, sizeof reason) != 0) {
+            fail_msg("%s", reason);
+        }
+    }
+    assert_true(config.cleanup_delete);
+    assert_int_equal(config.retention_ms, 5);
+    assert_int_equal(config.segment_bytes, INT32_MAX);
+    assert_int_equal(topic_config_set(&config, "cleanup.policy", "", reason, sizeof reason), 0);
+    assert_false(config.cleanup_delete);
+}
+
+static void assert_resolved(const char *current, enum topic_config_operation operation, const char *operand,
+                            const char *expected)
+{
+    char result[TOPIC_CONFIG_VALUE_MAX + 1], reason[256];
+    assert_int_equal(topic_config_resolve("leader.replication.throttled.replicas", current, operation,
+                                          operand, result, reason, sizeof reason),
+                     0);
+    assert_string_equal(result, expected);
+}
+
+static void test_resolve_list_operations_give_the_complete_value(void **state)
+{
+    (void)state;
+    assert_resolved(NULL, TOPIC_CONFIG_APPEND, "0:1", "0:1");
+    assert_resolved("0:1, 0:2", TOPIC_CONFIG_APPEND, "0:2,0:3, 0:3", "0:1,0:2,0:3");
+    assert_resolved("0:1,0:11,0:2", TOPIC_CONFIG_SUBTRACT, "0:1,9:9", "0:11,0:2");
+    assert_resolved("0:1", TOPIC_CONFIG_SUBTRACT, "0:1", "");
+    assert_resolved("0:1", TOPIC_CONFIG_SET, " 0:2", " 0:2");
+
+    char full[TOPIC_CONFIG_VALUE_MAX + 1] = "", result[TOPIC_CONFIG_VALUE_MAX + 1], reason[256];
+    memset(full, '1', TOPIC_CONFIG_VALUE_MAX);
+    assert_int_equal(
+        topic_config_resolve("cleanup.policy", full, TOPIC_CONFIG_APPEND, "2", result, reason, sizeof reason),
+        ERR_INVALID_CONFIG);
+    assert_non_null(strstr(reason, "too long"));
 }
 
 static void topic_names(void **state)
@@ -128,6 +208,8 @@ int main(void)
         cmocka_unit_test(every_default_can_be_set_again),
         cmocka_unit_test(sets_values),
         cmocka_unit_test(refuses_with_a_reason_and_changes_nothing),
+        cmocka_unit_test(test_set_legal_kafka_values_are_accepted),
+        cmocka_unit_test(test_resolve_list_operations_give_the_complete_value),
         cmocka_unit_test(topic_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,9 +31,13 @@ void batch_make(struct bytes *out, enum batch_codec codec, int count)
 int batch_check(const struct bytes *batch)
 {
     struct batch_header header;
-    char reason[100];
+    struct batch_timestamps timestamps;
 
-    return batch_validate(batch->data, batch->size, &header, reason, sizeof(reason));
+    int rc = batch_validate(batch->data, batch->size, &header, NULL, 0);
+    if (rc != 0 || batch_codec_of(&header) != BATCH_NONE)
+        return rc;
+    return batch_validate_records(&header, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE,
+                                  &timestamps, NULL, 0);
 }
 
 int batch_walk(const struct bytes *batch)

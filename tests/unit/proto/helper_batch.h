@@ -10,7 +10,7 @@ enum { BATCH_TEST_MAX = 16 * 1024 * 1024 };
 struct batch_options batch_plain_options(enum batch_codec codec);
 /* Appends a batch of `count` small records that compress well, with keys, nulls and headers among them. */
 void batch_make(struct bytes *out, enum batch_codec codec, int count);
-/* batch_validate without the reason. */
+/* Validates the header, and the records if they are not compressed. */
 int batch_check(const struct bytes *batch);
 /* Walks all records; returns their count or the error. */
 int batch_walk(const struct bytes *batch);

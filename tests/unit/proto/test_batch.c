@@ -232,7 +232,6 @@ static void well_formed_but_wrong_is_refused(void **state)
     assert_refused(batch, 57, 4, 0x80000000, "no records");
     assert_refused(batch, 23, 4, 1, "record count and last offset delta disagree");
     assert_refused(batch, 23, 4, (uint64_t)-1, "record count and last offset delta disagree");
-    assert_refused(batch, 35, 8, 5, "max timestamp is before base timestamp");
 }
 
 static void records_must_count_as_the_header_says(void **state)

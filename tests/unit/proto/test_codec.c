@@ -35,11 +35,12 @@ static void assert_round_trip(enum batch_codec codec, int level, const unsigned 
     bytes_init(&unpacked);
     compress(codec, level, data, size, &packed);
     /* Exactly as much as is allowed is allowed. */
-    assert_int_equal(codec_decompress(codec, packed.data, packed.size, size, &unpacked), 0);
+    assert_int_equal(codec_decompress(codec, packed.data, packed.size, size, &unpacked, NULL), 0);
     assert_int_equal(unpacked.size, size);
     assert_memory_equal(unpacked.data, data, size);
     bytes_clear(&unpacked);
-    assert_int_equal(codec_decompress(codec, packed.data, packed.size, size - 1, &unpacked), ERR_TOO_LARGE);
+    assert_int_equal(codec_decompress(codec, packed.data, packed.size, size - 1, &unpacked, NULL),
+                     ERR_TOO_LARGE);
     bytes_close(&packed);
     bytes_close(&unpacked);
 }
@@ -90,7 +91,8 @@ static void a_bomb_is_stopped_before_it_takes_memory(void **state)
         bytes_clear(&packed);
         compress(codecs[c], 1, zeros, BOMB, &packed);
         assert_true(packed.size < BOMB / 15);
-        assert_int_equal(codec_decompress(codecs[c], packed.data, packed.size, ALLOWED, &out), ERR_TOO_LARGE);
+        assert_int_equal(codec_decompress(codecs[c], packed.data, packed.size, ALLOWED, &out, NULL),
+                         ERR_TOO_LARGE);
         assert_true(out.capacity <= 4 * ALLOWED);
         bytes_close(&out);
         batch_forge(&batch, codecs[c], packed.data, packed.size);
@@ -113,9 +115,9 @@ static void a_claimed_size_is_not_believed(void **state)
     struct bytes out;
 
     bytes_init(&out);
-    assert_int_not_equal(codec_decompress(BATCH_ZSTD, zstd, sizeof(zstd), UINT32_MAX, &out), 0);
-    assert_int_not_equal(codec_decompress(BATCH_SNAPPY, snappy, sizeof(snappy), UINT32_MAX, &out), 0);
-    assert_int_not_equal(codec_decompress(BATCH_LZ4, lz4, sizeof(lz4), UINT32_MAX, &out), 0);
+    assert_int_not_equal(codec_decompress(BATCH_ZSTD, zstd, sizeof(zstd), UINT32_MAX, &out, NULL), 0);
+    assert_int_not_equal(codec_decompress(BATCH_SNAPPY, snappy, sizeof(snappy), UINT32_MAX, &out, NULL), 0);
+    assert_int_not_equal(codec_decompress(BATCH_LZ4, lz4, sizeof(lz4), UINT32_MAX, &out, NULL), 0);
     assert_true(out.capacity <= MEBIBYTE);
     bytes_close(&out);
 }
@@ -138,7 +140,7 @@ static void every_truncation_is_caught(void **state)
             unsigned char *copy = malloc(size + 1);
             memcpy(copy, packed.data, size);
             bytes_clear(&out);
-            int rc = codec_decompress(codecs[c], copy, size, MEBIBYTE, &out);
+            int rc = codec_decompress(codecs[c], copy, size, MEBIBYTE, &out, NULL);
             /* Xerial's stream has no end mark: a bare header is an empty one. The record count catches it. */
             if (rc != ERR_CORRUPT)
                 assert_true(codecs[c] == BATCH_SNAPPY && size == 16 && out.size == 0);
@@ -169,7 +171,7 @@ static void random_damage_never_escapes(void **state)
             unsigned char flip = (unsigned char)(1 + prng_below(&p, 255));
             packed.data[at] ^= flip;
             bytes_clear(&out);
-            codec_decompress(codecs[c], packed.data, packed.size, 100000, &out);
+            codec_decompress(codecs[c], packed.data, packed.size, 100000, &out, NULL);
             assert_true(out.size <= 100000);
             packed.data[at] ^= flip;
         }
@@ -193,11 +195,12 @@ static void members_and_frames_may_follow_each_other(void **state)
         bytes_clear(&out);
         compress(chained[c], 0, "first ", 6, &packed);
         compress(chained[c], 0, "second", 6, &packed);
-        assert_int_equal(codec_decompress(chained[c], packed.data, packed.size, 100, &out), 0);
+        assert_int_equal(codec_decompress(chained[c], packed.data, packed.size, 100, &out, NULL), 0);
         assert_int_equal(out.size, 12);
         assert_memory_equal(out.data, "first second", 12);
         bytes_append(&packed, "garbage", 7);
-        assert_int_equal(codec_decompress(chained[c], packed.data, packed.size, 100, &out), ERR_CORRUPT);
+        assert_int_equal(codec_decompress(chained[c], packed.data, packed.size, 100, &out, NULL),
+                         ERR_CORRUPT);
     }
     bytes_close(&packed);
     bytes_close(&out);

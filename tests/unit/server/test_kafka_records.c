@@ -272,6 +272,34 @@ static void offsets_are_found_by_time(void **state)
     assert_int_equal(response.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_UNKNOWN_LEADER_EPOCH);
 }
 
+static void test_list_offsets_unset_max_timestamp_uses_record_timestamps(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_client *c = &n->client;
+    const struct batch_options gzip = {BATCH_GZIP, 0, -1, -1, -1};
+    struct batch_header header;
+    struct bytes batch;
+    kafka_client_need_topic(c, "unset");
+    build_batch(&batch, 50000, 1000, &gzip); /* large enough for a worker */
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    header.max_timestamp_ms = BATCH_NO_TIMESTAMP;
+    batch_seal(batch.data, &header);
+    assert_int_equal(produce_bytes(c, "unset", &batch, -1, 9).error, KAFKA_ERR_NONE);
+    bytes_close(&batch);
+
+    struct kafka_list_offsets_request request = kafka_list_offsets_request_default;
+    struct kafka_list_offsets_request_topic topic = kafka_list_offsets_request_topic_default;
+    struct kafka_list_offsets_request_partition partition = kafka_list_offsets_request_partition_default;
+    struct kafka_list_offsets_response response;
+    topic.name = kafka_string_of("unset");
+    partition.timestamp = 1777;
+    SET_ITEMS(topic.partitions, &partition, 1);
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(c, KAFKA_API_LIST_OFFSETS, 7, &request, &response);
+    assert_int_equal(response.topics.items[0].partitions.items[0].offset, 777);
+    assert_int_equal(response.topics.items[0].partitions.items[0].timestamp, 1777);
+}
+
 /* At any other error librdkafka asks again until its user's time is up. */
 static void transactional_producers_are_told_to_give_up(void **state)
 {
@@ -296,6 +324,7 @@ int main(void)
         cmocka_unit_test(idempotent_producers_repeat),
         cmocka_unit_test(transactional_producers_are_told_to_give_up),
         cmocka_unit_test(offsets_are_found_by_time),
+        cmocka_unit_test(test_list_offsets_unset_max_timestamp_uses_record_timestamps),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

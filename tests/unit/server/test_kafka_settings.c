@@ -1,4 +1,5 @@
 /* Settings of topics and nodes as Kafka's tools see and change them. */
+#include "node/cluster/topic_config.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/server/helper_kafka_node.h"
 #include <setjmp.h>
@@ -34,7 +35,8 @@ static void assert_setting(struct kafka_node *n, const char *topic, const char *
     assert_kafka_string(result.configs.items[0].name, name);
     assert_kafka_string(result.configs.items[0].value, value);
     assert_int_equal(result.configs.items[0].config_source, source);
-    assert_int_equal(result.configs.items[0].synonyms.count, source == 1 ? 2 : 1);
+    assert_int_equal(result.configs.items[0].synonyms.count,
+                     (source == 1) + (topic_config_key(name)->broker_name != NULL));
     assert_true(result.configs.items[0].documentation.size > 0);
 }
 
@@ -71,31 +73,53 @@ static void settings_change_one_by_one(void **state)
     assert_int_equal(change(n, "set", "retention.ms", 1, NULL, false), 0);
     assert_setting(n, "set", "retention.ms", "604800000", 5);
     assert_int_equal(change(n, "set", "retention.ms", 0, "soon", false), KAFKA_ERR_INVALID_CONFIG);
-    assert_int_equal(change(n, "set", "retention.ms", 0, NULL, false), KAFKA_ERR_INVALID_CONFIG);
-    assert_int_equal(change(n, "set", "cleanup.policy", 2, "delete", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "set", "retention.ms", 0, NULL, false), KAFKA_ERR_INVALID_REQUEST);
     assert_int_equal(change(n, "nowhere", "retention.ms", 0, "1", false),
                      KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     assert_int_equal(kafka_client_delete_topic(&n->client, "set"), 0);
 }
 
-/* What admin tools send and what is done here anyway is accepted, and not stored; the opposite is refused. */
-static void settings_without_effect_are_accepted(void **state)
+static void test_settings_without_effect_are_validated_and_read_back(void **state)
 {
     struct kafka_node *n = *state;
-    kafka_client_create_topic(&n->client, "harmless", 1, 1);
-    assert_int_equal(change(n, "harmless", "flush.messages", 0, "1", false), 0);
-    assert_int_equal(change(n, "harmless", "flush.messages", 1, NULL, false), 0);
-    assert_int_equal(change(n, "harmless", "flush.messages", 0, "a b", false), KAFKA_ERR_INVALID_CONFIG);
-    assert_int_equal(change(n, "harmless", "unclean.leader.election.enable", 0, "false", false), 0);
-    assert_int_equal(change(n, "harmless", "unclean.leader.election.enable", 0, "true", false),
+    kafka_client_create_topic(&n->client, "inert", 1, 1);
+    assert_setting(n, "inert", "min.cleanable.dirty.ratio", "0.5", 5);
+    assert_int_equal(change(n, "inert", "min.cleanable.dirty.ratio", 0, "0.10", false), 0);
+    assert_setting(n, "inert", "min.cleanable.dirty.ratio", "0.10", 1);
+    assert_int_equal(change(n, "inert", "flush.messages", 0, "0", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "false", false), 0);
+    assert_setting(n, "inert", "unclean.leader.election.enable", "false", 1);
+    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "true", false),
                      KAFKA_ERR_INVALID_CONFIG);
-    assert_int_equal(
-        change(n, "harmless", "message.timestamp.difference.max.ms", 0, "9223372036854775807", true), 0);
-    assert_int_equal(change(n, "harmless", "message.timestamp.difference.max.ms", 0, "1000", true),
+    assert_int_equal(change(n, "inert", "max.compaction.lag.ms", 0, "10", false), 0);
+    assert_int_equal(change(n, "inert", "min.compaction.lag.ms", 0, "11", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "flush.nothing", 0, "1", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "flush.nothing", 1, NULL, false), 0);
+
+    assert_int_equal(describe_configs(n, 4, 2, "inert", "message.format.version").configs.count, 0);
+    assert_int_equal(change(n, "inert", "message.format.version", 0, "2.8-IV1", false), 0);
+    assert_setting(n, "inert", "message.format.version", "2.8-IV1", 1);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "inert"), 0);
+}
+
+static void test_list_settings_append_and_subtract_items(void **state)
+{
+    enum { APPEND = 2, SUBTRACT = 3 };
+    static const char replicas[] = "leader.replication.throttled.replicas";
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "lists", 1, 1);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "compact", false),
                      KAFKA_ERR_INVALID_CONFIG);
-    assert_int_equal(change(n, "harmless", "flush.nothing", 0, "1", false), KAFKA_ERR_INVALID_CONFIG);
-    assert_setting(n, "harmless", "retention.ms", "604800000", 5);
-    assert_int_equal(kafka_client_delete_topic(&n->client, "harmless"), 0);
+    assert_int_equal(change(n, "lists", "cleanup.policy", SUBTRACT, "delete", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "", 1);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "delete", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "delete", 1);
+    assert_int_equal(change(n, "lists", replicas, APPEND, "0:1,1:1,2:1,3:1,4:1,5:1,6:1,7:1,8:1", false), 0);
+    assert_int_equal(change(n, "lists", replicas, SUBTRACT, "1:1,2:1,3:1,4:1,5:1,6:1,7:1", false), 0);
+    assert_setting(n, "lists", replicas, "0:1,8:1", 1);
+    assert_int_equal(change(n, "lists", "retention.ms", APPEND, "1", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lists", "cleanup.policy", 4, "delete", false), KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
 }
 
 /* AlterConfigs says all that is to be set; the rest goes back to its default. */
@@ -142,7 +166,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(settings_change_one_by_one),
-        cmocka_unit_test(settings_without_effect_are_accepted),
+        cmocka_unit_test(test_settings_without_effect_are_validated_and_read_back),
+        cmocka_unit_test(test_list_settings_append_and_subtract_items),
         cmocka_unit_test(settings_are_replaced),
         cmocka_unit_test(settings_of_nodes_are_described_too),
     };

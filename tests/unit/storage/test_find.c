@@ -2,7 +2,7 @@
 #include "tests/unit/storage/helper_log.h"
 
 #include "node/storage/flusher.h"
-#include "proto/batch_internal.h"
+#include "proto/batch.h"
 
 struct find_wait {
     bool done;

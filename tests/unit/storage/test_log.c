@@ -369,6 +369,7 @@ static void retention_follows_size_and_time(void **state)
     assert_int_equal(log_start_offset(f->log), by_time);
     /* When even the newest record has expired, and this stands in the log, all can go before it. */
     assert_int_equal(log_retention_offset(f->log, -1, 5000, 100), 100);
+    assert_int_equal(log_retention_offset(f->log, 0, -1, 100), 100);
     fixture_start(f, 99);
     uint64_t last = log_last_index(f->log);
     fixture_start(f, 100);
