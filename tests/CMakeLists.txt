@@ -38,7 +38,8 @@ compile_for_both(sim)
 
 # The proving ground: whole clusters and their clients from one seed, see docs/simulation.md. Its program is `sim`.
 if(TARGET flotilla_client)
-  file(GLOB PROVING_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
+  file(GLOB PROVING_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c
+       ${CMAKE_CURRENT_SOURCE_DIR}/sim/kafka/*.c)
   list(FILTER PROVING_SOURCES EXCLUDE REGEX "/(env_sim[^/]*|main)\\.c$")
   add_library(ground STATIC ${PROVING_SOURCES})
   target_link_libraries(ground PUBLIC sim server flotilla_client)

@@ -20,6 +20,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->http_port = 0;
     c->guards_off = options->guards_off;
     c->client_port = CLUSTER_CLIENT_PORT;
+    c->kafka_port = CLUSTER_KAFKA_PORT;
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
     c->offsets_partitions = 1;

@@ -243,10 +243,9 @@ void history_delivered(struct history *h, unsigned producer, uint32_t sequence, 
     count_delivery(h, p, (enum outcome)r->outcome);
     if (status == 0 && p->acks != 0) {
         r->acked_offset = offset;
-        if (p->acks < 0) {
-            h->acked++;
+        h->acked += p->acks < 0;
+        if (p->acks < 0 && offset >= 0)
             claim(h, "an acknowledgement", r->topic, r->partition, offset, producer, sequence);
-        }
     }
     check_one_offset(h, r, producer, sequence);
 }
@@ -338,6 +337,21 @@ static void check_order(struct history *h, unsigned topic, unsigned partition, u
     last[producer] = place->sequence + 1;
 }
 
+/* A record that was acknowledged without an offset has claimed none, so the check by offset misses it. */
+static void check_acked_without_offset(struct history *h, unsigned topic, unsigned partition)
+{
+    for (unsigned producer = 0; producer < h->producer_count; producer++) {
+        const struct history_producer *p = h->producers[producer];
+        for (uint32_t i = 0; i < p->count && p->acks < 0; i++) {
+            const struct history_record *r = &p->records[i];
+            if (r->topic == topic && r->partition == partition && r->outcome == OUTCOME_WRITTEN &&
+                r->acked_offset < 0 && r->read_offset < 0)
+                history_fail(h, "lost: record %u of producer %u was acknowledged, but is not in topic%u/%u", i,
+                             producer, topic, partition);
+        }
+    }
+}
+
 void history_check_complete(struct history *h, unsigned topic, unsigned partition, int64_t end)
 {
     const struct history_partition *p = h->partitions[topic][partition];
@@ -345,6 +359,8 @@ void history_check_complete(struct history *h, unsigned topic, unsigned partitio
     if (end < p->end)
         history_fail(h, "topic%u/%u ends at %" PRId64 ", but offset %" PRId64 " was acknowledged or read",
                      topic, partition, end, p->end - 1);
+    if (topic != HISTORY_RETAINED)
+        check_acked_without_offset(h, topic, partition);
     int64_t first = 0;
     while (topic == HISTORY_RETAINED && first < p->end && !p->places[first].read)
         first++;

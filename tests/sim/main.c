@@ -17,6 +17,7 @@ static const char help[] =
     "  --nodes 3|5|7     instead of what the seed says\n"
     "  --clients 1..4    client machines\n"
     "  --members 0..6    of groups; instead of what the seed says\n"
+    "  --kafka           Kafka clients in every run, not only for even seeds; --no-kafka: in none\n"
     "  --faults LIST     all, none, or names with commas (--faults help lists them)\n"
     "  --duration-ms N   of the time with faults\n"
     "  --counters        the table of what happened\n"
@@ -102,6 +103,10 @@ static bool parse_value(struct command *c, const char *name, const char *value)
 static bool parse_switch(struct command *c, const char *name)
 {
     struct suite_options *o = &c->suite;
+    if (strcmp(name, "--kafka") == 0 || strcmp(name, "--no-kafka") == 0) {
+        o->run.kafka = strcmp(name, "--kafka") == 0 ? RUN_KAFKA_ON : RUN_KAFKA_OFF;
+        return true;
+    }
     bool *field = strcmp(name, "--verbose") == 0    ? &o->run.verbose
                   : strcmp(name, "--twice") == 0    ? &o->twice
                   : strcmp(name, "--counters") == 0 ? &o->counters

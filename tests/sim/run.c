@@ -78,6 +78,14 @@ static unsigned member_count(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 ? members_of_seed(o->seed) : 0;
 }
 
+/* Every second seed has Kafka clients. A run with a sabotage has them only if it asks for them. */
+static bool has_kafka_clients(const struct run_options *o)
+{
+    if (o->kafka != RUN_KAFKA_OF_SEED)
+        return o->kafka == RUN_KAFKA_ON;
+    return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
+}
+
 /* One bound in each second run, all in each eighth; by the seed's number, which leaves its other choices as
  * they are. Broken promises are shown with the usual ones. */
 static unsigned small_bounds(const struct run_options *o)
@@ -121,6 +129,8 @@ static void set_up(struct run *r, struct run_result *result)
     workload_init(&r->workload, r->sim, &r->history, options.count);
     if (r->options->clients != 0)
         r->workload.machine_count = r->options->clients;
+    r->workload.kafka = has_kafka_clients(r->options);
+    r->workload.verbose = r->options->verbose;
     members_init(&r->members, &r->workload, member_count(r->options));
 }
 
@@ -203,6 +213,7 @@ static void converge(struct run *r)
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients still wait for answers");
         else if (checks_converged(&r->checks, why, sizeof(why)) &&
+                 workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why))) {
             counters_add(r->counters, "convergence_ms", now_ms(r) - begin_ms);
             checks_compare_replicas(&r->checks, r->nemesis.faulty_disk);

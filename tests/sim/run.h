@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
+
 struct run_options {
     uint64_t seed;
     unsigned nodes;       /* 0: the seed decides */
@@ -14,6 +16,7 @@ struct run_options {
     uint64_t sabotage;    /* a mask of 1 << enum sabotage */
     unsigned clients;     /* machines; 0: all */
     unsigned members;     /* of groups; 0: the seed decides, else one more than their number */
+    enum run_kafka kafka; /* whether Kafka clients take part */
     unsigned profile;     /* of the nemesis; 0: the seed decides, else one more than its number */
     unsigned plot;        /* an enum plot_kind */
     uint64_t duration_ms; /* of the time with faults; 0: the seed decides */

@@ -173,6 +173,8 @@ void suite_print_replay(const struct run_options *o)
         printf(" --clients %u", o->clients);
     if (o->members != 0)
         printf(" --members %u", o->members - 1);
+    if (o->kafka != RUN_KAFKA_OF_SEED)
+        printf(o->kafka == RUN_KAFKA_ON ? " --kafka" : " --no-kafka");
     if (o->profile != 0)
         printf(" --profile %u", o->profile);
     if (o->plot != PLOT_OF_SEED)

@@ -329,6 +329,21 @@ static struct sim_consumer *add_consumer(struct workload *w, unsigned machine)
     return consumer_create(w->machines[machine].client, w->history, &options);
 }
 
+struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host)
+{
+    return (struct model_options){
+        .sim = w->sim, .host = host, .history = w->history, .nodes = w->nodes, .verbose = w->verbose};
+}
+
+/* One producer of each profile. */
+static void add_kafka_client(struct workload *w, unsigned machine)
+{
+    struct workload_machine *m = &w->machines[machine];
+    const struct model_options options = workload_kafka_options(w, m->host);
+    if (machine < MODEL_PROFILES && !w->ended)
+        m->kafka_producer = model_producer_create(&options, model_profile_at(machine), w->value_bytes);
+}
+
 static void machine_start(struct workload *w, unsigned machine)
 {
     struct workload_machine *m = &w->machines[machine];
@@ -338,6 +353,8 @@ static void machine_start(struct workload *w, unsigned machine)
     m->consumer = add_consumer(w, machine);
     if (!w->ended)
         m->producer = add_producer(w, machine);
+    if (w->kafka)
+        add_kafka_client(w, machine);
 }
 
 void workload_start(struct workload *w)
@@ -361,6 +378,7 @@ void workload_kill_machine(struct workload *w, unsigned machine)
     m->client = NULL;
     m->producer = NULL;
     m->consumer = NULL;
+    m->kafka_producer = NULL;
     m->stopped = m->slow = false;
     m->restart_ns = sim_now_ns(w->sim) + sim_random(w->sim, 500) * MS;
     counters_add(w->history->counters, "client_kills", 1);
@@ -436,9 +454,22 @@ void workload_step(struct workload *w)
 void workload_end(struct workload *w)
 {
     w->ended = true;
-    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++)
+    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++) {
         if (w->machines[i].producer != NULL)
             producer_pause(w->machines[i].producer);
+        if (w->machines[i].kafka_producer != NULL)
+            model_producer_flush(w->machines[i].kafka_producer);
+    }
+}
+
+bool workload_kafka_is_idle(const struct workload *w, char *why, size_t why_size)
+{
+    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++) {
+        const struct workload_machine *m = &w->machines[i];
+        if (m->kafka_producer != NULL && !model_producer_is_idle(m->kafka_producer, why, why_size))
+            return false;
+    }
+    return true;
 }
 
 bool workload_is_idle(const struct workload *w)

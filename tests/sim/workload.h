@@ -5,6 +5,7 @@
 
 #include "tests/sim/cluster.h"
 #include "tests/sim/consumer.h"
+#include "tests/sim/kafka/producer.h"
 #include "tests/sim/producer.h"
 
 enum { WORKLOAD_MACHINES = 4, WORKLOAD_CHURN = 4 };
@@ -14,6 +15,7 @@ struct workload_machine {
     struct sim_client *client; /* NULL: it is down */
     struct sim_producer *producer;
     struct sim_consumer *consumer;
+    struct model_producer *kafka_producer; /* NULL: none */
     uint64_t restart_ns;
     bool stopped, slow; /* until `thaw_ns` */
     uint64_t thaw_ns;
@@ -26,6 +28,8 @@ struct workload {
     unsigned replicas;
     /* A topic of two replicas that nobody has led yet does not outlive an emptied disk: decision 15. */
     bool no_pairs;
+    bool kafka;   /* the machines also run Kafka clients */
+    bool verbose; /* those trace what they do */
     size_t value_bytes; /* of most records, at most */
     unsigned machine_count;
     unsigned topics;
@@ -60,6 +64,10 @@ void workload_step(struct workload *w);
 void workload_end(struct workload *w);
 /* Everything accepted has been reported. */
 bool workload_is_idle(const struct workload *w);
+/* Returns true if the Kafka clients have finished their work. Otherwise `why` describes one that has not. */
+bool workload_kafka_is_idle(const struct workload *w, char *why, size_t why_size);
+/* Returns the options of a Kafka client on `host`. */
+struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host);
 
 /* ---- for the nemesis ---- */
 

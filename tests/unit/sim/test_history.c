@@ -274,6 +274,26 @@ static void test_a_denied_topic_is_noticed(void **state)
     history_close(&s.history);
 }
 
+static void test_ack_without_offset_unread_is_lost(void **state)
+{
+    struct scene s;
+    struct record a, b;
+    (void)state;
+    begin(&s);
+    unsigned producer = history_add_producer(&s.history, -1, true);
+    send(&s, producer, &a);
+    deliver(&s, &a, 0, -1);
+    read_at(&s, &a, 0);
+    history_check_complete(&s.history, 0, 0, 1);
+    assert_right(&s);
+
+    send(&s, producer, &b);
+    deliver(&s, &b, 0, -1);
+    history_check_complete(&s.history, 0, 0, 1);
+    assert_noticed(&s, "lost: record 1");
+    history_close(&s.history);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +311,7 @@ int main(void)
         cmocka_unit_test(test_an_end_before_the_end_is_noticed),
         cmocka_unit_test(test_a_record_that_is_young_enough_and_passed_over_is_noticed),
         cmocka_unit_test(test_a_denied_topic_is_noticed),
+        cmocka_unit_test(test_ack_without_offset_unread_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,98 @@
+/* A model of a Kafka client library on a simulated host: its connections and its view of the cluster. One
+ * producer (producer.h), reader (reader.h) or group member (member.h) runs on top of it.
+ *
+ * The model follows the libraries of profile.h, including their weaknesses, with timeouts scaled down to the
+ * length of a run. It refreshes metadata only when they would, so a node that returns the wrong error code or
+ * misleading metadata stalls it, and the run fails for lack of progress.
+ *
+ * Nothing is freed: the memory of a killed client stays behind, like that of a killed node. */
+#ifndef SIM_KAFKA_CLIENT_H
+#define SIM_KAFKA_CLIENT_H
+
+#include "proto/kafka/errors.h"
+#include "tests/sim/cluster.h"
+#include "tests/sim/history.h"
+#include "tests/sim/kafka/connection.h"
+#include "tests/sim/kafka/profile.h"
+
+struct model_options {
+    struct sim *sim;
+    struct sim_host *host; /* with a running process */
+    struct history *history;
+    unsigned nodes; /* the bootstrap servers are "n1" to "n<nodes>" */
+    bool verbose;   /* trace on stderr */
+};
+
+struct model_topic {
+    char name[16];
+    struct kafka_uuid id;
+    unsigned partition_count; /* 0 until the first metadata; never shrinks */
+    struct model_leader {
+        int32_t id;    /* -1: none */
+        int32_t epoch; /* -1: unknown */
+    } leaders[HISTORY_PARTITIONS];
+};
+
+/* Read-only outside client.c and connection.c, except where noted. */
+struct model_client {
+    struct model_options options;
+    const struct model_profile *profile;
+    struct env *env;
+    uint64_t request_timeout_ms;
+    uint64_t backoff_ms;
+    uint64_t metadata_max_age_ms; /* the user may lower it */
+    struct model_topic topics[HISTORY_TOPICS];
+    struct model_broker {
+        bool is_known;
+        struct model_connection connection;
+    } brokers[CLUSTER_MAX_NODES];        /* by node id - 1 */
+    struct model_connection bootstrap;   /* used while no known broker is reachable */
+    struct model_connection coordinator; /* a group member sets its address and uses it */
+    bool metadata_in_flight;
+    uint64_t metadata_due_ms;
+    uint64_t metadata_backoff_until_ms;
+    uint64_t stalled_until_ms; /* after a response without brokers */
+    struct arena arena;        /* of the response that is being handled */
+    struct bytes output;
+    struct env_timer tick;
+    struct env_task task;
+    void (*poll)(void *data);
+    void *poll_data;
+};
+
+/* Draws the timeouts from the seed. `poll` is called after every response and every few milliseconds, and is
+ * the only place that sends requests. */
+void model_client_init(struct model_client *c, const struct model_options *options,
+                       const struct model_profile *profile, void (*poll)(void *data), void *data);
+/* Schedules `poll` for the end of this loop iteration. */
+void model_client_wake(struct model_client *c);
+
+/* Returns a ready connection to any broker, or NULL while the client is connecting. */
+struct model_connection *model_client_any_broker(struct model_client *c);
+/* Returns the ready connection to a partition's leader, or NULL while the client is connecting to it or
+ * looking for it. */
+struct model_connection *model_client_leader(struct model_client *c, unsigned topic, unsigned partition);
+void model_client_refresh_metadata(struct model_client *c);
+/* Adds or updates a broker that a response lists. */
+void model_client_add_broker(struct model_client *c, int32_t id, struct kafka_string host, int32_t port);
+/* Applies a leader hint (KIP-951) if its epoch is newer than the known one. */
+void model_client_apply_hint(struct model_client *c, unsigned topic, unsigned partition,
+                             struct model_leader hint);
+/* Returns the index of the topic with this id, or with this name if the id is zero; -1 if there is none. */
+int model_client_find_topic(const struct model_client *c, struct kafka_string name, struct kafka_uuid id);
+
+uint64_t model_now_ms(const struct model_client *c);
+/* Returns the time at which a backoff that starts now ends, with jitter. */
+uint64_t model_backoff_deadline_ms(struct model_client *c);
+uint64_t model_random(struct model_client *c, uint64_t limit);
+
+void model_count(struct model_client *c, const char *counter);
+/* Counts and traces an error code of a response, as "<API> <ERROR>". Ignores KAFKA_ERR_NONE. */
+void model_count_error(struct model_client *c, int16_t api_key, int16_t error);
+void model_trace(const struct model_client *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Reports a violation to the history. */
+void model_fail(struct model_client *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Reports an error code that a real client would raise to its application as a violation. */
+void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error);
+
+#endif

@@ -1,0 +1,42 @@
+/* One connection of a model client to a node's Kafka port: connects on demand, exchanges ApiVersions,
+ * pipelines requests, and closes when the oldest request times out. A response that cannot be decoded or
+ * arrives out of order is a violation. */
+#ifndef SIM_KAFKA_CONNECTION_H
+#define SIM_KAFKA_CONNECTION_H
+
+#include "node/env/env.h"
+#include "proto/kafka/codec.h"
+
+struct model_client;
+
+/* `response` is the API's response struct, valid during the call; NULL if the connection was closed first. */
+typedef void (*model_response_cb)(void *data, const void *response);
+
+struct model_connection {
+    struct model_client *client; /* read-only */
+    unsigned in_flight;          /* read-only: requests without a response */
+    bool is_ready;               /* read-only: connected, and ApiVersions has succeeded */
+    bool has_failed;             /* read-only: closed, and not ready again since */
+    struct env_stream *stream;   /* read-only: NULL while disconnected */
+    char host[16];               /* private from here */
+    uint16_t port;
+    uint64_t reconnect_ms;
+    int32_t next_correlation_id;
+    struct queue requests; /* oldest first */
+    struct bytes input;
+};
+
+void model_connection_init(struct model_connection *c, struct model_client *client);
+/* Sets the address; closes the connection if it leads to another one. */
+void model_connection_set_address(struct model_connection *c, struct kafka_string host, int32_t port);
+/* Returns true if requests can be sent. Otherwise connects, unless the reconnect backoff is running. */
+bool model_connection_ensure(struct model_connection *c);
+/* Sends a request on a ready connection, in the version of the client's profile. The broker may hold it for
+ * `wait_ms` on top of the request timeout. `cb` is called once, never from inside this call. */
+void model_connection_send(struct model_connection *c, int16_t api_key, const void *request, uint64_t wait_ms,
+                           model_response_cb cb, void *data);
+/* Fails all requests in flight, oldest first, before it returns. The node may still execute them. */
+void model_connection_close(struct model_connection *c);
+void model_connection_check_timeout(struct model_connection *c);
+
+#endif
