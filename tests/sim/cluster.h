@@ -10,7 +10,12 @@
 #include "tests/sim/counters.h"
 #include "tests/sim/env_sim.h"
 
-enum { CLUSTER_MAX_NODES = 7, CLUSTER_KAFKA_PORT = 9092, CLUSTER_CLIENT_PORT = 9192, CLUSTER_PEER_PORT = 9292 };
+enum {
+    CLUSTER_MAX_NODES = 7,
+    CLUSTER_KAFKA_PORT = 9092,
+    CLUSTER_CLIENT_PORT = 9192,
+    CLUSTER_PEER_PORT = 9292
+};
 
 struct sim_node {
     struct sim_cluster *cluster;

@@ -346,8 +346,8 @@ static void check_acked_without_offset(struct history *h, unsigned topic, unsign
             const struct history_record *r = &p->records[i];
             if (r->topic == topic && r->partition == partition && r->outcome == OUTCOME_WRITTEN &&
                 r->acked_offset < 0 && r->read_offset < 0)
-                history_fail(h, "lost: record %u of producer %u was acknowledged, but is not in topic%u/%u", i,
-                             producer, topic, partition);
+                history_fail(h, "lost: record %u of producer %u was acknowledged, but is not in topic%u/%u",
+                             i, producer, topic, partition);
         }
     }
 }

@@ -16,7 +16,7 @@ static const char help[] =
     "  --jobs J          runs at the same time (1)\n"
     "  --nodes 3|5|7     instead of what the seed says\n"
     "  --clients 1..4    client machines\n"
-    "  --members 0..6    of groups; instead of what the seed says\n"
+    "  --members 0..6    of native groups; instead of what the seed says\n"
     "  --kafka           Kafka clients in every run, not only for even seeds; --no-kafka: in none\n"
     "  --faults LIST     all, none, or names with commas (--faults help lists them)\n"
     "  --duration-ms N   of the time with faults\n"

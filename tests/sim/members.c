@@ -39,23 +39,70 @@ static uint64_t now_ns(const struct members *m)
     return sim_now_ns(m->sim);
 }
 
+/* ---- members of either protocol ---- */
+
+static void slot_hang_for(struct member_slot *slot, uint64_t duration_ns)
+{
+    if (slot->kafka != NULL)
+        model_member_hang(slot->kafka, duration_ns);
+    else
+        member_hang(slot->member, duration_ns);
+}
+
+static bool slot_has_left(const struct member_slot *slot)
+{
+    return slot->kafka != NULL ? model_member_has_left(slot->kafka) : member_has_left(slot->member);
+}
+
+static bool slot_is_broken(const struct member_slot *slot)
+{
+    return slot->kafka != NULL ? model_member_is_fenced(slot->kafka) : member_is_broken(slot->member);
+}
+
+static bool slot_is_stable(const struct member_slot *slot)
+{
+    return slot->kafka != NULL ? model_member_is_stable(slot->kafka) : member_is_stable(slot->member);
+}
+
+static bool slot_owns(const struct member_slot *slot, unsigned topic, unsigned partition)
+{
+    return slot->kafka != NULL ? model_member_owns(slot->kafka, topic, partition)
+                               : member_owns(slot->member, topic, partition);
+}
+
 /* ---- coming ---- */
 
-static void slot_start(struct members *m, struct member_slot *slot)
+static void start_kafka_member(struct members *m, struct member_slot *slot)
+{
+    const struct model_options options = workload_kafka_options(m->workload, slot->host);
+    const struct model_profile *profile = model_profile_at((unsigned)sim_random(m->sim, MODEL_PROFILES));
+    slot->kafka = model_member_create(&options, profile, &m->groups[slot->group], slot->is_static);
+    count(m, slot->is_static ? "model_members_static" : "model_members");
+}
+
+static void start_native_member(struct members *m, struct member_slot *slot)
 {
     const char *options[sizeof(member_options) / sizeof(member_options[0])];
     memcpy(options, member_options, sizeof(options));
     if (slot->is_static) /* its machine's name is its instance's */
         options[sizeof(options) / sizeof(options[0]) - 2] = sim_host_name(slot->host);
-    if (sim_host_env(slot->host) == NULL)
-        sim_host_restart(slot->host);
     slot->client = client_create(m->sim, slot->host, m->nodes, options);
     bool by_pattern = slot->group == GROUP_BY_PATTERN;
     slot->member =
         member_create(slot->client, &m->groups[slot->group], sim_host_name(slot->host), by_pattern);
-    slot->state = SLOT_RUNS;
     count(m, by_pattern ? "member_joins_by_pattern" : "member_joins_by_list");
     count(m, slot->is_static ? "member_joins_static" : "member_joins");
+}
+
+static void slot_start(struct members *m, struct member_slot *slot)
+{
+    if (sim_host_env(slot->host) == NULL)
+        sim_host_restart(slot->host);
+    if (slot->group == MEMBERS_KAFKA_GROUP)
+        start_kafka_member(m, slot);
+    else
+        start_native_member(m, slot);
+    slot->state = SLOT_RUNS;
 }
 
 void members_start(struct members *m)
@@ -148,7 +195,8 @@ static void slot_end(struct members *m, struct member_slot *slot, uint64_t down_
 
 static void slot_kill(struct members *m, struct member_slot *slot)
 {
-    ghost_keep(m, slot->member);
+    if (slot->member != NULL)
+        ghost_keep(m, slot->member);
     slot_end(m, slot, sim_random(m->sim, 1500));
     count(m, "member_kills");
 }
@@ -157,7 +205,10 @@ static void slot_leave(struct members *m, struct member_slot *slot)
 {
     bool keeps_place = slot->is_static && sim_random(m->sim, 2) == 0;
     slot->state = SLOT_LEAVES;
-    member_leave(slot->member, keeps_place);
+    if (slot->kafka != NULL)
+        model_member_leave(slot->kafka, keeps_place);
+    else
+        member_leave(slot->member, keeps_place);
     count(m, keeps_place ? "member_pauses" : "member_leaves");
 }
 
@@ -172,7 +223,7 @@ static void slot_freeze(struct members *m, struct member_slot *slot)
 
 static void slot_hang(struct members *m, struct member_slot *slot)
 {
-    member_hang(slot->member, (POLL_INTERVAL_MS / 2 + sim_random(m->sim, POLL_INTERVAL_MS)) * MS);
+    slot_hang_for(slot, (POLL_INTERVAL_MS / 2 + sim_random(m->sim, POLL_INTERVAL_MS)) * MS);
     count(m, "member_hangs");
 }
 
@@ -195,9 +246,9 @@ static void slot_step(struct members *m, struct member_slot *slot)
     } else if (slot->state == SLOT_FROZEN && is_due) {
         sim_host_thaw(slot->host);
         slot->state = SLOT_RUNS;
-    } else if (slot->state == SLOT_LEAVES && member_has_left(slot->member)) {
+    } else if (slot->state == SLOT_LEAVES && slot_has_left(slot)) {
         slot_end(m, slot, sim_random(m->sim, 1000));
-    } else if (slot->state == SLOT_RUNS && member_is_broken(slot->member)) {
+    } else if (slot->state == SLOT_RUNS && slot_is_broken(slot)) {
         slot_end(m, slot, sim_random(m->sim, 100));
         count(m, "member_restarts");
     }
@@ -219,7 +270,7 @@ void members_end(struct members *m)
     m->ended = true;
     for (unsigned i = 0; i < m->count; i++)
         if (m->slots[i].state == SLOT_RUNS)
-            member_hang(m->slots[i].member, 0);
+            slot_hang_for(&m->slots[i], 0);
 }
 
 /* ---- rest ---- */
@@ -231,7 +282,7 @@ static const struct member_slot *owner_of(const struct members *m, unsigned grou
     *owners = 0;
     for (unsigned i = 0; i < m->count; i++) {
         const struct member_slot *slot = &m->slots[i];
-        if (slot->group != group || !member_owns(slot->member, topic, partition))
+        if (slot->group != group || !slot_owns(slot, topic, partition))
             continue;
         owner = slot;
         ++*owners;
@@ -242,7 +293,7 @@ static const struct member_slot *owner_of(const struct members *m, unsigned grou
 static bool topic_is_settled(const struct members *m, unsigned group, unsigned topic, char *why, size_t size)
 {
     const char *name = m->groups[group].name;
-    unsigned shares[MEMBERS_MAX] = {0}, low = UINT32_MAX, high = 0;
+    unsigned shares[MEMBERS_SLOTS] = {0}, low = UINT32_MAX, high = 0;
     for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
         unsigned owners;
         const struct member_slot *owner = owner_of(m, group, topic, p, &owners);
@@ -286,7 +337,7 @@ bool members_are_settled(const struct members *m, char *why, size_t why_size)
 {
     for (unsigned i = 0; i < m->count; i++) {
         const struct member_slot *slot = &m->slots[i];
-        if (slot->state == SLOT_RUNS && member_is_stable(slot->member))
+        if (slot->state == SLOT_RUNS && slot_is_stable(slot))
             continue;
         snprintf(why, why_size, "member %s of group %s is not stable", sim_host_name(slot->host),
                  m->groups[slot->group].name);
@@ -329,15 +380,17 @@ void members_init(struct members *m, struct workload *workload, unsigned count)
         snprintf(name, sizeof(name), "crew%u", g + 1);
         group_history_init(&m->groups[g], name, m->history);
     }
-    if (count == 0)
+    if (workload->kafka)
+        m->count += 1 + (unsigned)sim_random(m->sim, MEMBERS_KAFKA_MAX);
+    if (m->count == 0)
         return;
     m->gap_ms = 100 + (unsigned)sim_random(m->sim, 1000);
-    unsigned groups = 1 + (unsigned)sim_random(m->sim, count > 3 ? MEMBERS_GROUPS : 1);
-    for (unsigned i = 0; i < count; i++) {
+    unsigned groups = 1 + (unsigned)sim_random(m->sim, count > 3 ? MEMBERS_NATIVE_GROUPS : 1);
+    for (unsigned i = 0; i < m->count; i++) {
         char name[16];
         snprintf(name, sizeof(name), "m%u", i + 1);
         m->slots[i].host = sim_host_create(m->sim, name);
-        m->slots[i].group = i % groups;
+        m->slots[i].group = i < count ? i % groups : MEMBERS_KAFKA_GROUP;
         m->slots[i].is_static = sim_random(m->sim, 3) == 0;
     }
 }

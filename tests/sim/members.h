@@ -3,17 +3,21 @@
 #ifndef SIM_MEMBERS_H
 #define SIM_MEMBERS_H
 
+#include "tests/sim/kafka/member.h"
 #include "tests/sim/member.h"
 #include "tests/sim/workload.h"
 
-enum { MEMBERS_MAX = 6, MEMBERS_GROUPS = 2, MEMBERS_GHOSTS = 4 };
+/* Native members form up to two groups. Kafka members form the last one. */
+enum { MEMBERS_MAX = 6, MEMBERS_KAFKA_MAX = 3, MEMBERS_SLOTS = MEMBERS_MAX + MEMBERS_KAFKA_MAX };
+enum { MEMBERS_NATIVE_GROUPS = 2, MEMBERS_KAFKA_GROUP = 2, MEMBERS_GROUPS = 3, MEMBERS_GHOSTS = 4 };
 
 enum slot_state { SLOT_DOWN, SLOT_RUNS, SLOT_FROZEN, SLOT_LEAVES };
 
 struct member_slot {
     struct sim_host *host; /* NULL: not in this run */
     struct sim_client *client;
-    struct sim_member *member;
+    struct sim_member *member;  /* of a native group */
+    struct model_member *kafka; /* of MEMBERS_KAFKA_GROUP */
     unsigned group;
     bool is_static;
     enum slot_state state;
@@ -27,7 +31,7 @@ struct members {
     unsigned nodes;
     unsigned count; /* 0: none in this run */
     struct group_history groups[MEMBERS_GROUPS];
-    struct member_slot slots[MEMBERS_MAX];
+    struct member_slot slots[MEMBERS_SLOTS];
     unsigned gap_ms; /* between two troubles, on average */
     uint64_t next_ns;
     struct sim_client *ghost_client;
@@ -40,6 +44,7 @@ struct members {
     bool ended;
 };
 
+/* `count` native members. If the workload has Kafka clients, a group of Kafka members is added. */
 void members_init(struct members *m, struct workload *workload, unsigned count);
 /* How many members a seed has of its own accord. */
 unsigned members_of_seed(uint64_t seed);

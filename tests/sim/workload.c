@@ -335,12 +335,15 @@ struct model_options workload_kafka_options(const struct workload *w, struct sim
         .sim = w->sim, .host = host, .history = w->history, .nodes = w->nodes, .verbose = w->verbose};
 }
 
-/* One producer of each profile. */
+/* One producer of each profile, and a reader on the remaining machine. */
 static void add_kafka_client(struct workload *w, unsigned machine)
 {
     struct workload_machine *m = &w->machines[machine];
     const struct model_options options = workload_kafka_options(w, m->host);
-    if (machine < MODEL_PROFILES && !w->ended)
+    if (machine >= MODEL_PROFILES)
+        m->kafka_reader =
+            model_reader_create(&options, model_profile_at((unsigned)sim_random(w->sim, MODEL_PROFILES)));
+    else if (!w->ended)
         m->kafka_producer = model_producer_create(&options, model_profile_at(machine), w->value_bytes);
 }
 
@@ -379,6 +382,7 @@ void workload_kill_machine(struct workload *w, unsigned machine)
     m->producer = NULL;
     m->consumer = NULL;
     m->kafka_producer = NULL;
+    m->kafka_reader = NULL;
     m->stopped = m->slow = false;
     m->restart_ns = sim_now_ns(w->sim) + sim_random(w->sim, 500) * MS;
     counters_add(w->history->counters, "client_kills", 1);
@@ -467,6 +471,8 @@ bool workload_kafka_is_idle(const struct workload *w, char *why, size_t why_size
     for (unsigned i = 0; i < WORKLOAD_MACHINES; i++) {
         const struct workload_machine *m = &w->machines[i];
         if (m->kafka_producer != NULL && !model_producer_is_idle(m->kafka_producer, why, why_size))
+            return false;
+        if (m->kafka_reader != NULL && !model_reader_is_idle(m->kafka_reader, why, why_size))
             return false;
     }
     return true;

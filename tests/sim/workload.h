@@ -6,6 +6,7 @@
 #include "tests/sim/cluster.h"
 #include "tests/sim/consumer.h"
 #include "tests/sim/kafka/producer.h"
+#include "tests/sim/kafka/reader.h"
 #include "tests/sim/producer.h"
 
 enum { WORKLOAD_MACHINES = 4, WORKLOAD_CHURN = 4 };
@@ -16,6 +17,7 @@ struct workload_machine {
     struct sim_producer *producer;
     struct sim_consumer *consumer;
     struct model_producer *kafka_producer; /* NULL: none */
+    struct model_reader *kafka_reader;     /* NULL: none */
     uint64_t restart_ns;
     bool stopped, slow; /* until `thaw_ns` */
     uint64_t thaw_ns;
@@ -28,8 +30,8 @@ struct workload {
     unsigned replicas;
     /* A topic of two replicas that nobody has led yet does not outlive an emptied disk: decision 15. */
     bool no_pairs;
-    bool kafka;   /* the machines also run Kafka clients */
-    bool verbose; /* those trace what they do */
+    bool kafka;         /* the machines also run Kafka clients */
+    bool verbose;       /* those trace what they do */
     size_t value_bytes; /* of most records, at most */
     unsigned machine_count;
     unsigned topics;

@@ -503,7 +503,8 @@ static void on_application_timer(struct env_timer *timer)
     struct model_producer *p = container_of(timer, struct model_producer, application);
     for (uint64_t n = 1 + model_random(&p->client, 4); n > 0; n--)
         produce_record(p);
-    env_timer_start(p->client.env, timer, 1 + model_random(&p->client, 2 * p->pause_ns), on_application_timer);
+    env_timer_start(p->client.env, timer, 1 + model_random(&p->client, 2 * p->pause_ns),
+                    on_application_timer);
     model_client_wake(&p->client);
 }
 

@@ -1,0 +1,61 @@
+#include "tests/sim/kafka/assignment.h"
+
+enum { PROTOCOL_VERSION = 1 };
+
+static void put_topic_name(struct bytes *out, unsigned topic)
+{
+    char name[16];
+    history_topic_name(topic, name);
+    bytes_put_u16(out, (uint16_t)strlen(name));
+    bytes_append(out, name, strlen(name));
+}
+
+void model_subscription_encode(struct bytes *out)
+{
+    bytes_put_u16(out, PROTOCOL_VERSION);
+    bytes_put_u32(out, GROUP_TOPICS);
+    for (unsigned t = 0; t < GROUP_TOPICS; t++)
+        put_topic_name(out, t);
+    bytes_put_u32(out, (uint32_t)KAFKA_NULL); /* user data */
+    bytes_put_u32(out, 0);                    /* owned partitions: an eager member has revoked them */
+}
+
+void model_assignment_encode(const struct model_assignment *a, struct bytes *out)
+{
+    bytes_put_u16(out, PROTOCOL_VERSION);
+    bytes_put_u32(out, GROUP_TOPICS);
+    for (unsigned t = 0; t < GROUP_TOPICS; t++) {
+        put_topic_name(out, t);
+        bytes_put_u32(out, (uint32_t)__builtin_popcount(a->partitions[t]));
+        for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
+            if ((a->partitions[t] >> p & 1) != 0)
+                bytes_put_u32(out, p);
+    }
+    bytes_put_u32(out, sizeof(a->partition_counts));
+    bytes_append(out, a->partition_counts, sizeof(a->partition_counts));
+}
+
+bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *a)
+{
+    struct reader r;
+    memset(a, 0, sizeof(*a));
+    if (bytes.size <= 0)
+        return true;
+    reader_init(&r, bytes.data, (size_t)bytes.size);
+    if (reader_u16(&r) != PROTOCOL_VERSION || reader_u32(&r) != GROUP_TOPICS)
+        return false;
+    for (unsigned t = 0; t < GROUP_TOPICS; t++) {
+        reader_bytes(&r, reader_u16(&r)); /* the name: topics are in order */
+        for (uint32_t left = reader_u32(&r); left > 0 && !r.failed; left--) {
+            uint32_t partition = reader_u32(&r);
+            if (partition >= HISTORY_PARTITIONS)
+                return false;
+            a->partitions[t] |= 1u << partition;
+        }
+    }
+    if (reader_u32(&r) != sizeof(a->partition_counts))
+        return false;
+    for (unsigned t = 0; t < GROUP_TOPICS; t++)
+        a->partition_counts[t] = reader_u8(&r);
+    return !r.failed && reader_left(&r) == 0;
+}

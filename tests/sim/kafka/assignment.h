@@ -1,0 +1,22 @@
+/* The consumer protocol of the model's group members: the subscription in JoinGroup and the assignment in
+ * SyncGroup. Every member subscribes to the first GROUP_TOPICS topics of the history. Written without the
+ * node's decoder, so that the two check each other. */
+#ifndef SIM_KAFKA_ASSIGNMENT_H
+#define SIM_KAFKA_ASSIGNMENT_H
+
+#include "proto/bytes.h"
+#include "proto/kafka/types.h"
+#include "tests/sim/group_history.h"
+
+struct model_assignment {
+    unsigned partitions[GROUP_TOPICS]; /* a bit for each partition of this member */
+    /* The partition counts that the group's leader knew. They travel as the assignor's user data. */
+    uint8_t partition_counts[GROUP_TOPICS];
+};
+
+void model_subscription_encode(struct bytes *out);
+void model_assignment_encode(const struct model_assignment *a, struct bytes *out);
+/* Returns false if the bytes are malformed. No bytes at all are an empty assignment. */
+bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *a);
+
+#endif

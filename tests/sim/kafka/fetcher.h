@@ -1,0 +1,48 @@
+/* The part of a model consumer that reads partitions: ListOffsets for a missing position,
+ * OffsetForLeaderEpoch after a leader change (KIP-320), and one Fetch at a time per broker. It reports every
+ * record to the history.
+ *
+ * These are violations: a gap or a repetition in the offsets, a log that appears truncated, an offset that is
+ * out of range unless retention deleted it, and an error code that the library raises to its application. */
+#ifndef SIM_KAFKA_FETCHER_H
+#define SIM_KAFKA_FETCHER_H
+
+#include "tests/sim/kafka/client.h"
+
+/* Values of ListOffsets' timestamp, which also stand for a position that is still unknown. */
+enum { MODEL_LATEST = -1, MODEL_EARLIEST = -2 };
+
+typedef void (*model_record_cb)(void *data, unsigned topic, unsigned partition, int64_t offset);
+
+struct model_position {
+    bool is_assigned;        /* read-only */
+    int64_t offset;          /* read-only: of the next record, or MODEL_LATEST or MODEL_EARLIEST */
+    int32_t last_epoch;      /* read-only: leader epoch of the record before `offset`; -1: unknown */
+    int32_t validated_epoch; /* private from here: the leader epoch in which `offset` was last validated */
+    int64_t out_of_range;    /* the last offset that was out of range; 0: none */
+    uint64_t retry_ms;
+    const void *request; /* in flight for this position, or NULL */
+};
+
+struct model_fetcher {
+    struct model_position positions[HISTORY_TOPICS][HISTORY_PARTITIONS];
+    struct model_client *client; /* private from here */
+    char name[48];
+    int32_t partition_max_bytes;
+    bool fetch_in_flight[CLUSTER_MAX_NODES]; /* by node id - 1 */
+    model_record_cb on_record;
+    void *data;
+};
+
+/* `on_record` may be NULL. */
+void model_fetcher_init(struct model_fetcher *f, struct model_client *client, model_record_cb on_record,
+                        void *data);
+/* Starts reading a partition at `offset`, MODEL_LATEST or MODEL_EARLIEST. */
+void model_fetcher_assign(struct model_fetcher *f, unsigned topic, unsigned partition, int64_t offset,
+                          int32_t last_epoch);
+/* Stops reading all partitions, and discards the responses to requests in flight. */
+void model_fetcher_unassign_all(struct model_fetcher *f);
+/* Sends the requests that are due. Call it from the client's `poll`. */
+void model_fetcher_poll(struct model_fetcher *f);
+
+#endif

@@ -1,0 +1,31 @@
+/* A Kafka consumer in a classic group with an eager assignor. It processes records as they arrive, commits
+ * periodically and before it revokes its partitions, and reports all of that to the group's history.
+ *
+ *   JOINING --JoinGroup--> SYNCING --SyncGroup--> STABLE: OffsetFetch, Fetch, OffsetCommit, Heartbeat
+ *      ^----------------------+---------------------/  rebalance, or the generation is lost
+ *
+ * An error code that makes the Java consumer throw from poll() is a violation. The functions mirror those of
+ * the native member in tests/sim/member.h. */
+#ifndef SIM_KAFKA_MEMBER_H
+#define SIM_KAFKA_MEMBER_H
+
+#include "tests/sim/group_history.h"
+#include "tests/sim/kafka/client.h"
+
+struct model_member;
+
+/* Joins the group. A static member uses the name of its host as its instance id (KIP-345). */
+struct model_member *model_member_create(const struct model_options *options,
+                                         const struct model_profile *profile, struct group_history *group,
+                                         bool is_static);
+/* Sends only heartbeats for this long, as when the application does not poll. */
+void model_member_hang(struct model_member *m, uint64_t duration_ns);
+/* Commits, revokes all partitions and, unless `keeps_membership`, sends LeaveGroup. */
+void model_member_leave(struct model_member *m, bool keeps_membership);
+bool model_member_has_left(const struct model_member *m);
+/* Returns true if another member has taken over its instance id; the application must restart. */
+bool model_member_is_fenced(const struct model_member *m);
+bool model_member_is_stable(const struct model_member *m);
+bool model_member_owns(const struct model_member *m, unsigned topic, unsigned partition);
+
+#endif
