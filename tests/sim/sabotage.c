@@ -112,6 +112,12 @@ static unsigned members_for(enum sabotage sabotage)
     return sabotage == SABOTAGE_OWNER_IGNORED ? MEMBERS_MAX : 0;
 }
 
+/* Only Kafka clients react to a sequence error with an epoch bump. */
+static enum run_kafka kafka_for(enum sabotage sabotage)
+{
+    return sabotage == SABOTAGE_REJECTION_FORGOTTEN ? RUN_KAFKA_ON : RUN_KAFKA_OFF;
+}
+
 /* On average; 0: once or more it was not. */
 static double prove(const struct suite_options *o, const struct proof *p, unsigned tries, char *violation)
 {
@@ -123,6 +129,7 @@ static double prove(const struct suite_options *o, const struct proof *p, unsign
                                   .plot = p->plot,
                                   .duration_ms = p->duration_ms,
                                   .members = 1 + members_for(p->sabotage),
+                                  .kafka = kafka_for(p->sabotage),
                                   .sabotage = UINT64_C(1) << p->sabotage};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
@@ -151,6 +158,8 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_PLOT, 0},
         {SABOTAGE_RETRY_ACCEPTED, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
         {SABOTAGE_PRODUCERS_EXPIRE_EARLY, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
+        {SABOTAGE_REJECTION_FORGOTTEN, F(KILL) | F(CRASH_ALL) | F(DISK) | F(SPACE) | F(ISOLATE), 0, NO_PLOT,
+         LONG_MS},
         {SABOTAGE_COMMIT_IN_MEMORY, F(ISOLATE) | F(CLIENT), CALM, PLOT_DEPOSED, 0},
         {SABOTAGE_OWNER_IGNORED, F(KILL), 0, NO_PLOT, 0},
         {SABOTAGE_IDENTITY_IGNORED, F(SWAP), 0, NO_PLOT, 0},

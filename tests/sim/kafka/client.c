@@ -52,7 +52,7 @@ void model_count_error(struct model_client *c, int16_t api_key, int16_t error)
     char name[COUNTER_NAME_SIZE];
     if (error == KAFKA_ERR_NONE)
         return;
-    snprintf(name, sizeof(name), "%.16s %.30s", kafka_api_find(api_key)->name, kafka_error_text(error));
+    snprintf(name, sizeof(name), "%s %s", kafka_api_find(api_key)->name, kafka_error_text(error));
     model_count(c, name);
     model_trace(c, "%s", name);
 }

@@ -39,7 +39,8 @@ struct producer_partition {
     int32_t next_sequence;
     int32_t next_ack;                /* the sequence after the highest acknowledged one */
     struct model_connection *leader; /* of the last attempt */
-    bool draining;                   /* librdkafka: send nothing until no batch is in flight */
+    uint64_t next_send_ms;
+    bool draining; /* librdkafka: send nothing until no batch is in flight */
 };
 
 struct model_producer {
@@ -51,6 +52,9 @@ struct model_producer {
     uint64_t init_retry_ms;
     bool bump_pending; /* librdkafka: send nothing until all partitions are drained */
     bool expires;      /* has a delivery timeout that is shorter than a run */
+    /* The longest gap between two batches of a partition. It stands for the time that a real client needs to
+     * write a large batch, in which a node's state can change in the middle of a pipeline. */
+    uint64_t send_gap_ms;
     enum batch_codec codec;
     size_t value_bytes;
     uint64_t pause_ns; /* between two bursts of records, on average */
@@ -322,6 +326,8 @@ static bool java_may_send(const struct model_producer *p, const struct model_bat
 static struct model_batch *sendable_batch(struct model_producer *p, struct producer_partition *partition,
                                           struct model_connection **leader)
 {
+    if (model_now_ms(&p->client) < partition->next_send_ms)
+        return NULL;
     QUEUE_FOREACH (node, &partition->batches) {
         struct model_batch *b = batch_of(node);
         if (b->in_flight)
@@ -349,6 +355,7 @@ static void begin_attempt(struct model_producer *p, struct model_batch *b, struc
         model_count(&p->client, "model_pipelines_full");
     partition->leader = leader;
     partition->draining = false;
+    partition->next_send_ms = model_now_ms(&p->client) + model_random(&p->client, p->send_gap_ms + 1);
     b->leader_epoch = p->client.topics[partition->topic].leaders[partition->index].epoch;
     b->attempts++;
     b->in_flight = true;
@@ -517,6 +524,7 @@ struct model_producer *model_producer_create(const struct model_options *options
     p->id = -1;
     p->expires = model_random(&p->client, 3) == 0;
     p->codec = model_random(&p->client, 4) == 0 ? BATCH_LZ4 : BATCH_NONE;
+    p->send_gap_ms = 30 * model_random(&p->client, 4);
     p->value_bytes = value_bytes;
     p->pause_ns = (5 + model_random(&p->client, 30)) * NS_PER_MS;
     for (unsigned i = 0; i < PARTITIONS; i++) {
