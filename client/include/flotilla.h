@@ -92,7 +92,8 @@ enum flotilla_error {
     FLOTILLA_ERR_GROUP_FULL = -54,
     FLOTILLA_ERR_NOT_A_FILE = -55,
     FLOTILLA_ERR_EARLIER_BATCH_MISSING = -56,
-    FLOTILLA_ERR_TOO_MANY_PRODUCERS = -57
+    FLOTILLA_ERR_TOO_MANY_PRODUCERS = -57,
+    FLOTILLA_ERR_DUPLICATE_SEQUENCE = -58
 };
 
 /* "not_leader": stable, for logs and JSON; "unknown" for a number outside the table. */

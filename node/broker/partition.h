@@ -121,7 +121,8 @@ struct produce_req {
  *
  * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
  * `earlier` explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a producer may fail
- * with ERR_TOO_MANY_PRODUCERS (retriable). */
+ * with ERR_TOO_MANY_PRODUCERS (retriable). A repeat of a committed batch whose offset is no longer known
+ * fails with ERR_DUPLICATE_SEQUENCE. */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 

@@ -252,6 +252,9 @@ static int refuse_sequence(struct produce_req *req, int status, const struct bat
         return refuse(req, status,
                       "producer %lld: an earlier batch was rejected and must be retried before sequence %d",
                       (long long)header->producer_id, header->base_sequence);
+    case ERR_DUPLICATE_SEQUENCE:
+        return refuse(req, status, "producer %lld: sequence %d is already stored, before its last %d batches",
+                      (long long)header->producer_id, header->base_sequence, PRODUCER_BATCHES);
     case ERR_OUT_OF_ORDER_SEQUENCE:
         return refuse(req, status, "producer %lld: the next sequence is %d, this batch has %d",
                       (long long)header->producer_id, found->expected_sequence, header->base_sequence);

@@ -10,6 +10,7 @@
 struct producer {
     int64_t id;
     int16_t epoch;                                   /* of the committed batches */
+    bool began_at_zero;                              /* this entry has seen the epoch from sequence 0 on */
     unsigned count;                                  /* committed batches known; 0: only pending ones */
     struct producer_batch batches[PRODUCER_BATCHES]; /* oldest first */
     struct queue pending;                            /* in the order proposed */
@@ -139,6 +140,17 @@ static const struct producer_batch *find_committed(const struct producer *produc
     return NULL;
 }
 
+/* Returns true if the batch lies before the remembered ones and was certainly stored. Both comparisons are
+ * needed: near the wrap, each alone mistakes a sequence that was never stored for an old one. */
+static bool is_old_duplicate(const struct producer *producer, const struct batch_header *header)
+{
+    if (producer->count == 0 || producer->epoch != header->producer_epoch || !producer->began_at_zero)
+        return false;
+    int32_t oldest = producer->batches[0].base_sequence;
+    return (int64_t)header->base_sequence + header->last_offset_delta < oldest &&
+           sequence_is_before(header->base_sequence, oldest);
+}
+
 static bool may_have_unknown_batches(const struct producer_table *t, int64_t id)
 {
     return id < t->inherited_ids || id <= t->max_expired_id;
@@ -172,7 +184,9 @@ int producer_table_check(struct producer_table *t, const struct batch_header *he
         return PRODUCER_DUPLICATE;
     }
     found->expected_sequence = sequence_after(last_sequence);
-    return header->base_sequence == found->expected_sequence ? PRODUCER_APPEND : ERR_OUT_OF_ORDER_SEQUENCE;
+    if (header->base_sequence == found->expected_sequence)
+        return PRODUCER_APPEND;
+    return is_old_duplicate(producer, header) ? ERR_DUPLICATE_SEQUENCE : ERR_OUT_OF_ORDER_SEQUENCE;
 }
 
 void producer_table_begin(struct producer_table *t, const struct batch_header *header,
@@ -205,6 +219,8 @@ static void producer_append(struct producer_table *t, struct producer *producer,
         producer->epoch = epoch;
         producer->count = 0;
     }
+    if (producer->count == 0)
+        producer->began_at_zero = batch->base_sequence == 0;
     if (producer->count == PRODUCER_BATCHES) {
         memmove(&producer->batches[0], &producer->batches[1],
                 (PRODUCER_BATCHES - 1) * sizeof producer->batches[0]);
@@ -271,13 +287,14 @@ size_t producer_table_count(const struct producer_table *t)
 }
 
 void producer_table_each(const struct producer_table *t,
-                         void (*each)(void *data, int64_t producer_id, int16_t epoch,
+                         void (*each)(void *data, int64_t producer_id, int16_t epoch, bool began_at_zero,
                                       const struct producer_batch *batches, unsigned count),
                          void *data)
 {
     QUEUE_FOREACH (node, &t->by_age) {
         const struct producer *producer = QUEUE_ENTRY(node, struct producer, by_age);
-        each(data, producer->id, producer->epoch, producer->batches, producer->count);
+        each(data, producer->id, producer->epoch, producer->began_at_zero, producer->batches,
+             producer->count);
     }
 }
 
@@ -299,7 +316,7 @@ static bool batch_is_sane(const struct producer_batch *batch)
            batch->base_offset < INT64_MAX;
 }
 
-int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch,
+int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch, bool began_at_zero,
                         const struct producer_batch *batches, unsigned count, uint64_t now_ns)
 {
     if (producer_id < 0 || epoch < 0 || count == 0 || count > PRODUCER_BATCHES)
@@ -314,5 +331,6 @@ int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t e
     struct producer *producer = producer_find_or_create(t, producer_id);
     for (unsigned i = 0; i < count; i++)
         producer_append(t, producer, epoch, &batches[i], now_ns);
+    producer->began_at_zero = began_at_zero;
     return 0;
 }

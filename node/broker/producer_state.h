@@ -70,8 +70,8 @@ struct producer_check {
 };
 
 /* Judges a batch with producer_id >= 0 that a client sent to the leader. Returns a verdict,
- * ERR_OUT_OF_ORDER_SEQUENCE, ERR_FENCED_PRODUCER, or ERR_INVALID_ARGUMENT for a negative epoch or sequence.
- */
+ * ERR_OUT_OF_ORDER_SEQUENCE, ERR_FENCED_PRODUCER, ERR_DUPLICATE_SEQUENCE for a committed batch that is older
+ * than the last five, or ERR_INVALID_ARGUMENT for a negative epoch or sequence. */
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found);
 /* The batch, judged PRODUCER_APPEND or PRODUCER_FIRST, has been proposed. */
@@ -97,16 +97,17 @@ size_t producer_table_count(const struct producer_table *t); /* producers with c
 /* In the order in which they were last heard of, the longest silent first; loading in this order restores the
  * table. */
 void producer_table_each(const struct producer_table *t,
-                         void (*each)(void *data, int64_t producer_id, int16_t epoch,
+                         void (*each)(void *data, int64_t producer_id, int16_t epoch, bool began_at_zero,
                                       const struct producer_batch *batches, unsigned count),
                          void *data);
 /* Returns the highest id of any expired producer, or -1. */
 int64_t producer_table_max_expired_id(const struct producer_table *t);
 /* Removes all committed state, and sets the value above. */
 void producer_table_reset(struct producer_table *t, int64_t max_expired_id);
-/* `count` is 1 to PRODUCER_BATCHES. ERR_CORRUPT when the values can't be a table's: the bytes come from a
+/* `began_at_zero`: all sequences of the epoch before `batches` were stored too.
+ * `count` is 1 to PRODUCER_BATCHES. ERR_CORRUPT when the values can't be a table's: the bytes come from a
  * disk. */
-int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch,
+int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch, bool began_at_zero,
                         const struct producer_batch *batches, unsigned count, uint64_t now_ns);
 
 #endif

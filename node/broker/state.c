@@ -16,7 +16,7 @@ struct encoder {
     size_t batch_count;
 };
 
-static void encode_producer(void *data, int64_t producer_id, int16_t epoch,
+static void encode_producer(void *data, int64_t producer_id, int16_t epoch, bool began_at_zero,
                             const struct producer_batch *batches, unsigned count)
 {
     struct encoder *e = data;
@@ -24,6 +24,7 @@ static void encode_producer(void *data, int64_t producer_id, int16_t epoch,
     flotilla__producer_record__init(record);
     record->producer_id = producer_id;
     record->producer_epoch = epoch;
+    record->began_at_zero = began_at_zero;
     record->batches = &e->batch_pointers[e->batch_count];
     record->n_batches = count;
     for (unsigned i = 0; i < count; i++) {
@@ -97,8 +98,8 @@ static int decode_producer(struct producer_table *t, const Flotilla__ProducerRec
             .timestamp_ms = batch->timestamp_ms,
         };
     }
-    return producer_table_load(t, record->producer_id, (int16_t)record->producer_epoch, batches,
-                               (unsigned)record->n_batches, now_ns);
+    return producer_table_load(t, record->producer_id, (int16_t)record->producer_epoch, record->began_at_zero,
+                               batches, (unsigned)record->n_batches, now_ns);
 }
 
 /* In a snapshot of version 0.1.0 any producer may have expired, unless it lists none: that version expired

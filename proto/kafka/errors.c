@@ -37,6 +37,7 @@
     X(INVALID_CONFIG, INVALID_CONFIG)                                                                        \
     X(OFFSET_OUT_OF_RANGE, OFFSET_OUT_OF_RANGE)                                                              \
     X(OUT_OF_ORDER_SEQUENCE, OUT_OF_ORDER_SEQUENCE_NUMBER)                                                   \
+    X(DUPLICATE_SEQUENCE, DUPLICATE_SEQUENCE_NUMBER)                                                         \
     X(EARLIER_BATCH_MISSING, NOT_LEADER_OR_FOLLOWER)                                                         \
     X(TOO_MANY_PRODUCERS, REQUEST_TIMED_OUT)                                                                 \
     X(FENCED_PRODUCER, INVALID_PRODUCER_EPOCH)                                                               \

@@ -161,8 +161,9 @@ static void settle(struct unacked_entry *e, const struct unacked_batch *batch, i
     struct unacked_sequences *s = &e->sequences;
     if (!s->any || batch->epoch != e->epoch || is_retriable(error))
         return;
+    bool is_stored = error == KAFKA_ERR_NONE || error == KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER;
     /* A batch that failed for good will not be retried, so the gap behind it is real. */
-    if (error != KAFKA_ERR_NONE || sequence_is_before(s->last, batch->next_sequence)) {
+    if (!is_stored || sequence_is_before(s->last, batch->next_sequence)) {
         s->any = false;
     } else if (sequence_is_before(s->first, batch->next_sequence)) {
         s->first = batch->next_sequence;

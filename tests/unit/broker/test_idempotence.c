@@ -143,6 +143,10 @@ static void a_snapshot_keeps_the_producers(void **state)
     produce(f, &p, &repeat, ACKS_ALL);
     fixture_turn(f);
     assert_answer(&p, 0, 10);
+    struct batch_spec old = idempotent_batch(0, 5);
+    produce(f, &p, &old, ACKS_ALL);
+    fixture_turn(f);
+    assert_answer(&p, ERR_DUPLICATE_SEQUENCE, -1);
     produce(f, &p, &gap, ACKS_ALL);
     fixture_turn(f);
     assert_answer(&p, ERR_OUT_OF_ORDER_SEQUENCE, -1);

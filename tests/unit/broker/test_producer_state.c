@@ -121,12 +121,32 @@ static void test_remembers_five_batches(void **state)
     struct producer_table *t = create_table();
     for (int i = 0; i < 6; i++)
         apply_at(t, 1, 0, i, 1, 100 + i, 100);
-    assert_int_equal(check(t, 1, 0, 0, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 1, 0, 0, 1, NULL), ERR_DUPLICATE_SEQUENCE);
     for (int i = 1; i < 6; i++) {
         struct producer_check found;
         assert_int_equal(check(t, 1, 0, i, 1, &found), PRODUCER_DUPLICATE);
         assert_int_equal(found.batch.base_offset, 100 + i);
     }
+    producer_table_destroy(t);
+}
+
+static void test_old_sequence_not_known_to_be_stored_is_out_of_order(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    for (int i = 0; i < 7; i++) {
+        apply_at(t, 1, 0, i, 1, 2 * i, 100);
+        apply_at(t, 2, 0, 10 + i, 1, 2 * i + 1, 100);
+    }
+    assert_int_equal(check(t, 1, 0, 0, 2, NULL), ERR_DUPLICATE_SEQUENCE);
+    assert_int_equal(check(t, 1, 0, 1, 20, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* ends in new sequences */
+    assert_int_equal(check(t, 1, 0, INT32_MAX - 1, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 2, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* began at 10 */
+
+    apply_at(t, 3, 0, 0, INT32_MAX - 10, 20, 100);
+    for (int i = 0; i < 5; i++)
+        apply_at(t, 3, 0, INT32_MAX - 10 + i, 1, (int64_t)INT32_MAX + 10 + i, 100);
+    assert_int_equal(check(t, 3, 0, 2, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* a gap across the wrap */
     producer_table_destroy(t);
 }
 
@@ -256,14 +276,14 @@ static void test_load_refuses_nonsense(void **state)
     struct producer_table *t = create_table();
     struct producer_batch good[2] = {{0, 4, 0, 100}, {5, 9, 5, 200}};
     struct producer_batch negative = {-1, 4, 0, 100};
-    assert_int_equal(producer_table_load(t, 1, 0, good, 0, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, good, PRODUCER_BATCHES + 1, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, -1, 0, good, 2, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, -1, good, 2, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, &negative, 1, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 0, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, PRODUCER_BATCHES + 1, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, -1, 0, true, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, -1, true, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, true, &negative, 1, 0), ERR_CORRUPT);
     assert_int_equal(producer_table_count(t), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, good, 2, 0), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, good, 2, 0), ERR_CORRUPT); /* twice the same */
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), 0);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), ERR_CORRUPT); /* twice the same */
     producer_table_destroy(t);
 }
 
@@ -273,6 +293,7 @@ enum { MODEL_PRODUCERS = 6, MODEL_STEPS = 20000 };
 
 struct model_producer {
     int16_t epoch;
+    bool began_at_zero;
     unsigned count;
     struct producer_batch all[PRODUCER_BATCHES];
 };
@@ -288,6 +309,8 @@ static void model_apply(struct model *m, const struct batch_header *h)
     if (p->count > 0 && p->epoch != h->producer_epoch)
         p->count = 0;
     p->epoch = h->producer_epoch;
+    if (p->count == 0)
+        p->began_at_zero = h->base_sequence == 0;
     if (p->count == PRODUCER_BATCHES)
         memmove(p->all, p->all + 1, --p->count * sizeof p->all[0]);
     p->all[p->count++] = (struct producer_batch){
@@ -325,6 +348,8 @@ static int model_check(const struct model *m, const struct batch_header *h, int6
             return PRODUCER_DUPLICATE;
         }
     }
+    if (p->began_at_zero && (int64_t)h->base_sequence + h->record_count <= p->all[0].base_sequence)
+        return ERR_DUPLICATE_SEQUENCE; /* no producer gets from 0 to the wrap in this test */
     uint32_t next = ((uint32_t)p->all[p->count - 1].last_sequence + 1) % (1u << 31);
     return (uint32_t)h->base_sequence == next ? PRODUCER_APPEND : ERR_OUT_OF_ORDER_SEQUENCE;
 }
@@ -360,10 +385,10 @@ static struct batch_header random_header(struct prng *random, const struct model
     return header_of(id, epoch, sequence, count);
 }
 
-static void load_copy(void *data, int64_t id, int16_t epoch, const struct producer_batch *batches,
-                      unsigned count)
+static void load_copy(void *data, int64_t id, int16_t epoch, bool began_at_zero,
+                      const struct producer_batch *batches, unsigned count)
 {
-    assert_int_equal(producer_table_load(data, id, epoch, batches, count, 0), 0);
+    assert_int_equal(producer_table_load(data, id, epoch, began_at_zero, batches, count, 0), 0);
 }
 
 static struct producer_table *copy_of(const struct producer_table *t)
@@ -431,6 +456,7 @@ int main(void)
         cmocka_unit_test(test_unknown_producer_must_begin_at_zero),
         cmocka_unit_test(test_producer_of_a_deleted_topic_may_begin_anywhere),
         cmocka_unit_test(test_remembers_five_batches),
+        cmocka_unit_test(test_old_sequence_not_known_to_be_stored_is_out_of_order),
         cmocka_unit_test(test_batches_without_producer_leave_no_trace),
         cmocka_unit_test(test_pending_batches_count),
         cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),

@@ -232,6 +232,25 @@ static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
     assert_stored(0, &p, 2, 1);
 }
 
+/* The Java client keeps sending to a new leader while a request to the old one waits for its timeout. It
+ * would retry OUT_OF_ORDER_SEQUENCE_NUMBER until delivery.timeout.ms, and then report stored records as
+ * failed. */
+static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **state)
+{
+    (void)state;
+    start(1, NULL);
+    struct producer p = new_producer("t");
+    for (int32_t sequence = 0; sequence < 7; sequence++)
+        assert_stored(0, &p, sequence, sequence);
+    assert_rejected(0, &p, 1, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
+    stop_node(0);
+    fleet_start_node(&fleet, 0);
+    wait_ms(2000);
+    connect_to(0);
+    assert_rejected(0, &p, 0, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
+    assert_stored(0, &p, 7, 7);
+}
+
 /* ---- expiry and the memory limit ---- */
 
 static void test_record_timestamps_expire_no_producer(void **state)
@@ -347,6 +366,7 @@ int main(void)
         cmocka_unit_test_teardown(test_rejected_batch_stored_by_another_leader_lets_the_next_pass, stop),
         cmocka_unit_test_teardown(test_first_batch_cannot_be_overtaken, stop),
         cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
+        cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
         cmocka_unit_test_teardown(test_record_timestamps_expire_no_producer, stop),
         cmocka_unit_test_teardown(test_expiry_reaches_followers_and_survives_a_restart, stop),
         cmocka_unit_test_teardown(test_memory_limit_rejects_new_producers_and_keeps_the_active_ones, stop),
