@@ -18,19 +18,18 @@ static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index
 {
     const struct place *noted = segment_index_by_index(&s->index, index);
     struct place from = noted != NULL ? *noted : segment_begin(s);
-    struct segment_read read;
+    struct env_file *file;
     struct walker w;
 
-    segment_read_begin(&read, s);
-    int status = segment_read_open(&read, log->directory);
+    int status = segment_file_open_reader(s, log->directory, &file);
     if (status == 0) {
-        walker_init(&w, read.file, &from, s->written, log->max_batch_bytes, false);
+        walker_init(&w, file, &from, s->written, log->max_batch_bytes, false);
         int found = walker_seek_index(&w, index);
         status = found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
         *at = w.at;
         walker_close(&w);
+        env_file_close(log->options.env, file);
     }
-    segment_read_end(&read);
     return status;
 }
 

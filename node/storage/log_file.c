@@ -54,20 +54,6 @@ void log_read_ended(struct log *log)
     log_close_progress(log);
 }
 
-/* Sealed segments are read rarely: only a few keep their descriptor. */
-void log_trim_read_files(struct log *log)
-{
-    unsigned open = 0;
-
-    for (struct queue *node = log->segments.prev; node != &log->segments; node = node->prev) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
-        if (s->read_file == NULL || ++open <= LOG_OPEN_READ_FILES || s->readers > 0)
-            continue;
-        env_file_close(log->options.env, s->read_file);
-        s->read_file = NULL;
-    }
-}
-
 /* Where what has been acknowledged ends. */
 static struct place log_durable_end(const struct log *log)
 {

@@ -88,7 +88,7 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
 static int find_read_batch(struct find *f, const struct batch_header *header, uint64_t position)
 {
     unsigned char *bytes = memory_alloc(header->size);
-    ssize_t n = env_file_read(f->plan.read.file, bytes, header->size, position);
+    ssize_t n = env_file_read(f->plan.file, bytes, header->size, position);
     int result = n < 0 ? (int)n : ERR_CORRUPT;
 
     if (n == (ssize_t)header->size && batch_crc_ok(bytes, header))
@@ -113,24 +113,27 @@ static int find_visit(struct find *f, const struct batch_header *header, const s
     return find_read_batch(f, header, after->position - header->size);
 }
 
+/* [worker] */
+static int find_in_segment(void *data)
+{
+    struct find *f = data;
+    struct batch_header header;
+    struct walker w;
+    int result;
+
+    walker_init(&w, f->plan.file, &f->plan.from, f->plan.end, f->plan.log->max_batch_bytes, false);
+    while ((result = walker_next(&w, &header, NULL)) == 1 && (result = find_visit(f, &header, &w.at)) == 0)
+        f->stopped = w.at;
+    walker_close(&w);
+    return result < 0 ? result : 0;
+}
+
 static void find_work(struct env_work *job)
 {
     struct find *f = container_of(job, struct log_find_req, job)->private_;
-    struct batch_header header;
-    struct walker w;
-    int status = segment_read_open(&f->plan.read, f->plan.log->directory);
 
     f->stopped = f->plan.from;
-    if (status == 0) {
-        int result;
-        walker_init(&w, f->plan.read.file, &f->plan.from, f->plan.end, f->plan.log->max_batch_bytes, false);
-        while ((result = walker_next(&w, &header, NULL)) == 1 &&
-               (result = find_visit(f, &header, &w.at)) == 0)
-            f->stopped = w.at;
-        status = result < 0 ? result : 0;
-        walker_close(&w);
-    }
-    f->plan.status = status;
+    log_run_read(&f->plan, find_in_segment, f);
 }
 
 /* ---- on the loop ---- */
@@ -147,12 +150,11 @@ static void find_done(struct env_work *job)
 {
     struct find *f = container_of(job, struct log_find_req, job)->private_;
     struct log *log = f->plan.log;
-    bool again = log_read_again(log, f->plan.generation, f->plan.read.segment, &f->stopped, f->plan.status);
+    bool again = log_read_again(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
 
     if (!again)
-        f->next_offset = f->plan.read.segment->end.offset;
-    segment_read_end(&f->plan.read);
-    log_trim_read_files(log);
+        f->next_offset = f->plan.segment->end.offset;
+    segment_unref(f->plan.segment);
     if (log->closing) {
         find_finish(f, ERR_CANCELED);
     } else if (f->measuring && (again || f->plan.status == 0)) {

@@ -6,7 +6,7 @@
 #include "node/storage/round.h"
 #include "node/storage/tail.h"
 
-enum { LOG_CURSORS = 4, LOG_OPEN_READ_FILES = 4 };
+enum { LOG_CURSORS = 4 };
 
 /* Where a reader will go on: makes a sequential read independent of how sparse the index is. */
 struct log_cursor {
@@ -112,7 +112,6 @@ void log_wake_waiting(struct log *log);
 void log_read_begun(struct log *log);
 /* Call last in a job's completion: the log may be gone after it. */
 void log_read_ended(struct log *log);
-void log_trim_read_files(struct log *log);
 /* What to do with a failed read: true: the log changed under it, look again. Else damage and I/O errors have
  * been dealt with and `status` goes to the caller. */
 bool log_read_again(struct log *log, uint64_t generation, const struct segment *s, const struct place *at,
@@ -129,12 +128,15 @@ void log_forget_cursors(struct log *log);
 /* log_read.c */
 struct read_plan {
     struct log *log;
-    struct segment_read read;
-    struct place from; /* where to start walking */
-    uint64_t end;      /* of what the file has */
+    struct segment *segment; /* one reference, released by the job's completion */
+    struct env_file *file;   /* open inside log_run_read only */
+    struct place from;       /* where to start walking */
+    uint64_t end;            /* of what the file has */
     uint64_t generation;
     int status;
 };
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, const struct place *noted);
+/* [worker] Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. */
+void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 
 #endif

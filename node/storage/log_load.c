@@ -107,14 +107,14 @@ static int load_segment(struct load *l, struct segment *s)
 {
     const struct place *noted = segment_index_by_index(&s->index, l->from);
     struct place at = noted != NULL ? *noted : segment_begin(s);
-    struct segment_read read;
+    struct env_file *file;
+    int status = segment_file_open_reader(s, l->log->directory, &file);
 
-    segment_read_begin(&read, s);
-    int status = segment_read_open(&read, l->log->directory);
-    if (status == 0)
-        status = load_from_file(l, read.file, &at, s->written);
+    if (status == 0) {
+        status = load_from_file(l, file, &at, s->written);
+        env_file_close(l->log->options.env, file);
+    }
     log_read_again(l->log, l->log->generation, s, &at, status);
-    segment_read_end(&read);
     return status;
 }
 
@@ -157,7 +157,6 @@ int log_load(struct log *log, uint64_t from, uint64_t to,
             return status;
         }
     }
-    log_trim_read_files(log);
     log_note_quiet(log);
     return 0;
 }

@@ -62,7 +62,7 @@ static int range_fill(struct range_read *r, size_t size)
         buf_unref(r->buf);
         r->buf = buf_create(size);
     }
-    ssize_t n = env_file_read(r->plan.read.file, r->buf->data, size, r->first.position);
+    ssize_t n = env_file_read(r->plan.file, r->buf->data, size, r->first.position);
     if (n < 0)
         return (int)n;
     return (size_t)n < size ? ERR_CORRUPT : 0; /* shorter than what was written to it */
@@ -87,21 +87,25 @@ static int range_read_batches(struct range_read *r)
     return 0;
 }
 
+/* [worker] */
+static int range_read_segment(void *data)
+{
+    struct range_read *r = data;
+    struct walker w;
+
+    walker_init(&w, r->plan.file, &r->plan.from, r->plan.end, r->plan.log->max_batch_bytes, false);
+    int found = walker_seek_index(&w, r->req->from_index);
+    r->first = w.at;
+    r->stopped = w.at;
+    walker_close(&w);
+    return found == 1 ? range_read_batches(r) : found == 0 ? ERR_CORRUPT : found;
+}
+
 static void range_work(struct env_work *job)
 {
     struct range_read *r = container_of(job, struct log_range_req, job)->private_;
-    struct walker w;
-    int status = segment_read_open(&r->plan.read, r->plan.log->directory);
 
-    if (status == 0) {
-        walker_init(&w, r->plan.read.file, &r->plan.from, r->plan.end, r->plan.log->max_batch_bytes, false);
-        int found = walker_seek_index(&w, r->req->from_index);
-        status = found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
-        r->first = w.at;
-        r->stopped = w.at;
-        walker_close(&w);
-    }
-    r->plan.status = status == 0 ? range_read_batches(r) : status;
+    log_run_read(&r->plan, range_read_segment, r);
 }
 
 static void range_deliver(struct range_read *r)
@@ -122,12 +126,11 @@ static void range_done(struct env_work *job)
     struct range_read *r = container_of(job, struct log_range_req, job)->private_;
     struct log *log = r->plan.log;
     int status = log->closing ? ERR_CANCELED : r->plan.status;
-    bool again = log_read_again(log, r->plan.generation, r->plan.read.segment, &r->stopped, r->plan.status);
+    bool again = log_read_again(log, r->plan.generation, r->plan.segment, &r->stopped, r->plan.status);
 
     if (status == 0)
         range_deliver(r);
-    segment_read_end(&r->plan.read);
-    log_trim_read_files(log);
+    segment_unref(r->plan.segment);
     if (!again) {
         range_finish(r, status);
         return;

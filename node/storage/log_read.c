@@ -61,7 +61,17 @@ void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, c
     plan->end = s->written;
     plan->generation = log->generation;
     plan->status = 0;
-    segment_read_begin(&plan->read, s);
+    plan->segment = segment_ref(s);
+}
+
+void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
+{
+    plan->status = segment_file_open_reader(plan->segment, plan->log->directory, &plan->file);
+    if (plan->status == 0) {
+        plan->status = read(data);
+        env_file_close(plan->log->options.env, plan->file);
+    }
+    plan->file = NULL;
 }
 
 /* [worker] Moves `at` to the batch that holds the offset. */
@@ -71,7 +81,7 @@ static int file_read_seek(struct file_read *f, struct place *at)
 
     if (at->offset == f->req->offset)
         return 0;
-    walker_init(&w, f->plan.read.file, at, f->plan.end, f->plan.log->max_batch_bytes, false);
+    walker_init(&w, f->plan.file, at, f->plan.end, f->plan.log->max_batch_bytes, false);
     int found = walker_seek_offset(&w, f->req->offset);
     *at = w.at;
     walker_close(&w);
@@ -138,7 +148,7 @@ static int file_read_fill(struct file_read *f, size_t size)
         buf_unref(f->buf);
         f->buf = buf_create(size);
     }
-    ssize_t n = env_file_read(f->plan.read.file, f->buf->data, size, f->stopped.position);
+    ssize_t n = env_file_read(f->plan.file, f->buf->data, size, f->stopped.position);
     if (n < 0)
         return (int)n;
     return (size_t)n < size ? ERR_CORRUPT : 0; /* shorter than what was written to it */
@@ -161,16 +171,22 @@ static int file_read_batches(struct file_read *f)
     return 0;
 }
 
+/* [worker] */
+static int file_read_segment(void *data)
+{
+    struct file_read *f = data;
+    int status = file_read_seek(f, &f->plan.from);
+
+    f->stopped = f->plan.from;
+    return status != 0 ? status : file_read_batches(f);
+}
+
 static void file_read_work(struct env_work *job)
 {
     struct file_read *f = container_of(job, struct log_read_req, job)->private_;
 
-    f->plan.status = segment_read_open(&f->plan.read, f->plan.log->directory);
-    if (f->plan.status == 0)
-        f->plan.status = file_read_seek(f, &f->plan.from);
     f->stopped = f->plan.from;
-    if (f->plan.status == 0)
-        f->plan.status = file_read_batches(f);
+    log_run_read(&f->plan, file_read_segment, f);
 }
 
 static void log_remember(struct log *log, struct segment *s, const struct place *at)
@@ -212,7 +228,7 @@ static void file_read_deliver(struct file_read *f)
         return;
     req->next_offset = f->stopped.offset;
     if (f->plan.generation == f->plan.log->generation)
-        log_remember(f->plan.log, f->plan.read.segment, &f->stopped);
+        log_remember(f->plan.log, f->plan.segment, &f->stopped);
 }
 
 static void file_read_finish(struct file_read *f, int status)
@@ -234,12 +250,11 @@ static void file_read_done(struct env_work *job)
     struct log_read_req *req = container_of(job, struct log_read_req, job);
     struct file_read *f = req->private_;
     struct log *log = f->plan.log;
-    bool again = log_read_again(log, f->plan.generation, f->plan.read.segment, &f->stopped, f->plan.status);
+    bool again = log_read_again(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
 
     if (f->plan.status == 0 && !log->closing)
         file_read_deliver(f);
-    segment_read_end(&f->plan.read);
-    log_trim_read_files(log);
+    segment_unref(f->plan.segment);
     if (!again) {
         file_read_finish(f, log->closing ? ERR_CANCELED : f->plan.status);
         return;

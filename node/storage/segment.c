@@ -50,8 +50,6 @@ void segment_unref(struct segment *s)
     if (--s->references > 0)
         return;
     segment_writer_close(s);
-    if (s->read_file != NULL)
-        env_file_close(s->env, s->read_file);
     segment_index_close(&s->index);
     free(s);
 }
@@ -424,34 +422,10 @@ int segment_file_remove(struct segment *s, const char *directory)
 
 /* ---- reading ---- */
 
-void segment_read_begin(struct segment_read *r, struct segment *s)
-{
-    s->readers++;
-    *r = (struct segment_read){.segment = segment_ref(s), .file = s->read_file};
-}
-
-int segment_read_open(struct segment_read *r, const char *directory)
+int segment_file_open_reader(const struct segment *s, const char *directory, struct env_file **file)
 {
     char path[FORMAT_PATH_MAX];
 
-    if (r->file != NULL)
-        return 0;
-    format_segment_path(path, directory, r->segment->header.base_index, ".log");
-    int status = env_file_open(r->segment->env, path, ENV_READ, &r->file);
-    if (status != 0)
-        r->file = NULL;
-    r->opened = status == 0;
-    return status;
-}
-
-void segment_read_end(struct segment_read *r)
-{
-    struct segment *s = r->segment;
-
-    if (r->opened && s->read_file == NULL)
-        s->read_file = r->file;
-    else if (r->opened)
-        env_file_close(s->env, r->file);
-    s->readers--;
-    segment_unref(s);
+    format_segment_path(path, directory, s->header.base_index, ".log");
+    return env_file_open(s->env, path, ENV_READ, file);
 }

@@ -1,7 +1,8 @@
 /* One segment: a file of whole batches and its sparse index.
  *
  * Loop state counts what has been submitted; `writer` belongs to the worker that runs the log's current round
- * (one at a time), or to the loop while none runs. Reads have a descriptor of their own. */
+ * (one at a time), or to the loop while none runs. Only the writer keeps a descriptor; each read
+ * opens its own. */
 #ifndef STORAGE_SEGMENT_H
 #define STORAGE_SEGMENT_H
 
@@ -26,9 +27,7 @@ struct segment {
     struct place end;             /* after the last batch submitted */
     struct segment_index index;
     struct segment_witness witness;
-    uint64_t written;           /* bytes that are in the file */
-    struct env_file *read_file; /* opened by the first read that needs it */
-    unsigned readers;           /* reads that use read_file now */
+    uint64_t written; /* bytes that are in the file */
     struct segment_writer writer;
     struct env *env;     /* private */
     unsigned references; /* private */
@@ -86,15 +85,9 @@ int segment_file_leave(struct segment *s, const char *directory, const struct by
 /* Cuts the file at `size`, makes a finished index unfinished, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);
-/* A reader's use of the segment's file. begin and end on the loop; open on a worker or the loop. */
-struct segment_read {
-    struct segment *segment;
-    struct env_file *file;
-    bool opened;
-};
-void segment_read_begin(struct segment_read *r, struct segment *s);
-int segment_read_open(struct segment_read *r, const char *directory);
-void segment_read_end(struct segment_read *r);
+/* Opens the records for reading. The caller closes the file before its job ends, so that reads never hold
+ * more descriptors than there are threads. */
+int segment_file_open_reader(const struct segment *s, const char *directory, struct env_file **file);
 
 /* Header and body of the index file as it must stand beside a finished segment. Call where the loop state may
  * be read. */
