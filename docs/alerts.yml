@@ -46,6 +46,15 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "the clock of {{ $labels.instance }} disagrees with other nodes, or has stepped: it deletes nothing by age"}
+      - alert: FlotillaReplicaCapacity
+        expr: flotilla_replica_capacity_used_ratio > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is close to its replica capacity: new topics will be rejected"}
+      - alert: FlotillaReplicasClosed
+        expr: flotilla_replicas_over_file_limit > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} stay closed: its limit of open files is too low"}
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}

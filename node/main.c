@@ -81,41 +81,14 @@ static void on_fatal(void *data, const char *message)
     stop(d, false);
 }
 
-/* Each partition keeps a few files open, each client a socket. */
+/* Raises the soft limit of open files to the hard one. Returns the limit in effect. */
 static uint64_t raise_file_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return UINT64_MAX;
-    if (limit.rlim_cur != limit.rlim_max) {
-        limit.rlim_cur = limit.rlim_max;
-        setrlimit(RLIMIT_NOFILE, &limit);
-    }
-    return limit.rlim_max;
-}
-
-/* Clients get at most half of the files that may be open: a partition that can't open its next segment stops
- * for good. */
-static bool share_files(struct node_config *config, uint64_t limit)
-{
-    enum { FILES_LEAST = 128 };
-    if (limit < FILES_LEAST) {
-        fprintf(
-            stderr,
-            "flotillad: too few open files are allowed: %llu, a node needs at least %d, and more with every "
-            "partition and client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)\n",
-            (unsigned long long)limit, FILES_LEAST);
-        return false;
-    }
-    if (config->max_connections > limit / 2) {
-        fprintf(
-            stderr,
-            "flotillad: max-connections is lowered from %u to %u: %llu open files are allowed, and half of "
-            "them are kept for partitions; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)\n",
-            config->max_connections, (unsigned)(limit / 2), (unsigned long long)limit);
-        config->max_connections = (uint32_t)(limit / 2);
-    }
-    return true;
+    const struct rlimit raised = {limit.rlim_max, limit.rlim_max};
+    return setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : limit.rlim_cur;
 }
 
 /* Batches come and go in buffers of some 100 KiB. Given back to the kernel and taken again each time, every
@@ -149,8 +122,7 @@ static void tell_systemd(void)
 
 static int run(struct node_config *config)
 {
-    if (!share_files(config, raise_file_limit()))
-        return EXIT_NOT_STARTED;
+    config->file_limit = raise_file_limit();
     struct daemon d = {.env = env_uv_create(0),
                        .stop_timeout_ms = config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS,
                        .status = EXIT_STOPPED};

@@ -29,6 +29,10 @@ enum {
     FRAME_PROTOCOL_MAX = 1,
 };
 
+/* A client that sends this id in its HELLO may use the connections that a node reserves for administration.
+ */
+#define FRAME_ADMIN_CLIENT_ID "flotilla-admin"
+
 enum frame_flag { FRAME_RESPONSE = 1 };
 
 /* X(NAME, number). A response has its request's type and FRAME_RESPONSE set. */

@@ -1,5 +1,6 @@
 #include "client/cli/connect.h"
 
+#include "proto/frame.h"
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -153,7 +154,10 @@ int cli_begin(const struct cli_command *command, struct cli_session *s, const st
     if (status >= 0) {
         return status;
     }
-    s->client = cli_connect(command, &s->target, NULL);
+    struct flotilla_options *admin = flotilla_options_create();
+    bool is_set = admin != NULL && cli_set(command, admin, "client.id", FRAME_ADMIN_CLIENT_ID);
+    s->client = cli_connect(command, &s->target, is_set ? admin : NULL);
+    flotilla_options_destroy(admin);
     wait_begin(&s->target);
     return s->client != NULL ? -1 : CLI_USAGE;
 }

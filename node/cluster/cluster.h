@@ -53,6 +53,7 @@ struct cluster_options {
     uint32_t default_partitions;
     uint32_t default_replicas;   /* capped by the number of nodes */
     uint32_t offsets_partitions; /* of __consumer_offsets */
+    uint32_t open_replicas_max;  /* further replicas of this node wait; 0: unlimited */
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* of these callbacks */
     void *data;

@@ -112,6 +112,25 @@ static double read_replicas_without_room(void *data)
     return readiness_without_room(data);
 }
 
+static double read_replicas_over_limit(void *data)
+{
+    return reconciler_over_limit(data);
+}
+
+static double read_replica_capacity(void *data)
+{
+    const struct cluster *c = data;
+    return c->self.replica_capacity;
+}
+
+static double read_replica_capacity_used(void *data)
+{
+    const struct cluster *c = data;
+    return c->self.replica_capacity == 0
+               ? 0
+               : (double)HASH_COUNT(c->reconciler.replicas) / c->self.replica_capacity;
+}
+
 static double read_transfers_under_way(void *data)
 {
     const struct cluster *c = data;
@@ -150,6 +169,11 @@ static const struct gauge_entry gauges[] = {
      read_replicas_failed},
     {"flotilla_replicas_without_room", "Replicas of this node that can't write until its disk has room",
      read_replicas_without_room},
+    {"flotilla_replicas_over_file_limit",
+     "Replicas of this node that stay closed for lack of file descriptors", read_replicas_over_limit},
+    {"flotilla_replica_capacity", "Replicas that may be placed on this node", read_replica_capacity},
+    {"flotilla_replica_capacity_used_ratio", "Replicas of this node divided by its capacity",
+     read_replica_capacity_used},
     {"flotilla_leadership_transfers_under_way", "Leaderships that this node is handing over",
      read_transfers_under_way},
     {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",

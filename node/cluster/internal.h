@@ -47,6 +47,7 @@ struct replica {
     /* Opened, not created: when this node had caught up with the tables; or it has caught up since. */
     bool was_there;
     bool is_blank;      /* its directory has been made for it */
+    bool is_open;       /* it counts against open_replicas_max */
     bool is_erased;     /* when it stops */
     bool is_reopened;   /* likewise */
     bool has_caught_up; /* since it runs: readiness.c */
@@ -70,6 +71,8 @@ struct reconciler {
     struct queue leaving;
     unsigned starting;
     unsigned stopping;
+    unsigned open; /* replicas with is_open */
+    bool logged_over_limit;
     struct pace pace; /* of creations */
     struct env_timer pace_timer;
     uint64_t retry_ns; /* when failed ones are tried again; 0: there are none */
@@ -212,6 +215,8 @@ void reconciler_init(struct reconciler *r);
 /* Compares the tables with what runs and does the next steps. While the cluster closes it stops everything
  * instead, and calls cluster_replicas_closed when nothing runs any more. */
 void reconciler_run(struct cluster *c);
+/* Returns how many replicas are not open because of open_replicas_max. */
+unsigned reconciler_over_limit(const struct cluster *c);
 /* This node's disk was replaced, and the tables show what it had. */
 void reconciler_distrust_all(struct cluster *c);
 

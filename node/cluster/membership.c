@@ -15,7 +15,8 @@ static bool is_registered(const struct cluster *c)
     return node != NULL && strcmp(node->peer_address, self->peer_address) == 0 &&
            strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
-           node->kafka_port == self->kafka_port && node->http_port == self->http_port;
+           node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
+           node->replica_capacity == self->replica_capacity;
 }
 
 static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer, bool uncertain)
@@ -95,6 +96,7 @@ void membership_step(struct cluster *c)
     node.http_port = c->self.http_port;
     node.rack = c->self.rack;
     node.software = c->self.software;
+    node.replica_capacity = c->self.replica_capacity;
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;

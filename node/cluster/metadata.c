@@ -87,6 +87,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .http_port = (uint16_t)record->http_port,
         .rack = memory_strdup(record->rack),
         .software = memory_strdup(record->software),
+        .replica_capacity = record->replica_capacity,
         .draining = draining,
     };
     return 0;

@@ -55,6 +55,7 @@ struct node_meta {
     uint16_t http_port;
     char *rack;
     char *software;
+    uint32_t replica_capacity; /* replicas that may be placed on it; 0: not reported */
     bool draining;
 };
 

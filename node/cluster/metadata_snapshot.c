@@ -16,6 +16,7 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->http_port = node->http_port;
     record->rack = node->rack;
     record->software = node->software;
+    record->replica_capacity = node->replica_capacity;
     record->draining = node->draining;
 }
 

@@ -67,6 +67,51 @@ static bool cheaper(const struct cost *a, const struct cost *b)
     return false;
 }
 
+/* ---- capacity ----
+ *
+ * A node holds at most one replica of a partition, so it can take min(free, count) replicas of `count`
+ * partitions. They fit if and only if the sum over all nodes is at least count * replicas. */
+
+static uint32_t takes(const struct placement_node *n, uint32_t count)
+{
+    if (n->capacity == 0) {
+        return count;
+    }
+    uint32_t free_replicas = n->capacity > n->replicas ? n->capacity - n->replicas : 0;
+    return free_replicas < count ? free_replicas : count;
+}
+
+/* Returns by how many replicas the capacity exceeds what the partitions need; negative if they do not fit. */
+static int64_t surplus(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
+                       uint32_t count)
+{
+    int64_t total = 0;
+    for (unsigned i = 0; i < node_count; i++) {
+        total += takes(&nodes[i], count);
+    }
+    return total - (int64_t)count * replicas;
+}
+
+uint32_t placement_room(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
+                        uint32_t count)
+{
+    while (count > 0 && surplus(nodes, node_count, replicas, count) < 0) {
+        count--;
+    }
+    return count;
+}
+
+/* Returns how many replicas of the next partition must go to nodes that could take one of each of the `left`
+ * partitions. Each such node that is left out lowers the surplus by one. */
+static int64_t large_nodes_needed(const struct spread *s, uint32_t left)
+{
+    int64_t large = 0;
+    for (unsigned i = 0; i < s->node_count; i++) {
+        large += takes(&s->nodes[i], left) == left;
+    }
+    return large - surplus(s->nodes, s->node_count, s->replicas, left);
+}
+
 /* ---- the sets ---- */
 
 static struct cost replica_cost(const struct spread *s, const struct partition_meta *p, unsigned node)
@@ -75,27 +120,33 @@ static struct cost replica_cost(const struct spread *s, const struct partition_m
     return (struct cost){{n->reserve, has_rack(s, p, n->rack), n->replicas, shared_with(s, p, node)}};
 }
 
-static void choose_replica(struct spread *s, struct partition_meta *p)
+/* Adds the cheapest node that has room for `room` replicas to the set; returns its position. */
+static unsigned choose_replica(struct spread *s, struct partition_meta *p, uint32_t room)
 {
     unsigned best = 0;
     struct cost best_cost = {{UINT64_MAX}};
     for (unsigned i = 0; i < s->node_count; i++) {
         struct cost cost = replica_cost(s, p, i);
-        if (!has_node(p, i) && cheaper(&cost, &best_cost)) {
+        if (!has_node(p, i) && takes(&s->nodes[i], room) == room && cheaper(&cost, &best_cost)) {
             best = i;
             best_cost = cost;
         }
     }
-    s->nodes[best].replicas++;
     p->replicas[p->replica_count] = best;
     p->replica_count++;
+    return best;
 }
 
-static void choose_set(struct spread *s, struct partition_meta *p)
+/* `left` partitions are still to be placed, this one included. */
+static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left)
 {
+    int64_t needed = large_nodes_needed(s, left);
     p->replica_count = 0;
     while (p->replica_count < s->replicas) {
-        choose_replica(s, p);
+        bool must_be_large = needed >= s->replicas - p->replica_count;
+        struct placement_node *chosen = &s->nodes[choose_replica(s, p, must_be_large ? left : 1)];
+        needed -= takes(chosen, left) == left;
+        chosen->replicas++;
     }
     for (unsigned i = 0; i < p->replica_count; i++) {
         for (unsigned j = 0; j < p->replica_count; j++) {
@@ -207,7 +258,7 @@ static void positions_to_ids(const struct spread *s, struct partition_meta *p)
 static void assign(struct spread *s, struct partition_meta *partitions, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        choose_set(s, &partitions[i]);
+        choose_set(s, &partitions[i], count - i);
         choose_leader(s, &partitions[i]);
         choose_heir(s, &partitions[i]);
     }
@@ -222,6 +273,9 @@ int placement_assign(struct placement_node *nodes, unsigned node_count, unsigned
 {
     if (replicas < 1 || replicas > node_count || replicas > PARTITION_REPLICAS_MAX) {
         return ERR_INVALID_REPLICATION;
+    }
+    if (surplus(nodes, node_count, replicas, count) < 0) {
+        return ERR_INVALID_PARTITIONS;
     }
     size_t pairs = (size_t)node_count * node_count;
     struct spread spread = {

@@ -22,6 +22,8 @@ static void add_candidate(void *data, const struct node_meta *node)
     candidates->nodes[candidates->count] = (struct placement_node){
         .id = node->id,
         .rack = node->rack,
+        /* A node that has never run is assumed to resemble this one. */
+        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
         .reserve = node->draining || !cluster_node_alive(c, node->id),
     };
     candidates->count++;
@@ -52,9 +54,8 @@ static void count_topic(void *data, const struct topic_meta *topic)
     }
 }
 
-/* Fills the plan's partition records, with `first_index` on and fresh group ids. */
-static int place(const struct cluster *c, struct plan *plan, uint32_t first_index, uint32_t count,
-                 uint32_t replicas)
+/* The caller frees `nodes`. */
+static struct candidates list_candidates(const struct cluster *c)
 {
     const struct metadata *m = c->group0.metadata;
     struct candidates candidates = {
@@ -63,9 +64,16 @@ static int place(const struct cluster *c, struct plan *plan, uint32_t first_inde
     };
     metadata_each_node(m, add_candidate, &candidates);
     metadata_each_topic(m, count_topic, &candidates);
+    return candidates;
+}
+
+/* Fills the plan's partition records, with `first_index` on and fresh group ids. */
+static int place(struct candidates *candidates, struct plan *plan, uint32_t first_index, uint32_t count,
+                 uint32_t replicas)
+{
+    const struct metadata *m = candidates->cluster->group0.metadata;
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
-    int rc = placement_assign(candidates.nodes, candidates.count, replicas, plan->partitions, count);
-    free(candidates.nodes);
+    int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
     if (rc != 0) {
         return rc;
     }
@@ -81,6 +89,47 @@ static int place(const struct cluster *c, struct plan *plan, uint32_t first_inde
         plan->record_list[i] = record;
     }
     return 0;
+}
+
+static int reject_over_capacity(struct controller_request *r, const struct candidates *candidates,
+                                uint32_t count, uint32_t replicas)
+{
+    const struct placement_node *fullest = &candidates->nodes[0];
+    for (unsigned i = 1; i < candidates->count; i++) {
+        const struct placement_node *n = &candidates->nodes[i];
+        if ((int64_t)n->capacity - n->replicas < (int64_t)fullest->capacity - fullest->replicas) {
+            fullest = n;
+        }
+    }
+    return controller_refuse(
+        r, ERR_INVALID_PARTITIONS,
+        "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %" PRIu32
+        " holds %u of at most %u replicas. Delete topics, or raise the "
+        "nodes' limit of open files (ulimit -n) and max-replicas",
+        count, replicas, placement_room(candidates->nodes, candidates->count, replicas, count), fullest->id,
+        fullest->replicas, fullest->capacity);
+}
+
+/* Places a client's partitions, or rejects the request. */
+static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
+                           uint32_t count, uint32_t replicas)
+{
+    const struct cluster *c = r->cluster;
+    struct candidates candidates = list_candidates(c);
+    /* In a new cluster a client may come first; the offsets topic must still fit afterwards. */
+    if (metadata_topic(c->group0.metadata, OFFSETS_TOPIC) == NULL) {
+        for (unsigned i = 0; i < candidates.count; i++) {
+            candidates.nodes[i].replicas += c->options.offsets_partitions;
+        }
+    }
+    int rc = place(&candidates, plan, first_index, count, replicas);
+    if (rc == ERR_INVALID_PARTITIONS) {
+        (void)reject_over_capacity(r, &candidates, count, replicas);
+    } else if (rc != 0) {
+        (void)controller_refuse(r, rc, "%s", error_text(rc));
+    }
+    free(candidates.nodes);
+    return rc;
 }
 
 void plan_free(struct plan *plan)
@@ -219,19 +268,16 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     if (check_partition_count(r, partitions, partitions) != 0 || check_replica_count(r, replicas) != 0) {
         return PLAN_ANSWER;
     }
-    if (request->only_check) {
-        fill_reply(r, request->id.data, partitions, replicas);
+    if (place_requested(r, plan, 0, partitions, replicas) != 0) {
         return PLAN_ANSWER;
     }
-    int rc = place(c, plan, 0, partitions, replicas);
-    if (rc != 0) {
-        (void)controller_refuse(r, rc, "%s", error_text(rc));
+    fill_reply(r, request->id.data, partitions, replicas);
+    if (request->only_check) {
         return PLAN_ANSWER;
     }
     fill_create(plan, request->name, request->id.data, partitions, command);
     plan->topic.n_config = request->n_config;
     plan->topic.config = request->config;
-    fill_reply(r, request->id.data, partitions, replicas);
     (void)snprintf(r->summary, sizeof r->summary,
                    "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
                    partitions, replicas);
@@ -242,7 +288,13 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
                         struct plan *plan, Flotilla__MetadataCommand *command)
 {
     uint8_t id[TOPIC_ID_SIZE];
-    int rc = place(c, plan, 0, partitions, default_replicas(c, replicas));
+    struct candidates candidates = list_candidates(c);
+    /* The cluster cannot work without it. A node that lacks the descriptors reports that. */
+    for (unsigned i = 0; i < candidates.count; i++) {
+        candidates.nodes[i].capacity = 0;
+    }
+    int rc = place(&candidates, plan, 0, partitions, default_replicas(c, replicas));
+    free(candidates.nodes);
     if (rc != 0) {
         return rc;
     }
@@ -325,16 +377,12 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     uint32_t before = topic->partition_count;
     uint32_t after = request->partitions != 0 ? request->partitions : before;
     uint32_t replicas = topic->partitions[0].replica_count;
+    if (after > before && place_requested(r, plan, before, after - before, replicas) != 0) {
+        return PLAN_ANSWER;
+    }
     fill_reply(r, topic->id, after, replicas);
     if (request->only_check || (after == before && request->n_set == 0 && request->n_reset == 0)) {
         return PLAN_ANSWER;
-    }
-    if (after > before) {
-        int rc = place(r->cluster, plan, before, after - before, replicas);
-        if (rc != 0) {
-            (void)controller_refuse(r, rc, "%s", error_text(rc));
-            return PLAN_ANSWER;
-        }
     }
     flotilla__alter_topic__init(&plan->alter);
     memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);

@@ -80,6 +80,77 @@ static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_
     return pause_ns / NS_PER_MS;
 }
 
+/* ---- the limit of open replicas ----
+ *
+ * The controller places no more replicas than fit, but a node may be restarted with a lower limit of open
+ * files. It then opens as many as it can, and the others wait until replicas are deleted. */
+
+static void set_open(struct reconciler *r, struct replica *replica, bool is_open)
+{
+    r->open = r->open - replica->is_open + is_open;
+    replica->is_open = is_open;
+}
+
+static bool exceeds_limit(const struct cluster *c, unsigned replicas)
+{
+    return c->options.open_replicas_max != 0 && replicas > c->options.open_replicas_max;
+}
+
+unsigned reconciler_over_limit(const struct cluster *c)
+{
+    const struct reconciler *r = &c->reconciler;
+    bool is_stuck = exceeds_limit(c, r->open + 1) && r->stopping == 0 && queue_empty(&r->leaving);
+    return is_stuck ? HASH_COUNT(r->replicas) - r->open : 0;
+}
+
+struct ranked_replica {
+    uint32_t rank;
+    struct replica *replica;
+};
+
+static int compare_ranks(const void *a, const void *b)
+{
+    const struct ranked_replica *left = a;
+    const struct ranked_replica *right = b;
+    if (left->rank != right->rank) {
+        return left->rank < right->rank ? -1 : 1;
+    }
+    return left->replica->group_id < right->replica->group_id ? -1 : 1;
+}
+
+/* Moves internal topics to the front, then small ones, so that as many topics as possible work. All nodes use
+ * the same order, so that the replicas which they open form majorities. */
+static void prioritize_waiting(struct cluster *c)
+{
+    struct reconciler *r = &c->reconciler;
+    struct ranked_replica *all = memory_alloc(HASH_COUNT(r->replicas) * sizeof *all);
+    size_t count = 0;
+    QUEUE_FOREACH (node, &r->waiting) {
+        struct replica *replica = QUEUE_ENTRY(node, struct replica, node);
+        const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, replica->group_id, NULL);
+        uint32_t rank = topic == NULL ? UINT32_MAX : topic->internal ? 0 : topic->partition_count;
+        all[count++] = (struct ranked_replica){rank, replica};
+    }
+    qsort(all, count, sizeof *all, compare_ranks);
+    for (size_t i = 0; i < count; i++) {
+        queue_remove(&all[i].replica->node);
+        queue_push(&r->waiting, &all[i].replica->node);
+    }
+    free(all);
+}
+
+static void report_over_limit(struct cluster *c)
+{
+    struct reconciler *r = &c->reconciler;
+    unsigned waiting = reconciler_over_limit(c);
+    if (waiting > 0 && !r->logged_over_limit) {
+        LOG(c->logger, LOG_ERROR,
+            "replicas stay closed for lack of file descriptors; raise the limit (ulimit -n) or delete topics",
+            "open=%u closed=%u", r->open, waiting);
+    }
+    r->logged_over_limit = waiting > 0;
+}
+
 /* ---- stopping ---- */
 
 static void leave(struct reconciler *r, struct replica *replica, bool erase)
@@ -110,6 +181,7 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
         return;
     }
     c->reconciler.stopping--;
+    set_open(&c->reconciler, replica, false);
     if (replica->is_reopened && c->phase == CLUSTER_RUNNING) {
         replica->is_reopened = false;
         char name[REPLICA_NAME_SIZE];
@@ -211,6 +283,7 @@ static void start(struct cluster *c, struct replica *replica)
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     c->reconciler.starting++;
+    set_open(&c->reconciler, replica, true);
     /* May report the start from inside. */
     c->options.replicas->start(c->options.replicas_data, topic, partition, how);
 }
@@ -239,7 +312,7 @@ static bool may_create(struct cluster *c)
 static void start_next(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
-    while (!queue_empty(&r->waiting)) {
+    while (!queue_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
         struct replica *replica = QUEUE_ENTRY(queue_first(&r->waiting), struct replica, node);
         if (replica->was_there ? r->starting >= OPENING_MAX : !may_create(c)) {
             break;
@@ -280,6 +353,7 @@ void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
     } else {
         char name[REPLICA_NAME_SIZE];
         replica->failure = status;
+        set_open(&c->reconciler, replica, false);
         uint64_t pause_ms = fail(c, replica, retry_pause_ns);
         LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
             "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, group_id, name),
@@ -380,6 +454,9 @@ static void compare(struct cluster *c)
     metadata_each_changed_topic(m, since, want_topic, c);
     if (metadata_has_deleted_topics(m, since)) {
         leave_deleted(c);
+    }
+    if (exceeds_limit(c, HASH_COUNT(r->replicas))) {
+        prioritize_waiting(c);
     }
     r->version = metadata_version(m);
     r->has_run = true;
@@ -488,4 +565,5 @@ void reconciler_run(struct cluster *c)
     make_next(c);
     start_next(c);
     stop_next(c);
+    report_over_limit(c);
 }

@@ -58,7 +58,8 @@ struct consensus_options {
                                   one may go beyond. Default 64 MiB */
     uint64_t catchup_bytes_per_s; /* of all catch-ups of this node together, default 100 MiB/s */
     uint32_t max_batch_bytes;     /* largest entry accepted from a peer */
-    unsigned guards;              /* GUARD_ALL, except in the simulator */
+    unsigned handshakes_max; /* incoming connections before their HELLO; one more closes the oldest. 0: 64 */
+    unsigned guards;         /* GUARD_ALL, except in the simulator */
     /* Who leads a group changed, by own state or by a peer's word: node 0 means nobody. */
     void (*leader_changed)(void *data, uint64_t group_id, uint32_t node_id, uint64_t term);
     /* A peer became reachable or unreachable. */

@@ -5,8 +5,7 @@
 #include <string.h>
 
 enum {
-    /* Strangers at a time; one more, and the oldest has to go. */
-    STRANGERS_MAX = 64,
+    HANDSHAKES_MAX_DEFAULT = 64,
     STRANGER_TIMEOUT_MS = 5000,
     STRANGER_FRAME_MAX = 16 * 1024,
     /* On their way to one peer; who asks for more reads none. */
@@ -245,7 +244,8 @@ static void on_stranger_timeout(struct env_timer *timer)
 /* A peer says HELLO at once: who has been silent for longest is none. */
 static void make_room(struct consensus *c)
 {
-    if (c->strangers < STRANGERS_MAX)
+    unsigned limit = c->options.handshakes_max != 0 ? c->options.handshakes_max : HANDSHAKES_MAX_DEFAULT;
+    if (c->strangers < limit)
         return;
     QUEUE_FOREACH (node, &c->inbounds) {
         struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);

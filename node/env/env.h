@@ -144,7 +144,9 @@ int env_dir_list(struct env *env, const char *path, void (*each)(void *data, con
 int env_rename(struct env *env, const char *from, const char *to);
 /* The names are gone after it; the space of large files follows piece by piece, since a disk may keep
  * everybody's syncs waiting while it frees much. Who has such a file open can still read it. */
-int env_remove(struct env *env, const char *path);     /* a file; ERR_NOT_FOUND */
+int env_remove(struct env *env, const char *path); /* a file; ERR_NOT_FOUND */
+/* Large files stay open while their space is freed, but use at most 1/N of the limit of open files. */
+enum { ENV_REMOVAL_FILES_PART = 16 };
 int env_dir_remove(struct env *env, const char *path); /* a directory with its files, recursively */
 /* Free bytes of the file system that holds `path`. */
 int env_free_space(struct env *env, const char *path, uint64_t *bytes);

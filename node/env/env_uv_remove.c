@@ -23,7 +23,6 @@
 enum {
     PIECE_BYTES = 1024 * 1024,
     PAUSE_FACTOR = 50, /* times as long as a piece took, at most */
-    FILES_PART = 8,    /* of the files that may be open */
 };
 /* When much waits to be freed, the pauses are shortened so that all of it is gone after about this time. */
 static const uint64_t spread_ns = 60 * NS_PER_S;
@@ -160,7 +159,7 @@ void remover_destroy(struct remover *r)
 static bool has_room(struct remover *r)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || r->count >= limit.rlim_cur / FILES_PART)
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || r->count >= limit.rlim_cur / ENV_REMOVAL_FILES_PART)
         return false;
     r->started = r->started || thread_start(&r->thread, remover_main, r) == 0;
     return r->started;

@@ -51,6 +51,7 @@ struct node_config {
     uint64_t connection_bytes; /* unanswered bytes per client connection before reading stops */
     uint64_t clients_bytes;    /* of all clients: requests half-way in and answers half-way out */
     uint32_t max_connections;
+    uint32_t max_replicas;
     uint64_t kafka_produce_bytes_per_s; /* of a client id on this node; 0: no quota */
     uint64_t kafka_fetch_bytes_per_s;
     uint64_t catchup_bytes_per_s;
@@ -70,6 +71,8 @@ struct node_config {
     uint64_t shutdown_timeout_ms;
     uint32_t flush_threads;
     bool help, version, print_defaults, man; /* what the command line asked for instead of running */
+
+    uint64_t file_limit; /* not a setting: RLIMIT_NOFILE of the process; 0: unlimited */
 
     /* Not settings, but what the simulator needs: its network does not reach the HTTP library, and with a
      * guard of consensus switched off (a mask of enum consensus_guard) it must find what that prevents. */

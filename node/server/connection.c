@@ -37,7 +37,9 @@ struct connection *connection_create(struct server *s, const struct connection_p
     c->stream = stream;
     queue_init(&c->writes);
     queue_init(&c->input_turn);
+    queue_init(&c->overflow_node);
     queue_push(&s->connections, &c->node);
+    s->admitted[c->admission]++;
     protocol->open(c);
     env_stream_read_start(stream, &stream_callbacks, c);
     return c;
@@ -68,6 +70,8 @@ void connection_close(struct connection *c)
     if (!c->parsing)
         frame_input_close(&c->input);
     queue_remove(&c->node);
+    queue_remove(&c->overflow_node);
+    s->admitted[c->admission]--;
     env_stream_close(c->stream, on_stream_closed, c);
 }
 

@@ -66,6 +66,8 @@ struct connection {
     struct env_stream *stream;
     struct queue node;
     enum connection_state state;
+    enum admission admission;
+    struct queue overflow_node; /* in the server's overflow queue, or alone */
     struct frame_input input;
     struct env_timer timer; /* for the greeting, a leaving client, or finishing */
 

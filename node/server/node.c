@@ -95,6 +95,18 @@ static void on_cluster_started(void *data, int status, const char *message)
 
 /* ---- the steps of a start, in order ---- */
 
+static int check_file_limit(struct start *s)
+{
+    uint64_t limit = s->node->config.file_limit;
+    if (limit == 0 || limit >= FILE_LIMIT_MIN)
+        return 0;
+    snprintf(s->message, s->message_size,
+             "too few open files are allowed: %" PRIu64 ", a node needs at least %d, and more with every "
+             "partition and client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
+             limit, FILE_LIMIT_MIN);
+    return ERR_TOO_MANY_FILES;
+}
+
 static int open_data_dir(struct start *s)
 {
     struct node *n = s->node;
@@ -108,6 +120,26 @@ static int open_data_dir(struct start *s)
             logger_quote(quoted, sizeof quoted, s->message));
     }
     return rv;
+}
+
+static void count_replica(void *data, uint64_t group_id)
+{
+    *(uint64_t *)data += group_id != METADATA_GROUP_ID;
+}
+
+static int divide_files(struct start *s)
+{
+    struct node *n = s->node;
+    uint64_t stored_replicas = 0;
+    /* The reconciler reports a directory that cannot be listed. */
+    (void)data_dir_each_group(n->data_dir, count_replica, &stored_replicas);
+    n->files = file_budget_divide(&n->config, stored_replicas);
+    if (n->files.client_connections < n->config.max_connections)
+        LOG(n->logger, LOG_WARN, "the limit of open files lowers max-connections; raise it (ulimit -n)",
+            "file_limit=%" PRIu64 " max_connections=%" PRIu32 " max_replicas=%" PRIu32, n->config.file_limit,
+            n->files.client_connections, n->files.replica_capacity);
+    n->config.max_connections = n->files.client_connections;
+    return 0;
 }
 
 static int report_listen(struct start *s, const char *setting, uint16_t port, int status)
@@ -125,8 +157,13 @@ static int report_listen(struct start *s, const char *setting, uint16_t port, in
 static int listen_clients(struct start *s)
 {
     struct node *n = s->node;
-    n->server = (struct server){
-        .env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config, .cluster = NULL};
+    n->server = (struct server){.env = n->env,
+                                .logger = n->logger,
+                                .metrics = &n->metrics,
+                                .config = &n->config,
+                                .overflow_max = n->files.overflow_connections,
+                                .admin_max = n->files.admin_connections,
+                                .cluster = NULL};
     server_init(&n->server);
     n->server_open = true;
     int rv = server_listen(&n->server, n->config.listen_host, n->config.client_port);
@@ -150,7 +187,8 @@ static int listen_http(struct start *s)
                                          .host = n->config.listen_host,
                                          .port = n->config.http_port,
                                          .answer = endpoints_answer,
-                                         .data = &n->endpoints};
+                                         .data = &n->endpoints,
+                                         .connections_max = n->files.http_connections};
     int rv = http_start(&options, &n->http);
     return rv == 0 ? 0 : report_listen(s, "http-port", n->config.http_port, rv);
 }
@@ -188,6 +226,7 @@ static int start_consensus(struct start *s)
                                               .link_queue_bytes = LINK_QUEUE_BYTES,
                                               .catchup_bytes_per_s = c->catchup_bytes_per_s,
                                               .max_batch_bytes = BATCH_MAX_SIZE,
+                                              .handshakes_max = n->files.peer_handshakes,
                                               .guards = GUARD_ALL & ~c->guards_off,
                                               .leader_changed = on_leader_changed,
                                               .peer_changed = on_peer_changed,
@@ -235,6 +274,7 @@ static void describe_self(struct node *n)
                                  .kafka_port = node_kafka_port(n),
                                  .http_port = node_http_port(n),
                                  .rack = n->config.rack,
+                                 .replica_capacity = n->files.replica_capacity,
                                  .software = (char *)(uintptr_t)SOFTWARE};
 }
 
@@ -268,6 +308,7 @@ static int start_cluster(struct start *s)
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,
+                                            .open_replicas_max = n->files.open_replicas,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .data = n};
@@ -338,9 +379,9 @@ static void warn_of_loopback(struct node *n)
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {open_data_dir, listen_clients, listen_kafka,
-                                                     listen_http,   open_journal,   start_consensus,
-                                                     create_broker, start_cluster};
+    static int (*const steps[])(struct start * s) = {
+        check_file_limit, open_data_dir, divide_files,    listen_clients, listen_kafka,
+        listen_http,      open_journal,  start_consensus, create_broker,  start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

@@ -4,6 +4,7 @@
 
 #include "node/broker/partition.h"
 #include "node/consensus/consensus.h"
+#include "node/server/file_budget.h"
 #include "node/server/http/endpoints.h"
 #include "node/server/node.h"
 #include "node/server/server.h"
@@ -15,6 +16,7 @@ struct node_metrics;
 struct node {
     struct env *env;
     struct node_config config;
+    struct file_budget files;
     struct logger *logger;
     struct metrics metrics;
     struct node_metrics *registered;

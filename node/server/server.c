@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/units.h"
 #include "node/cluster/metadata.h"
+#include "node/server/admission.h"
 #include "node/server/kafka/kafka_connection.h"
 #include "node/server/kafka/kafka_front.h"
 #include "node/server/native/native_connection.h"
@@ -13,16 +14,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    /* Refused connections that are still being told so; beyond these they are closed without a word. */
-    REFUSALS_MAX = 64,
-};
-
 void server_init(struct server *s)
 {
     ASSERT(s->env != NULL && s->config != NULL);
     read_pool_init(&s->pool);
     queue_init(&s->connections);
+    queue_init(&s->overflow);
     queue_init(&s->input_line);
     queue_init(&s->trickle_line);
     queue_init(&s->spare_requests);
@@ -32,47 +29,14 @@ void server_init(struct server *s)
     server_metrics_add(s);
 }
 
-static void refuse(struct server *s, const struct connection_protocol *protocol, struct env_stream *stream)
-{
-    char message[120];
-    s->counters.refused++;
-    if (s->connection_count > s->config->max_connections + REFUSALS_MAX) {
-        env_stream_close(stream, NULL, NULL);
-        return;
-    }
-    LOG_LIMITED(&s->refusals, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
-                "refused a client connection: too many", "peer=%s max_connections=%" PRIu32,
-                env_stream_peer(stream), s->config->max_connections);
-    snprintf(message, sizeof(message), "this node has %" PRIu32 " client connections, its max-connections",
-             s->config->max_connections);
-    s->connection_count++;
-    connection_fail(connection_create(s, protocol, stream), ERR_OVERLOADED, message);
-}
-
-static void accept_connection(struct server *s, const struct connection_protocol *protocol,
-                              struct env_stream *stream)
-{
-    if (s->draining) {
-        env_stream_close(stream, NULL, NULL);
-        return;
-    }
-    if (s->connection_count >= s->config->max_connections) {
-        refuse(s, protocol, stream);
-        return;
-    }
-    s->counters.accepted++;
-    s->connection_count++;
-    connection_create(s, protocol, stream);
-}
-
 static void on_accept(void *data, struct env_stream *stream)
 {
-    accept_connection(data, &native_protocol, stream);
+    admission_accept(data, &native_protocol, stream);
 }
 
 static void on_accept_kafka(void *data, struct env_stream *stream)
 {
-    accept_connection(data, &kafka_protocol, stream);
+    admission_accept(data, &kafka_protocol, stream);
 }
 
 int server_listen(struct server *s, const char *host, uint16_t port)

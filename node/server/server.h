@@ -34,6 +34,9 @@ struct server_counters {
     struct histogram fetch_ns;
 };
 
+/* The limit that a connection counts against: admission.h. */
+enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIONS };
+
 struct server_metrics;
 struct kafka_front;
 struct parking_line;
@@ -46,6 +49,8 @@ struct server {
     struct consensus *consensus;
     struct cluster *cluster;
     struct broker *broker;
+    unsigned overflow_max; /* see struct file_budget */
+    unsigned admin_max;
     uint64_t started_ns;
 
     struct env_listener *listener; /* private from here */
@@ -53,7 +58,9 @@ struct server {
     struct read_pool pool;
     struct queue connections;
     unsigned connection_count;
-    struct queue input_line; /* connections whose frames wait for a turn of the loop: connection.c */
+    unsigned admitted[ADMISSIONS]; /* connections that are not closed, by their admission */
+    struct queue overflow;         /* connections with ADMISSION_OVERFLOW, oldest first */
+    struct queue input_line;       /* connections whose frames wait for a turn of the loop: connection.c */
     struct env_timer input_timer;
     struct queue trickle_line; /* those that send a few bytes at a time, and wait to be read again */
     struct env_timer trickle_timer;

@@ -84,7 +84,11 @@ static const struct setting table[] = {
      "taken, and as much again for requests that wait for their answers; over it, the clients with the "
      "largest share wait or are closed."},
     {"max-connections", SETTING_NUMBER, FIELD(max_connections), 1, 1000000, "10000", NULL,
-     "Client connections at a time; more are refused with an error."},
+     "Client connections at a time; more are rejected with an error, except a few for administration. A low "
+     "limit of open files lowers it."},
+    {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
+     "Partition replicas that may be placed on this node; topics and partitions that do not fit are "
+     "rejected. A low limit of open files lowers it."},
     {"kafka-produce-bytes-per-second", SETTING_SIZE, FIELD(kafka_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "Bytes that each client id of the Kafka protocol may produce at this node per second, a second's worth "
      "at "

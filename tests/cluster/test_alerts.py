@@ -5,6 +5,7 @@ Skipped (77) without PyYAML.  --write: writes docs/metrics.md anew."""
 import json
 import os
 import re
+import resource
 import shutil
 import socket
 import struct
@@ -30,9 +31,10 @@ def fail(what):
     sys.exit(f"FAILED: {what}; nodes' files are in {directory}")
 
 
-def flotilla(*arguments, environment=None, check=True):
+def flotilla(*arguments, environment=None, check=True, file_limit=None):
+    limit = file_limit and (lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (file_limit, file_limit)))
     result = subprocess.run([f"{build}/flotilla", *arguments], capture_output=True, text=True,
-                            env={**os.environ, **(environment or {})})
+                            env={**os.environ, **(environment or {})}, preexec_fn=limit)
     if check and result.returncode != 0:
         fail(f"flotilla {' '.join(arguments)}: {result.stderr}")
     return result.stdout
@@ -243,6 +245,11 @@ try:
     local("restart", "2", environment=preload)
     local("restart", "3", environment={"LD_PRELOAD": f"{build}/clock_fault.so", "CLOCK_FAULT_SECONDS": "3600"})
     expect(healthy, "FlotillaClockSkewed")
+    flotilla("topic", "create", "large", "--partitions", "24", "--replicas", "3", "--bootstrap", bootstrap)
+    local("kill", "3")
+    local("restart", "3", file_limit=128, check=False)
+    expect(healthy, "FlotillaReplicaCapacity", "FlotillaReplicasClosed")
+    flotilla("topic", "delete", "large", "--bootstrap", bootstrap)
     local("kill", "3")
     local("restart", "3", environment=preload)
     slow = expect_none("FlotillaRestarted", "FlotillaSlowDisk")

@@ -136,7 +136,8 @@ static size_t affordable(size_t wanted)
 {
     struct rlimit files;
     getrlimit(RLIMIT_NOFILE, &files);
-    size_t node_takes = files.rlim_cur / 2 < 10000 ? files.rlim_cur / 2 : 10000; /* max-connections */
+    size_t at_least = files.rlim_cur < 8192 ? files.rlim_cur * 2 / 5 : files.rlim_cur / 2; /* file_budget.c */
+    size_t node_takes = at_least < 10000 ? at_least : 10000; /* max-connections */
     return wanted < node_takes - 100 ? wanted : node_takes - 100;
 }
 

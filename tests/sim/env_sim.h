@@ -64,6 +64,8 @@ struct env *sim_host_restart(struct sim_host *host);
 /* SIGSTOP and SIGCONT: connections stay, time goes on, nothing runs. */
 void sim_host_freeze(struct sim_host *host);
 void sim_host_thaw(struct sim_host *host);
+/* Returns how many files the host's process has open; sockets do not count. */
+unsigned sim_host_open_files(struct sim_host *host);
 /* Moves the wall clock, by a negative step too. */
 void sim_host_step_wall_clock(struct sim_host *host, int64_t by_ms);
 /* From now on the monotonic clock of what runs there, and will, goes so much too fast. */

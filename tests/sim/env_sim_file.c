@@ -70,6 +70,14 @@ struct sim_file {
     bool reads_right; /* whatever the disk's wrong bits */
 };
 
+unsigned sim_host_open_files(struct sim_host *host)
+{
+    unsigned count = 0;
+    QUEUE_FOREACH (node, &sim_process_of(sim_host_env(host))->files)
+        count++;
+    return count;
+}
+
 static struct sim_file *file_of(struct env_file *file)
 {
     return (struct sim_file *)file;

@@ -1,6 +1,7 @@
 /* Limits, memory and the clock. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/server/file_budget.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include <sys/sysinfo.h>
 #include <sys/timex.h>
 
-enum { FILES_LEAST = 128, FILES_GOOD = 65536 };
+enum { FILES_GOOD = 65536 };
 
 static const uint64_t mib = 1024 * 1024;
 
@@ -18,23 +19,31 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
         return;
     }
-    uint64_t files = limit.rlim_max;
-    enum doctor_state state = files < FILES_LEAST  ? DOCTOR_CHANGE
-                              : files < FILES_GOOD ? DOCTOR_CONSIDER
-                                                   : DOCTOR_FINE;
-    struct doctor_finding *f =
-        doctor_add(r, state, "files", "%" PRIu64 " open files are allowed here", files);
-    if (state != DOCTOR_FINE) {
-        doctor_advise(f,
-                      "allow 1048576 (LimitNOFILE= in the unit, ulimit -n in a shell): a partition keeps a "
-                      "few open, a client one");
+    static const char advice[] = "allow 1048576 (LimitNOFILE= in the unit, ulimit -n in a shell): each "
+                                 "replica and each client needs one";
+    struct node_config limited = *config;
+    limited.file_limit = limit.rlim_max;
+    if (limited.file_limit < FILE_LIMIT_MIN) {
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "files",
+                                 "%" PRIu64 " open files are allowed here, a node needs %d",
+                                 limited.file_limit, FILE_LIMIT_MIN),
+                      "%s", advice);
+        return;
     }
-    if (config->max_connections > files / 2) {
+    const struct file_budget budget = file_budget_divide(&limited, 0);
+    bool is_low = limited.file_limit < FILES_GOOD;
+    struct doctor_finding *f = doctor_add(
+        r, is_low ? DOCTOR_CONSIDER : DOCTOR_FINE, "files",
+        "%" PRIu64 " open files are allowed here: %" PRIu32 " replicas and %" PRIu32 " client connections",
+        limited.file_limit, budget.replica_capacity, budget.client_connections);
+    if (is_low) {
+        doctor_advise(f, "%s", advice);
+    }
+    if (budget.client_connections < config->max_connections) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "files", "max-connections is %" PRIu32, config->max_connections),
-            "allow more files, or the node takes no more than %" PRIu64
-            " clients: half of the files are kept for partitions",
-            files / 2);
+            "allow more files, or the node accepts only %" PRIu32 " clients: the other files are reserved",
+            budget.client_connections);
     }
 }
 

@@ -10,9 +10,6 @@
 #include <unistd.h>
 
 enum {
-    CONNECTION_LIMIT = 128,
-    /* Whoever opens connections and says nothing must not keep a health check from being answered. */
-    ADDRESS_LIMIT = CONNECTION_LIMIT / 2,
     CONNECTION_TIMEOUT_S = 30,
     PATH_SIZE = 256,
     CONNECTION_MEMORY = 16 * 1024,
@@ -202,14 +199,16 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
 static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *address)
 {
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME;
+    /* Idle connections from one host must not block the health checks of another. */
+    unsigned per_address = h->options.connections_max / 2;
     if (address->sa_family == AF_INET6)
         flags |= MHD_USE_DUAL_STACK;
     return MHD_start_daemon(flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
-                            MHD_OPTION_CONNECTION_LIMIT, (unsigned)CONNECTION_LIMIT,
-                            MHD_OPTION_PER_IP_CONNECTION_LIMIT, (unsigned)ADDRESS_LIMIT,
-                            MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S,
-                            MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY,
-                            MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_END);
+                            MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max,
+                            MHD_OPTION_PER_IP_CONNECTION_LIMIT, per_address, MHD_OPTION_CONNECTION_TIMEOUT,
+                            (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+                            (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h,
+                            MHD_OPTION_END);
 }
 
 static int resolve(const struct http_options *options, struct addrinfo **addresses)

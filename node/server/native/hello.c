@@ -1,3 +1,4 @@
+#include "node/server/admission.h"
 #include "node/server/native/dispatch.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -45,6 +46,10 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
         LOG_REFUSAL(c, "refused a client", "peer=%s error=%s", env_stream_peer(c->stream), error_name(rv));
         request_fail(r, rv, reason);
         connection_finish(c);
+        return;
+    }
+    if (!admission_confirm(c, strcmp(m->client_id, FRAME_ADMIN_CLIENT_ID) == 0)) {
+        request_fail(r, ERR_OVERLOADED, NULL); /* sends nothing: the connection has the error already */
         return;
     }
     env_timer_stop(s->env, &c->timer);

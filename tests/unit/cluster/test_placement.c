@@ -114,6 +114,57 @@ static void covers_as_many_racks_as_it_can(void **state)
     }
 }
 
+/* Taking the nodes with the most room first is optimal, which makes it the reference. */
+static uint32_t most_that_fit(unsigned count, unsigned replicas)
+{
+    unsigned room[NODES_MAX];
+    for (unsigned i = 0; i < count; i++) {
+        room[i] = nodes[i].capacity > nodes[i].replicas ? nodes[i].capacity - nodes[i].replicas : 0;
+    }
+    for (uint32_t placed = 0;; placed++) {
+        bool is_taken[NODES_MAX] = {false};
+        for (unsigned k = 0; k < replicas; k++) {
+            unsigned best = count;
+            for (unsigned i = 0; i < count; i++) {
+                best = !is_taken[i] && (best == count || room[i] > room[best]) ? i : best;
+            }
+            if (room[best] == 0) {
+                return placed;
+            }
+            room[best]--;
+            is_taken[best] = true;
+        }
+    }
+}
+
+static void test_placement_with_unequal_capacities_fits_all_that_can_fit(void **state)
+{
+    (void)state;
+    for (int round = 0; round < 2000; round++) {
+        unsigned count = 1 + (unsigned)prng_below(&prng, PARTITION_REPLICAS_MAX);
+        unsigned replicas = 1 + (unsigned)prng_below(&prng, count);
+        unsigned allowed[NODES_MAX];
+        make_nodes(count, (unsigned)prng_below(&prng, 4));
+        for (unsigned i = 0; i < count; i++) {
+            nodes[i].capacity = 1 + (unsigned)prng_below(&prng, 40);
+            nodes[i].replicas = (unsigned)prng_below(&prng, 10);
+            nodes[i].reserve = prng_below(&prng, 5) == 0;
+            allowed[i] = nodes[i].capacity > nodes[i].replicas ? nodes[i].capacity : nodes[i].replicas;
+        }
+        uint32_t most = most_that_fit(count, replicas);
+        assert_int_equal(placement_room(nodes, count, replicas, PARTITIONS_MAX), most);
+        assert_int_equal(placement_assign(nodes, count, replicas, partitions, most + 1),
+                         ERR_INVALID_PARTITIONS);
+        assert_int_equal(placement_assign(nodes, count, replicas, partitions, most), 0);
+        for (uint32_t i = 0; i < most; i++) {
+            assert_distinct_replicas(&partitions[i]);
+        }
+        for (unsigned i = 0; i < count; i++) {
+            assert_true(nodes[i].replicas <= allowed[i]);
+        }
+    }
+}
+
 static void prefers_the_node_that_holds_least(void **state)
 {
     (void)state;
@@ -177,6 +228,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(spreads_evenly),
         cmocka_unit_test(covers_as_many_racks_as_it_can),
+        cmocka_unit_test(test_placement_with_unequal_capacities_fits_all_that_can_fit),
         cmocka_unit_test(prefers_the_node_that_holds_least),
         cmocka_unit_test(load_of_a_dead_node_spreads),
         cmocka_unit_test(reserve_nodes_come_last_and_do_not_lead),

@@ -43,7 +43,7 @@ static void start(struct fixture *f)
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
-    const struct http_options options = {f->env, "127.0.0.1", 0, answer, f};
+    const struct http_options options = {f->env, "127.0.0.1", 0, answer, f, 128};
     assert_int_equal(http_start(&options, &f->http), 0);
     assert_int_not_equal(http_port(f->http), 0);
 }
@@ -254,9 +254,9 @@ static void test_port_in_use(void **state)
     struct fixture f;
     struct http *second;
     start(&f);
-    const struct http_options options = {f.env, "127.0.0.1", http_port(f.http), answer, &f};
+    const struct http_options options = {f.env, "127.0.0.1", http_port(f.http), answer, &f, 128};
     assert_int_equal(http_start(&options, &second), ERR_ADDRESS_IN_USE);
-    const struct http_options nowhere = {f.env, "no.such.host.invalid", 0, answer, &f};
+    const struct http_options nowhere = {f.env, "no.such.host.invalid", 0, answer, &f, 128};
     assert_int_equal(http_start(&nowhere, &second), ERR_UNREACHABLE);
     stop(&f);
 }

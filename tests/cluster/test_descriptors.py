@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+"""Nodes with a low limit of open files, filled with replicas and flooded on every port, stay administrable."""
+import json
+import re
+import resource
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import urllib.request
+
+FILE_LIMIT = 200
+build = sys.argv[1]
+directory = tempfile.mkdtemp(prefix="flotilla-descriptors-")
+
+
+def fail(what):
+    sys.exit(f"FAILED: {what}; nodes' files are in {directory}")
+
+
+def flotilla(*arguments, check=True):
+    result = subprocess.run([f"{build}/flotilla", *arguments], capture_output=True, text=True,
+                            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (FILE_LIMIT, FILE_LIMIT)))
+    if check and result.returncode != 0:
+        fail(f"flotilla {' '.join(arguments)}: {result.stderr}")
+    return result
+
+
+def topic(*arguments, **options):
+    return flotilla("topic", *arguments, "--bootstrap", bootstrap, **options)
+
+
+def flood(port, count):
+    """From another address than the probes', which HTTP limits separately."""
+    return [socket.create_connection(("127.0.0.1", port), source_address=("127.0.0.2", 0)) for _ in range(count)]
+
+
+flotilla("local", "start", "--dir", f"{directory}/c")
+try:
+    node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
+    bootstrap = f"127.0.0.1:{node['client_port']}"
+    rejected = topic("create", "large", "--partitions", str(2 * FILE_LIMIT), check=False)
+    room = re.search(r"do not fit, only (\d+) do", rejected.stderr)
+    if rejected.returncode == 0 or not room:
+        fail(f"a topic beyond the limit was not rejected with its reason: {rejected.stderr}")
+    topic("create", "large", "--partitions", room[1])
+
+    sockets = [s for port in ("client_port", "kafka_port", "peer_port", "http_port") for s in flood(node[port], FILE_LIMIT)]
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{node['http_port']}/livez", timeout=30)
+    topic("delete", "large")
+    topic("create", "again", "--partitions", room[1])
+    for number in (1, 2, 3):
+        if re.search("too many open files|too_many_files|stay closed", open(f"{directory}/c/node-{number}/log").read()):
+            fail(f"node {number} ran out of descriptors")
+finally:
+    flotilla("local", "stop", "--now", "--dir", f"{directory}/c", check=False)
+shutil.rmtree(directory)
