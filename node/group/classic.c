@@ -432,15 +432,22 @@ static void replacement_done(struct classic_group *g, const struct classic_step 
     /* A leader would compute an assignment that nobody wants: it is told to leave that, or that another
      * leads. */
     bool leads = strcmp(g->leader, m->id) == 0;
+    /* The leader needs all subscriptions to watch their topics for new partitions (KIP-814). */
+    struct classic_view view = {0};
+    if (leads && step->may_skip_assignment)
+        classic_look(g->classic, g->name, &view);
     const struct classic_joined answer = {.generation = g->generation,
                                           .protocol_type = g->protocol_type,
                                           .protocol = g->protocol,
                                           .leader = leads && !step->may_skip_assignment ? step->old_leader
                                                                                         : g->leader,
                                           .member_id = m->id,
-                                          .skip_assignment = leads && step->may_skip_assignment};
+                                          .skip_assignment = leads && step->may_skip_assignment,
+                                          .members = view.members,
+                                          .member_count = view.member_count};
     m->heard_ms = now_ms;
     classic_answer_joined(g, m, &answer);
+    classic_view_close(&view);
 }
 
 static void free_step(struct classic_step *step)

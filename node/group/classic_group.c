@@ -161,7 +161,7 @@ static size_t vote_of(const struct classic_member *m, const struct classic_membe
 }
 
 /* Each member has one vote, for the first of its protocols that all know. */
-void classic_group_choose_protocol(struct classic_group *g)
+const char *classic_group_vote(const struct classic_group *g)
 {
     const struct classic_member *first = QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node);
     size_t votes[CLASSIC_PROTOCOLS_MAX + 1] = {0}, best = 0;
@@ -173,7 +173,7 @@ void classic_group_choose_protocol(struct classic_group *g)
     for (size_t i = 1; i < first->protocol_count; i++)
         if (votes[i] > votes[best])
             best = i;
-    classic_text_set(&g->protocol, votes[best] > 0 ? first->protocols[best].name : "");
+    return votes[best] > 0 ? first->protocols[best].name : "";
 }
 
 /* ---- the record ---- */

@@ -123,8 +123,8 @@ void classic_group_drop_pending(struct classic_group *g, struct classic_pending 
 /* What its members have said and were assigned. */
 size_t classic_group_size(const struct classic_group *g);
 void classic_text_set(char **text, const char *value);
-/* Of COMPLETING and STABLE. */
-void classic_group_choose_protocol(struct classic_group *g);
+/* Returns the protocol that the members, at least one, would choose now; "" if they have none in common. */
+const char *classic_group_vote(const struct classic_group *g);
 /* Whether each member, and the join, knows a common protocol. */
 bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join);
 
@@ -133,6 +133,13 @@ bool classic_group_fits(const struct classic_group *g);
 /* The group's record as it stands now. */
 void classic_group_replicate(struct classic_group *g, struct classic_step *step);
 struct classic_step *classic_step_create(struct classic_group *g);
+
+/* ---- classic_restart.c ---- */
+
+/* Returns true if the assignment of static member `m` is still right for its new process, which sent `join`.
+ */
+bool classic_restart_keeps_assignment(const struct classic_group *g, const struct classic_member *m,
+                                      const struct classic_join *join);
 
 /* ---- classic_rebalance.c ---- */
 

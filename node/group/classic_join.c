@@ -117,18 +117,6 @@ static void rejoin(const struct joining *j, struct classic_member *m)
 
 /* ---- static members ---- */
 
-static bool same_subscription(const struct classic_group *g, const struct classic_member *m,
-                              const struct classic_join *join)
-{
-    const struct owned_bytes *known = classic_member_metadata(m, g->protocol);
-    for (size_t i = 0; i < join->protocol_count && known != NULL; i++)
-        if (strcmp(join->protocols[i].name, g->protocol) == 0)
-            return known->size == join->protocols[i].metadata.size &&
-                   (known->size == 0 ||
-                    memcmp(known->data, join->protocols[i].metadata.data, known->size) == 0);
-    return false;
-}
-
 /* The old process, should it still be there, must not go on. */
 static void fence(struct classic_group *g, struct classic_member *m)
 {
@@ -144,7 +132,7 @@ static void replace(const struct joining *j, struct classic_member *m)
     struct classic_group *g = j->group;
     char id[MEMBER_ID_SIZE];
     bool leads = strcmp(m->id, g->leader) == 0;
-    bool stands = g->state == CLASSIC_STABLE && same_subscription(g, m, j->join);
+    bool stands = classic_restart_keeps_assignment(g, m, j->join);
     char *old_leader = memory_strdup(g->leader);
     new_id(j, id);
     fence(g, m);
@@ -152,13 +140,13 @@ static void replace(const struct joining *j, struct classic_member *m)
     if (leads)
         classic_text_set(&g->leader, id);
     m->heard_ms = j->now_ms;
-    if (!stands) {
-        free(old_leader);
-        rejoin_changed(j, m, "a static member is back with another subscription");
-        return;
-    }
     classic_member_describe(m, j->join);
     park(j, m);
+    if (!stands || strcmp(classic_group_vote(g), g->protocol) != 0) {
+        free(old_leader);
+        classic_rebalance(g, "a static member is back with another subscription", j->now_ms);
+        return;
+    }
     struct classic_step *step = classic_step_create(g);
     step->replaced = memory_strdup(id);
     step->may_skip_assignment = j->join->may_skip_assignment;

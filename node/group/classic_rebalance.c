@@ -219,7 +219,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
         return;
     }
     classic_text_set(&g->leader, leader->id);
-    classic_group_choose_protocol(g);
+    classic_text_set(&g->protocol, classic_group_vote(g));
     drop_assignments(g);
     g->generation++;
     g->state = CLASSIC_COMPLETING;

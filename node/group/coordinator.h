@@ -9,6 +9,7 @@
 #include "node/group/classic_coordinator.h"
 #include "node/group/engine.h"
 #include "node/group/offsets.h"
+#include "node/group/subscriptions.h"
 
 struct groups;
 struct coordinator;
@@ -18,12 +19,14 @@ struct groups_options {
     struct logger *logger;
     struct metrics *metrics;
     struct engine_settings engine;
-    uint64_t offsets_retention_ms; /* of a group without members */
+    uint64_t offsets_retention_ms; /* of a group without members, and of unsubscribed topics */
     uint64_t expiry_check_ms;      /* 0: never */
     /* The cluster's topics, or NULL while they are not known; they stay in place until the next call.
      * `version` changes when they do. */
     const struct engine_topics *(*topics)(void *data, uint64_t *version);
     bool (*topic_exists)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
+    /* NULL if this node does not know the topic. Valid until the cluster metadata changes. */
+    const char *(*topic_name)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
     void (*answer)(void *data, void *request, int status, const char *message, int64_t epoch);
     struct classic_options classic;
@@ -57,10 +60,10 @@ void coordinator_leave(struct coordinator *c, const char *group, const char *mem
 /* The members behind the connection are without one from now on. */
 void groups_connection_lost(struct groups *g, struct engine_connection *connection);
 
-/* Removes what is known of a group without members: all of it, or only these offsets. Calls back exactly
- * once, never from inside, with 0 when that is committed; ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP. Many
- * offsets go one batch after the other, the group itself last: after an error some may be gone. Nothing of
- * `group` or `offsets` is referenced after the call. */
+/* Removes a group without members, or only these offsets, whose topics no member may subscribe to. Calls back
+ * exactly once, never from inside, with 0 when that is committed; ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP.
+ * Many offsets go one batch after the other, the group itself last: after an error some may be gone. Nothing
+ * of `group` or `offsets` is referenced after the call. */
 struct group_forget_req {
     void *data;
     void (*cb)(struct group_forget_req *req, int status); /* private from here */
@@ -93,6 +96,15 @@ void coordinator_each_group(const struct coordinator *c,
                             void (*each)(void *data, const struct group_info *info), void *data);
 /* False: there is no such group. */
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
+/* The members of a group, as far as its committed offsets depend on them. */
+struct group_subscriptions {
+    struct subscriptions topics; /* empty if the group has no members or does not exist */
+    bool stable;                 /* it has members and is not rebalancing */
+    bool not_consumers;          /* its members use another protocol type; `topics` is unknown */
+};
+/* Close `out->topics` before the group changes. */
+void coordinator_subscriptions(const struct coordinator *c, const char *group,
+                               struct group_subscriptions *out);
 uint64_t coordinator_heartbeat_age_ms(const struct coordinator *c, const char *group, const char *member_id);
 
 /* Forgets what has expired, besides the regular rounds. */

@@ -34,6 +34,9 @@ struct coordinator {
 
 /* The removal of what is known of a group besides its offsets; nobody may be in it. */
 void coordinator_forget_members(struct coordinator *c, const char *group, struct group_records *records);
+/* Returns true if the set includes the topic, or might because this node does not know its name. */
+bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
+                               const uint8_t topic_id[TOPIC_ID_SIZE]);
 /* The coordinator stops: removals end with the batch that is under way. */
 void coordinator_detach_forgets(struct coordinator *c);
 

@@ -1,5 +1,6 @@
 /* What a coordinator forgets by itself: groups that have been without members for long, with their offsets,
- * and the offsets of topics that are gone. */
+ * old offsets of topics that a stable group no longer subscribes to (KIP-496), and the offsets of topics that
+ * are gone. */
 #include "node/base/memory.h"
 #include "node/group/coordinator_internal.h"
 #include <inttypes.h>
@@ -18,6 +19,8 @@ struct expiry {
     bool in_use;              /* the group has members, or had some not long ago */
     size_t unused;            /* offsets of this group that are older than the retention */
     size_t kept; /* offsets of this group; what is too much for one batch waits for the next round */
+    bool has_subscriptions; /* they are decoded only for a group in use that has an old offset */
+    struct group_subscriptions subscriptions;
 };
 
 static bool is_orphan(const struct expiry *x, const struct offsets_entry *entry)
@@ -26,10 +29,19 @@ static bool is_orphan(const struct expiry *x, const struct offsets_entry *entry)
     return entry->commit_time_ms < x->orphan_before_ms && !o->topic_exists(o->data, entry->topic_id);
 }
 
+static bool is_unsubscribed(struct expiry *x, const struct offsets_entry *entry)
+{
+    if (!x->has_subscriptions)
+        coordinator_subscriptions(x->coordinator, x->group, &x->subscriptions);
+    x->has_subscriptions = true;
+    return x->subscriptions.stable &&
+           !coordinator_is_subscribed(x->coordinator, &x->subscriptions.topics, entry->topic_id);
+}
+
 static void expire_entry(void *data, const struct offsets_entry *entry)
 {
     struct expiry *x = data;
-    bool unused = !x->in_use && entry->commit_time_ms < x->unused_before_ms;
+    bool unused = entry->commit_time_ms < x->unused_before_ms && (!x->in_use || is_unsubscribed(x, entry));
     x->unused += unused;
     bool goes = unused || is_orphan(x, entry);
     if (!goes || !offsets_forget_one(x->group, entry, &x->records))
@@ -78,6 +90,7 @@ static void expire_group(void *data, const char *name)
     x.in_use = is_in_use(x.coordinator, name, x.unused_before_ms);
     group_records_init(&x.records);
     offsets_table_each(x.coordinator->state->offsets, name, expire_entry, &x);
+    subscriptions_close(&x.subscriptions.topics);
     bool whole_group = !x.in_use && x.kept == 0;
     /* What was committed just now is not in the table yet: the next round sees it. */
     if ((whole_group || x.records.count > 0) && !offsets_commit_under_way(x.coordinator->state, name))

@@ -1,4 +1,4 @@
-/* A group without members, or some of its offsets, are removed because somebody asked for it. */
+/* Deletes, on request, a group without members or the offsets of topics that no member subscribes to. */
 #include "node/base/memory.h"
 #include "node/group/coordinator_internal.h"
 #include <stdlib.h>
@@ -63,6 +63,22 @@ static bool has_members(const struct coordinator *c, const char *group)
            (g != NULL && g->members != NULL) || !engine_is_idle(c->engine, group);
 }
 
+static bool is_in_use(const struct group_forget_req *req)
+{
+    const struct coordinator *c = req->coordinator;
+    struct group_subscriptions group;
+    if (!has_members(c, req->group))
+        return false;
+    if (req->whole_group)
+        return true;
+    bool subscribed = false;
+    coordinator_subscriptions(c, req->group, &group);
+    for (size_t i = 0; i < req->offsets.count && !subscribed; i++)
+        subscribed = coordinator_is_subscribed(c, &group.topics, req->offsets.items[i].topic_id);
+    subscriptions_close(&group.topics);
+    return subscribed;
+}
+
 static void end_soon(struct group_forget_req *req, int status)
 {
     req->status = status;
@@ -74,7 +90,7 @@ static void forget_batch(struct group_forget_req *req)
 {
     struct coordinator *c = req->coordinator;
     struct group_records records;
-    if (has_members(c, req->group)) {
+    if (is_in_use(req)) {
         end_soon(req, ERR_GROUP_NOT_EMPTY);
         return;
     }

@@ -1,6 +1,7 @@
 /* What all of a node's coordinators share: metrics, the log, and answers about groups. */
 #include "node/base/memory.h"
 #include "node/group/coordinator_internal.h"
+#include "proto/kafka/consumer_protocol.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -188,6 +189,8 @@ static struct group_info describe(const char *name, const struct consumer_group 
     info.assignor = g->assignor;
     info.epoch = g->epoch;
     info.members = consumer_group_size(g);
+    if (info.members > 0 && info.assignor[0] == '\0')
+        info.assignor = "sticky"; /* the default */
     if (info.members > 0)
         info.state = consumer_group_is_stable(g) ? GROUP_STATE_STABLE : GROUP_STATE_RECONCILING;
     return info;
@@ -226,6 +229,46 @@ bool coordinator_find_group(const struct coordinator *c, const char *name, struc
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
     *info = describe(name, g);
     return g != NULL || offsets_table_has_group(c->state->offsets, name);
+}
+
+static void add_classic_subscriptions(const struct classic_view *view, struct group_subscriptions *out)
+{
+    if (view->member_count == 0)
+        return;
+    out->stable = view->state == CLASSIC_STABLE;
+    out->not_consumers = strcmp(view->protocol_type, CONSUMER_PROTOCOL_TYPE) != 0;
+    out->topics.unknown |= out->not_consumers;
+    /* Until a protocol is chosen the subscriptions are empty, which does not decode. */
+    for (size_t i = 0; i < view->member_count; i++)
+        subscriptions_add_classic(&out->topics, view->members[i].subscription.data,
+                                  view->members[i].subscription.size);
+}
+
+void coordinator_subscriptions(const struct coordinator *c, const char *group,
+                               struct group_subscriptions *out)
+{
+    const struct consumer_group *native = group_table_find(&c->state->groups, group);
+    struct classic_view view;
+    /* A native member that is joining is not in the table yet. */
+    *out = (struct group_subscriptions){.topics.unknown = !engine_is_idle(c->engine, group)};
+    if (native != NULL && native->members != NULL) {
+        out->stable = consumer_group_is_stable(native);
+        for (const struct consumer_member *m = native->members; m != NULL; m = m->hh.next)
+            if (m->value != NULL)
+                subscriptions_add_native(&out->topics, m->value);
+    }
+    if (classic_look(classic_coordinator_groups(c->classic), group, &view)) {
+        add_classic_subscriptions(&view, out);
+        classic_view_close(&view);
+    }
+}
+
+bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
+                               const uint8_t topic_id[TOPIC_ID_SIZE])
+{
+    const struct groups_options *o = &c->service->options;
+    const char *name = o->topic_name(o->data, topic_id);
+    return name == NULL || subscriptions_include(topics, name);
 }
 
 uint64_t coordinator_heartbeat_age_ms(const struct coordinator *c, const char *group, const char *member_id)

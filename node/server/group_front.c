@@ -104,6 +104,13 @@ static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
     return may_yet_come || metadata_topic_by_id(m, topic_id) != NULL;
 }
 
+static const char *topic_name(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
+{
+    const struct group_front *f = data;
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(f->server->cluster), topic_id);
+    return topic != NULL ? topic->name : NULL;
+}
+
 /* ---- create, destroy ---- */
 
 struct group_front *group_front_create(struct server *s)
@@ -127,6 +134,7 @@ struct group_front *group_front_create(struct server *s)
         .expiry_check_ms = c->retention_check_ms,
         .topics = topics,
         .topic_exists = topic_exists,
+        .topic_name = topic_name,
         .push = native_push_assignment,
         .answer = native_answer_member,
         .classic = {.settings = {.initial_delay_ms = (uint32_t)c->group_initial_delay_ms,

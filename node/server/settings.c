@@ -135,7 +135,8 @@ static const struct setting table[] = {
      "Kafka's "
      "classic protocol, so many of each. One more is refused."},
     {"offsets-retention", SETTING_DURATION, FIELD(offsets_retention_ms), SECOND, 365 * DAY, "168h", NULL,
-     "How long the committed offsets of a group without members are kept."},
+     "How long the committed offsets of a group without members, or of a topic that no member subscribes to, "
+     "are kept."},
     {"shutdown-timeout", SETTING_DURATION, FIELD(shutdown_timeout_ms), 0, 10 * MINUTE, "10s", NULL,
      "Longest time that a planned stop spends on handing leaderships over; 0: hand nothing over."},
     {"flush-threads", SETTING_NUMBER, FIELD(flush_threads), 1, 64, "4", NULL,

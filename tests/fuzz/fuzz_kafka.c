@@ -1,8 +1,10 @@
 /* Kafka requests from the network (and responses, which a tool of ours may read): the header, and the body
- * that it announces. What can be decoded must encode, and decode again to the same bytes. */
+ * that it announces. What can be decoded must encode, and decode again to the same bytes. The same input
+ * is also read as a subscription and as an assignment of the consumer protocol. */
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/kafka/codec.h"
+#include "proto/kafka/consumer_protocol.h"
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -46,6 +48,24 @@ static void check_body(enum kafka_direction direction, int16_t key, int16_t vers
     arena_close(&arena);
 }
 
+/* Everything that a reader reports lies within the input, which ends at `data`. */
+static bool check_topic(void *data, const struct consumer_topic *topic)
+{
+    const char *end = data;
+    ASSERT(topic->name.size >= 0 && topic->name.size <= end - topic->name.data);
+    if (topic->partition_count > 0)
+        ASSERT(topic->partition_count <= (size_t)(end - (const char *)topic->partitions) / sizeof(uint32_t));
+    return true;
+}
+
+static void check_consumer_protocol(const uint8_t *data, size_t size)
+{
+    void *end = (void *)((uintptr_t)data + size);
+    (void)consumer_subscription_read(data, size, check_topic, end);
+    (void)consumer_subscription_read_owned(data, size, check_topic, end);
+    (void)consumer_assignment_read(data, size, check_topic, end);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct kafka_request_header header;
@@ -53,6 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int rc = kafka_request_header_decode(data, size, &header, &header_size);
 
     ASSERT(rc == 0 || rc == ERR_PROTOCOL);
+    check_consumer_protocol(data, size);
     if (rc != 0 || header_size == 0)
         return 0;
     ASSERT(header_size <= size);

@@ -1,7 +1,10 @@
-/* DescribeGroups: classic groups in full; of groups of native clients who is in them. */
+/* DescribeGroups: classic groups, and native groups as if they were classic ones. */
+#include "node/base/memory.h"
 #include "node/server/kafka/authorized_operations.h"
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
+#include "proto/kafka/consumer_protocol.h"
+#include <stdlib.h>
 #include <string.h>
 
 static struct kafka_string copy(struct kafka_request *r, const char *text)
@@ -42,27 +45,71 @@ static bool describe_classic(struct kafka_request *r, const struct classic_view 
     return true;
 }
 
+/* ---- native groups ---- */
+
+/* Moves `encoded` into the request's arena. */
+static struct kafka_bytes take_bytes(struct kafka_request *r, struct bytes *encoded)
+{
+    struct kafka_bytes copied = copy_bytes(r, (struct classic_bytes){encoded->data, encoded->size});
+    bytes_close(encoded);
+    return copied;
+}
+
+/* The consumer protocol has no patterns: only the topics that the member names are listed. */
+static struct kafka_bytes encode_subscription(struct kafka_request *r, const Flotilla__MemberValue *member)
+{
+    struct bytes encoded;
+    bytes_init(&encoded);
+    consumer_subscription_write(&encoded, (const char *const *)member->topics, member->n_topics);
+    return take_bytes(r, &encoded);
+}
+
+static struct kafka_bytes encode_assignment(struct kafka_request *r, const struct partition_set *assigned)
+{
+    const struct metadata *metadata = cluster_metadata(r->server->cluster);
+    struct consumer_partition *partitions = memory_alloc((assigned->count + 1) * sizeof(*partitions));
+    size_t count = 0;
+    struct bytes encoded;
+    for (size_t i = 0; i < assigned->count; i++) {
+        const struct topic_meta *topic = metadata_topic_by_id(metadata, assigned->items[i].topic_id);
+        if (topic != NULL)
+            partitions[count++] = (struct consumer_partition){topic->name, assigned->items[i].partition};
+    }
+    bytes_init(&encoded);
+    consumer_assignment_write(&encoded, partitions, count);
+    free(partitions);
+    return take_bytes(r, &encoded);
+}
+
+static void describe_native_member(struct kafka_request *r, const struct consumer_member *from,
+                                   struct kafka_describe_groups_response_member *m)
+{
+    const Flotilla__MemberValue *value = from->value;
+    m->member_id = copy(r, from->id);
+    m->group_instance_id = value->instance_id[0] != '\0' ? copy(r, value->instance_id) : kafka_string_null();
+    m->client_id = copy(r, value->client_id);
+    m->client_host = copy(r, value->host);
+    m->member_metadata = encode_subscription(r, value);
+    m->member_assignment = encode_assignment(r, &from->share.assigned);
+}
+
 static bool describe_native(struct kafka_request *r, const struct group_info *info,
                             struct kafka_describe_groups_response_group *g)
 {
-    static const char *const states[] = {[GROUP_STATE_EMPTY] = "Empty",
-                                         [GROUP_STATE_RECONCILING] = "PreparingRebalance",
-                                         [GROUP_STATE_STABLE] = "Stable"};
-    g->group_state = kafka_string_of(states[info->state]);
-    g->protocol_type = copy(r, info->protocol);
+    g->group_state = kafka_string_of(classic_state_name(kafka_native_group_state(info)));
+    g->protocol_type = kafka_string_of(kafka_native_protocol_type(info));
     g->protocol_data = copy(r, info->assignor);
     g->members.items = KAFKA_NEW(&r->arena, describe_groups_response_member, info->members);
     if (g->members.items == NULL)
         return false;
     const struct consumer_member *from = info->group != NULL ? info->group->members : NULL;
-    for (; from != NULL && (size_t)g->members.count < info->members; from = from->hh.next) {
-        struct kafka_describe_groups_response_member *m = &g->members.items[g->members.count++];
-        m->member_id = copy(r, from->id);
-        m->client_id = copy(r, from->value->client_id);
-        m->client_host = copy(r, from->value->host);
-    }
+    for (; from != NULL && (size_t)g->members.count < info->members; from = from->hh.next)
+        if (from->value != NULL)
+            describe_native_member(r, from, &g->members.items[g->members.count++]);
     return true;
 }
+
+/* ---- the request ---- */
 
 static bool describe(struct kafka_request *r, const struct kafka_group *group,
                      struct kafka_describe_groups_response_group *g)
@@ -70,7 +117,7 @@ static bool describe(struct kafka_request *r, const struct kafka_group *group,
     const struct classic *groups = classic_coordinator_groups(coordinator_classic(group->coordinator));
     struct classic_view view;
     struct group_info info;
-    if (classic_look(groups, group->name, &view)) {
+    if (!kafka_group_is_native(group->coordinator, group->name) && classic_look(groups, group->name, &view)) {
         bool fits = describe_classic(r, &view, g);
         classic_view_close(&view);
         return fits;

@@ -1,6 +1,7 @@
 #include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
 #include "proto/error.h"
+#include "proto/kafka/consumer_protocol.h"
 #include <string.h>
 
 /* Consumers without a group id once committed under the empty id. Kafka still accepts it in the APIs that
@@ -34,6 +35,26 @@ bool kafka_member_texts(struct kafka_request *r, struct kafka_string member_id,
     out->member_id = kafka_request_text(r, member_id);
     out->instance_id = has_instance ? kafka_request_text(r, instance_id) : NULL;
     return out->member_id != NULL && (!has_instance || out->instance_id != NULL);
+}
+
+/* ---- native groups ---- */
+
+enum classic_state kafka_native_group_state(const struct group_info *info)
+{
+    if (info->state == GROUP_STATE_EMPTY)
+        return CLASSIC_EMPTY;
+    return info->state == GROUP_STATE_STABLE ? CLASSIC_STABLE : CLASSIC_PREPARING;
+}
+
+const char *kafka_native_protocol_type(const struct group_info *info)
+{
+    return info->group != NULL ? CONSUMER_PROTOCOL_TYPE : "";
+}
+
+bool kafka_group_is_native(const struct coordinator *c, const char *name)
+{
+    struct group_info info;
+    return coordinator_find_group(c, name, &info) && info.members > 0;
 }
 
 /* ---- requests that wait ---- */

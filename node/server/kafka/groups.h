@@ -28,4 +28,10 @@ void kafka_await_group(struct kafka_request *r, const struct kafka_group *group,
 void kafka_answer_join(void *data, void *request, const struct classic_joined *answer);
 void kafka_answer_sync(void *data, void *request, const struct classic_synced *answer);
 
+/* How Kafka's tools see a native group, or a name under which only offsets are committed. */
+enum classic_state kafka_native_group_state(const struct group_info *info);
+const char *kafka_native_protocol_type(const struct group_info *info);
+/* Returns true if the group has native members. They hide an empty classic group of the same name. */
+bool kafka_group_is_native(const struct coordinator *c, const char *name);
+
 #endif

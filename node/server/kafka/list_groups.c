@@ -11,7 +11,8 @@ static const char group_type[] = "classic"; /* of all of them */
 struct listing {
     struct kafka_request *request;
     bool wants[CLASSIC_STABLE + 1];                  /* by state */
-    const struct classic *classic;                   /* of the coordinator at hand */
+    const struct coordinator *coordinator;           /* the current one */
+    const struct classic *classic;                   /* its classic groups */
     struct kafka_list_groups_response_group *groups; /* in the arena */
     size_t count, capacity;
     bool full;
@@ -63,18 +64,20 @@ static void add(struct listing *l, const char *name, enum classic_state state, c
 
 static void add_classic(void *data, const struct classic_view *view)
 {
-    add(data, view->group, view->state, view->protocol_type);
+    struct listing *l = data;
+    if (!kafka_group_is_native(l->coordinator, view->group))
+        add(l, view->group, view->state, view->protocol_type);
 }
 
 static void add_other(void *data, const struct group_info *info)
 {
     struct listing *l = data;
     struct classic_view view;
-    if (classic_look(l->classic, info->name, &view)) { /* it has been listed, and has offsets besides */
+    if (info->members == 0 && classic_look(l->classic, info->name, &view)) { /* listed already */
         classic_view_close(&view);
         return;
     }
-    add(l, info->name, info->state == GROUP_STATE_EMPTY ? CLASSIC_EMPTY : CLASSIC_STABLE, info->protocol);
+    add(l, info->name, kafka_native_group_state(info), kafka_native_protocol_type(info));
 }
 
 static void add_partition(struct listing *l, uint64_t group_id)
@@ -83,6 +86,7 @@ static void add_partition(struct listing *l, uint64_t group_id)
     struct coordinator *coordinator = partition != NULL ? coordinator_of(partition) : NULL;
     if (coordinator == NULL)
         return;
+    l->coordinator = coordinator;
     l->classic = classic_coordinator_groups(coordinator_classic(coordinator));
     classic_each(l->classic, add_classic, l);
     coordinator_each_group(coordinator, add_other, l);

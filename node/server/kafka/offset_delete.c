@@ -1,4 +1,4 @@
-/* OffsetDelete: committed offsets of a group without members. */
+/* OffsetDelete: committed offsets of topics that no member of the group subscribes to (KIP-496). */
 #include "node/server/kafka/dispatch.h"
 #include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
@@ -28,15 +28,20 @@ static bool prepare(struct delete_call *call, const struct kafka_offset_delete_r
 }
 
 /* False: a partition is not known here, but may exist. */
-static bool collect(struct delete_call *call, struct partition_set *offsets)
+static bool collect(struct delete_call *call, const struct subscriptions *subscribed,
+                    struct partition_set *offsets)
 {
     const struct server *s = call->request->server;
     for (int32_t i = 0; i < call->results.count; i++) {
         const struct kafka_offset_commit_response_topic *t = &call->results.topics[i];
         const struct topic_meta *topic = kafka_topic_by_name(s, t->name);
+        bool in_use = topic != NULL && subscriptions_include(subscribed, topic->name);
         for (int32_t k = 0; k < t->partitions.count; k++) {
             int32_t index = t->partitions.items[k].partition_index;
-            if (topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count)
+            bool exists = topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count;
+            if (exists && in_use)
+                t->partitions.items[k].error_code = KAFKA_ERR_GROUP_SUBSCRIBED_TO_TOPIC;
+            else if (exists)
                 partition_set_append(offsets, topic->id, (uint32_t)index);
             else if (cluster_tables_current(s->cluster))
                 t->partitions.items[k].error_code = KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
@@ -62,7 +67,7 @@ static void on_forgotten(struct group_forget_req *req, int status)
 {
     struct delete_call *call = req->data;
     bool in_use = status == ERR_GROUP_NOT_EMPTY;
-    /* Of a group with members nobody knows which topics they do not read. */
+    /* A member has subscribed since the request was checked. */
     if (in_use)
         offset_results_set_error(&call->results, KAFKA_ERR_GROUP_SUBSCRIBED_TO_TOPIC);
     answer(call, in_use ? KAFKA_ERR_NONE : kafka_group_error(status));
@@ -85,7 +90,13 @@ void kafka_offset_delete(struct kafka_request *r)
         answer(call, error);
         return;
     }
-    if (collect(call, &offsets))
+    struct group_subscriptions members;
+    coordinator_subscriptions(group.coordinator, group.name, &members);
+    bool collected = collect(call, &members.topics, &offsets);
+    subscriptions_close(&members.topics);
+    if (members.not_consumers)
+        answer(call, KAFKA_ERR_NON_EMPTY_GROUP);
+    else if (collected)
         coordinator_forget(group.coordinator, group.name, &offsets, &call->forget, on_forgotten);
     else
         answer(call, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);

@@ -3,9 +3,11 @@
 #include "node/base/memory.h"
 #include "node/base/units.h"
 #include "node/server/group_front.h"
+#include "node/server/kafka/lookup.h"
 #include "node/server/native/dispatch.h"
 #include "node/server/native/lookup.h"
 #include "proto/error.h"
+#include "proto/kafka/consumer_protocol.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,7 +23,7 @@ static void fill_info(struct request *r, const struct group_info *from, Flotilla
     to->group = copy_text(r, from->name);
     to->state = (char *)(uintptr_t)group_state_name(from->state);
     to->protocol = copy_text(r, from->protocol);
-    to->assignor = copy_text(r, from->assignor[0] == '\0' && from->members > 0 ? "sticky" : from->assignor);
+    to->assignor = copy_text(r, from->assignor);
     to->epoch = from->epoch;
     to->members = (uint32_t)from->members;
 }
@@ -143,6 +145,7 @@ struct described_member {
     Flotilla__GroupMember member;
     struct packed_partitions assigned, target;
     struct partition_set classic; /* what backs them, of a classic group's member */
+    char **topics;                /* likewise what backs member.topics */
 };
 
 static void describe_member(const struct coordinator *c, const char *group,
@@ -197,37 +200,63 @@ static void described_members_close(struct described_members *d)
         packed_partitions_close(&d->items[i].assigned);
         packed_partitions_close(&d->items[i].target);
         partition_set_close(&d->items[i].classic);
+        free(d->items[i].topics);
     }
     free(d->items);
     free(d->pointers);
 }
 
-/* As Kafka's consumers tell each other: a version, and topics by name with their partitions. Later versions
- * add to the end. All members of a group have `room` for so many of both. */
-static void read_assignment(const struct metadata *metadata, struct classic_bytes from, size_t *room,
-                            struct partition_set *out)
+/* Topics and partitions that may still be decoded, for all members of a group together. */
+struct decode_budget {
+    size_t subscribed, assigned;
+};
+
+/* Decodes the subscription or the assignment of a Kafka consumer. Topics that do not exist are left out. */
+struct consumer_decoder {
+    const struct request *request;
+    struct described_member *member;
+    size_t *budget;
+};
+
+static bool spend(struct consumer_decoder *d, size_t count)
 {
-    struct reader r;
-    reader_init(&r, from.data, from.size);
-    (void)reader_u16(&r);
-    for (uint32_t topics = reader_u32(&r); topics > 0 && *room > 0 && !r.failed; topics--, --*room) {
-        char name[TOPIC_NAME_MAX + 1] = "";
-        size_t size = reader_u16(&r);
-        const unsigned char *text = reader_bytes(&r, size);
-        if (text != NULL && size <= TOPIC_NAME_MAX)
-            memcpy(name, text, size);
-        const struct topic_meta *topic = metadata_topic(metadata, name);
-        for (uint32_t count = reader_u32(&r); count > 0 && *room > 1 && !r.failed; count--, --*room) {
-            uint32_t partition = reader_u32(&r);
-            if (!r.failed && topic != NULL && partition < topic->partition_count)
-                partition_set_append(out, topic->id, partition);
-        }
+    if (count > *d->budget)
+        return false;
+    *d->budget -= count;
+    return true;
+}
+
+static bool add_subscribed(void *data, const struct consumer_topic *topic)
+{
+    struct consumer_decoder *d = data;
+    Flotilla__GroupMember *m = &d->member->member;
+    const struct topic_meta *meta = kafka_topic_by_name(d->request->server, topic->name);
+    if (!spend(d, 1))
+        return false;
+    if (meta == NULL)
+        return true;
+    if ((m->n_topics & (m->n_topics + 1)) == 0) /* full: the capacity is a power of two, minus one */
+        m->topics = d->member->topics = memory_realloc(m->topics, (2 * m->n_topics + 1) * sizeof(char *));
+    m->topics[m->n_topics++] = (char *)(uintptr_t)meta->name;
+    return true;
+}
+
+static bool add_assigned(void *data, const struct consumer_topic *topic)
+{
+    struct consumer_decoder *d = data;
+    const struct topic_meta *meta = kafka_topic_by_name(d->request->server, topic->name);
+    if (!spend(d, 1 + (size_t)topic->partition_count))
+        return false;
+    for (uint32_t i = 0; meta != NULL && i < topic->partition_count; i++) {
+        uint32_t partition = consumer_topic_partition(topic, i);
+        if (partition < meta->partition_count)
+            partition_set_append(&d->member->classic, meta->id, partition);
     }
-    partition_set_sort(out);
+    return true;
 }
 
 static void describe_classic_member(const struct request *r, const struct classic_view *view,
-                                    const struct classic_view_member *from, size_t *room,
+                                    const struct classic_view_member *from, struct decode_budget *budget,
                                     struct described_member *to)
 {
     Flotilla__GroupMember *m = &to->member;
@@ -239,9 +268,13 @@ static void describe_classic_member(const struct request *r, const struct classi
     m->host = (char *)(uintptr_t)(from->client_host + (from->client_host[0] == '/')); /* Kafka's way */
     m->epoch = view->generation;
     m->heartbeat_age_ms = env_clock_ns(r->server->env) / NS_PER_MS - from->heard_ms;
-    if (strcmp(view->protocol_type, "consumer") != 0)
+    if (strcmp(view->protocol_type, CONSUMER_PROTOCOL_TYPE) != 0)
         return; /* only its own members can read what they are given */
-    read_assignment(cluster_metadata(r->server->cluster), from->assignment, room, &to->classic);
+    struct consumer_decoder assigned = {r, to, &budget->assigned}, subscribed = {r, to, &budget->subscribed};
+    (void)consumer_subscription_read(from->subscription.data, from->subscription.size, add_subscribed,
+                                     &subscribed);
+    (void)consumer_assignment_read(from->assignment.data, from->assignment.size, add_assigned, &assigned);
+    partition_set_sort(&to->classic);
     partition_set_pack(&to->classic, &to->assigned);
     m->assigned = m->target = to->assigned.pointers;
     m->n_assigned = m->n_target = to->assigned.count;
@@ -250,13 +283,14 @@ static void describe_classic_member(const struct request *r, const struct classi
 static void describe_classic(const struct request *r, const struct classic_view *view,
                              struct described_members *out)
 {
-    size_t room = 2 * server_partitions_told(r->server);
+    size_t limit = 2 * server_partitions_told(r->server);
+    struct decode_budget budget = {limit, limit};
     out->count = 0;
     out->items = memory_zalloc((view->member_count + 1) * sizeof(out->items[0]));
     out->pointers = memory_alloc((view->member_count + 1) * sizeof(out->pointers[0]));
     for (size_t i = 0; i < view->member_count; i++) {
         struct described_member *to = &out->items[out->count];
-        describe_classic_member(r, view, &view->members[i], &room, to);
+        describe_classic_member(r, view, &view->members[i], &budget, to);
         out->pointers[out->count++] = &to->member;
     }
 }
