@@ -1,6 +1,7 @@
 /* A node serves the requests that it has received complete, however the connection ends. Over real sockets,
  * because the simulated network has no half-close. The node runs only while a test waits, so it finds all
  * bytes and the end of the connection at the same time. */
+#include "node/server/connection.h"
 #include "node/server/node_internal.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/server/helper_fleet.h"
@@ -315,6 +316,87 @@ static void test_native_requests_before_bad_frame_get_responses(void **state)
     assert_int_equal(count_native_responses(FRAME_ERROR), 1);
 }
 
+/* ---- a full close, on a simulated clock ---- */
+
+enum { QUOTA_BYTES_PER_S = 100 };
+
+static void low_quota(struct node_config *config)
+{
+    config->kafka_produce_bytes_per_s = QUOTA_BYTES_PER_S;
+}
+
+static bool has_no_connection(void *data)
+{
+    const struct fleet *f = data;
+    return f->nodes[0]->server.connection_count == 0;
+}
+
+static bool has_no_request(void *data)
+{
+    const struct fleet *f = data;
+    return f->nodes[0]->server.live_requests == 0;
+}
+
+static bool has_request(void *data)
+{
+    return !has_no_request(data);
+}
+
+static void test_kafka_requests_behind_quota_are_served_at_its_rate(void **state)
+{
+    enum { COUNT = 50, ALL_MS = 120000 };
+    struct fleet simulated;
+    struct kafka_client c;
+    struct client reader;
+    uint8_t id[16];
+    (void)state;
+    fleet_open_simulated(&simulated, 1, 1, low_quota);
+    fleet_connect(&simulated, 0, &reader);
+    create_topic(&reader, "orders", 1, 1, id);
+    client_close(&reader);
+    kafka_client_open(&c, simulated.env, node_kafka_port(simulated.nodes[0]));
+    uint64_t began_ms = env_now_ms(simulated.env);
+    for (unsigned i = 0; i < COUNT; i++) {
+        kafka_client_send(&c, KAFKA_API_METADATA, 12, &kafka_metadata_request_default);
+        kafka_client_send_batch(&c, 9, "orders", &batch, ACKS_ALL_REPLICAS);
+    }
+    run_until(simulated.env, has_request, &simulated, WAIT_MS);
+    kafka_client_close(&c);
+    run_until(simulated.env, has_no_connection, &simulated, ALL_MS);
+    assert_true(env_now_ms(simulated.env) - began_ms > COUNT * batch.size * 1000 / QUOTA_BYTES_PER_S);
+    fleet_connect(&simulated, 0, &reader);
+    int64_t next_offset;
+    assert_int_equal(produce(&reader, id, 0, "value", 1, ACKS_ALL_REPLICAS, &next_offset), 0);
+    assert_int_equal(next_offset, COUNT);
+    client_close(&reader);
+    fleet_close(&simulated);
+}
+
+static void test_closed_connection_with_stalled_request_is_released(void **state)
+{
+    enum { TIMEOUT_MS = 3 * CONNECTION_STALL_TIMEOUT_MS };
+    struct kafka_create_topics_request_topic topic = kafka_create_topics_request_topic_default;
+    struct kafka_create_topics_request request = kafka_create_topics_request_default;
+    struct fleet simulated;
+    struct kafka_client c;
+    (void)state;
+    topic.name = kafka_string_of("without-quorum");
+    topic.num_partitions = topic.replication_factor = 1;
+    SET_ITEMS(request.topics, &topic, 1);
+    request.timeout_ms = TIMEOUT_MS;
+    fleet_open_simulated(&simulated, 1, 3, NULL);
+    fleet_stop_node(&simulated, 1, false);
+    fleet_stop_node(&simulated, 2, false);
+    kafka_client_open(&c, simulated.env, node_kafka_port(simulated.nodes[0]));
+    kafka_client_send(&c, KAFKA_API_CREATE_TOPICS, 7, &request);
+    run_until(simulated.env, has_request, &simulated, WAIT_MS);
+    kafka_client_close(&c);
+    run_until(simulated.env, has_no_connection, &simulated, CONNECTION_STALL_TIMEOUT_MS + 1000);
+    assert_true(has_request(&simulated));
+    run_until(simulated.env, has_no_request, &simulated, TIMEOUT_MS);
+    fleet_close(&simulated);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -325,6 +407,8 @@ int main(void)
         cmocka_unit_test(test_native_requests_under_back_pressure_are_served),
         cmocka_unit_test(test_native_long_poll_ends_early),
         cmocka_unit_test(test_native_requests_before_bad_frame_get_responses),
+        cmocka_unit_test(test_kafka_requests_behind_quota_are_served_at_its_rate),
+        cmocka_unit_test(test_closed_connection_with_stalled_request_is_released),
     };
     return cmocka_run_group_tests(tests, set_up_node, tear_down_node);
 }
