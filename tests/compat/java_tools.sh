@@ -41,6 +41,16 @@ offset() { # of a group, moved and deleted
         has 'Successful' "$(tool "${command[@]}" --delete-offsets --topic "$t-p")" &&
         has 'successful' "$(tool "${command[@]}" --delete)"
 }
+out_of_range() {
+    local name=$t-range
+    first_offset() { # of so many records that a member reads and commits
+        tool org.apache.kafka.tools.consumer.ConsoleConsumer "${b[@]}" --topic "$name" --group "$name" --from-beginning \
+            --max-messages "$1" --formatter-property print.offset=true | awk -F'[:\t]' '/^Offset:/ && !n++ {print $2}'
+    }
+    topic "$name" 1 && perf "$name" 100 && same "$(first_offset 100)" 0 &&
+        perf "$name" 100 && "$COMPAT_DELETE_RECORDS" "$name" 150 && same "$(first_offset 50)" 150 &&
+        perf "$name" 10 && same "$(first_offset 10)" 200
+}
 configs() {
     has Completed "$(tool kafka.admin.ConfigCommand "${b[@]}" --alter --topic "$t-p" --add-config retention.ms=1000000)" &&
         has 'retention.ms=1000000' "$(tool kafka.admin.ConfigCommand "${b[@]}" --describe --topic "$t-p")"
@@ -62,7 +72,7 @@ kill_() {
 
 run() { # FEATURE COMMAND...
     local reason feature=$1
-    [ -z "${COMPAT_FEATURES:-}" ] || [ "${EXTRA:-}" ] || grep -qw -- "$feature" <<<"$COMPAT_FEATURES" || return 0
+    [ -z "${COMPAT_FEATURES:-}" ] || grep -qw -- "${PART_OF:-$feature}" <<<"$COMPAT_FEATURES" || return 0
     if reason=$("${@:2}" 2>&1); then echo "pass $feature"; else
         echo "fail $feature ${reason//$'\n'/ }"
         failed=1
@@ -75,8 +85,10 @@ run idempotence idempotence
 run time time_
 run group group
 run offset offset
-EXTRA=1 run configs configs
-EXTRA=1 run delete-records delete_records
-EXTRA=1 run log-dirs log_dirs
+run out-of-range out_of_range
+# These have no column, and use the topic of "produce".
+PART_OF=produce run configs configs
+PART_OF=produce run delete-records delete_records
+PART_OF=produce run log-dirs log_dirs
 run kill kill_
 exit $failed

@@ -49,6 +49,13 @@ resume() {
     timeout 40 kcat "${b[@]}" "${group[@]}" -c 40 "$prefix-resume" >"$work/two" 2>/dev/null
     same "$(cat "$work/one" "$work/two" | md5sum)" "$(seq 1 100 | md5sum)"
 }
+out_of_range() {
+    local topic=$prefix-range
+    take() { timeout 40 kcat "${b[@]}" -G "$topic" -X auto.offset.reset=earliest -q -c "$1" -f '%o\n' "$topic" 2>/dev/null; }
+    seq 1 100 | produce "$topic" -p 0 && same "$(take 100)" "$(seq 0 99)" &&
+        seq 1 100 | produce "$topic" -p 0 && "$COMPAT_DELETE_RECORDS" "$topic" 150 && same "$(take 50)" "$(seq 150 199)" &&
+        seq 1 10 | produce "$topic" -p 0 && same "$(take 10)" "$(seq 200 209)"
+}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -70,4 +77,5 @@ run end end
 run offset offset
 run time from_time
 run resume resume
+run out-of-range out_of_range
 exit $failed

@@ -242,6 +242,42 @@ func resume(c client) error {
 	return nil
 }
 
+// Produces count records, and checks that the group's next member begins at the offset first.
+func produceAndTake(c client, topic string, count int, first int64) error {
+	if err := c.produce(topic, values(count, "v"), options{}); err != nil {
+		return err
+	}
+	return takeFrom(c, topic, count, first)
+}
+
+func takeFrom(c client, topic string, count int, first int64) error {
+	got, err := take(c, topic, count)
+	if err == nil && got[0].offset != first {
+		err = fmt.Errorf("the member begins at %d, not %d", got[0].offset, first)
+	}
+	return err
+}
+
+func outOfRange(c client) error {
+	topic, err := newTopic(c, 1)
+	if err != nil {
+		return err
+	}
+	if err = produceAndTake(c, topic, 100, 0); err != nil {
+		return err
+	}
+	if err = c.produce(topic, values(100, "v"), options{}); err != nil {
+		return err
+	}
+	if err = exec.Command(os.Getenv("COMPAT_DELETE_RECORDS"), topic, "150").Run(); err != nil {
+		return err
+	}
+	if err = takeFrom(c, topic, 50, 150); err != nil {
+		return err
+	}
+	return produceAndTake(c, topic, 10, 200)
+}
+
 // A member goes on when its coordinator has died, and its next commit counts.
 func coordinator(c client) error {
 	topic, err := newTopic(c, 1)
@@ -282,14 +318,7 @@ func coordinator(c client) error {
 		}
 	}
 	m.close()
-	if err = c.produce(topic, values(10, "e"), options{}); err != nil {
-		return err
-	}
-	rest, err := take(c, topic, 10)
-	if err == nil && rest[0].offset != 150 {
-		err = fmt.Errorf("the next member begins at %d, not 150", rest[0].offset)
-	}
-	return err
+	return produceAndTake(c, topic, 10, 150)
 }
 
 func kill(c client) error {
@@ -384,6 +413,7 @@ func main() {
 	run("time", func() error { return from(c, place{time: time.UnixMilli(1600000020500)}, "21") })
 	run("group", func() error { return group(c) })
 	run("resume", func() error { return resume(c) })
+	run("out-of-range", func() error { return outOfRange(c) })
 	run("coordinator", func() error { return coordinator(c) })
 	run("kill", func() error { return kill(c) })
 	if failed {

@@ -217,10 +217,22 @@ public class Client {
         check(take(name, 50).get(0).offset() == 100, "not from the commit on");
     }
 
-    static void kill(String... arguments) throws Exception {
-        List<String> command = new ArrayList<>(List.of(System.getenv("COMPAT_KILL")));
+    // Runs the program that an environment variable names.
+    static void execute(String variable, String... arguments) throws Exception {
+        List<String> command = new ArrayList<>(List.of(System.getenv(variable)));
         command.addAll(List.of(arguments));
-        check(new ProcessBuilder(command).redirectErrorStream(true).start().waitFor() == 0, "nobody could be killed");
+        check(new ProcessBuilder(command).redirectErrorStream(true).start().waitFor() == 0, command + " failed");
+    }
+
+    static void outOfRange() throws Exception {
+        String name = topic(1);
+        produce(values(name, 0, 100));
+        take(name, 100);
+        produce(values(name, 100, 200));
+        execute("COMPAT_DELETE_RECORDS", name, "150");
+        check(take(name, 50).get(0).offset() == 150, "not from the log start offset");
+        produce(values(name, 200, 210));
+        check(take(name, 10).get(0).offset() == 200, "not from the commit on");
     }
 
     static void coordinator() throws Exception {
@@ -228,7 +240,7 @@ public class Client {
         produce(values(name, 0, 100));
         try (Member m = new Member(name, name + "-group", "CooperativeStickyAssignor")) {
             waitFor(60, () -> m.got.size() >= 100, "not 100 records");
-            kill("--coordinator", name + "-group");
+            execute("COMPAT_KILL", "--coordinator", name + "-group");
             produce(values(name, 100, 150));
             waitFor(60, () -> m.got.size() >= 150, "not 150 records");
             m.commit();
@@ -257,7 +269,7 @@ public class Client {
         });
         thread.start();
         Thread.sleep(2000);
-        kill(name);
+        execute("COMPAT_KILL", name);
         int before = acked.size();
         Thread.sleep(4000);
         stop.set(true);
@@ -299,6 +311,7 @@ public class Client {
         run("eager", () -> group("RoundRobinAssignor"));
         run("cooperative", () -> group("CooperativeStickyAssignor"));
         run("resume", Client::resume);
+        run("out-of-range", Client::outOfRange);
         run("coordinator", Client::coordinator);
         run("kill", Client::killLeader);
         System.exit(failed ? 1 : 0);

@@ -6,13 +6,13 @@
  *   codecs: the ones it has
  */
 const { execFile } = require('node:child_process');
+const { promisify } = require('node:util');
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const prefix = process.env.COMPAT_PREFIX ?? 'compat';
 const bootstrap = (process.env.KAFKA_BOOTSTRAP ?? '127.0.0.1:9092').split(',');
 let topics = 0;
 
-const killNode = (...what) =>
-  new Promise((done, fail) => execFile(process.env.COMPAT_KILL, what, (e) => (e ? fail(e) : done())));
+const killNode = (...what) => promisify(execFile)(process.env.COMPAT_KILL, what);
 
 function check(condition, message) {
   if (!condition) throw new Error(message);
@@ -111,6 +111,18 @@ function features(client) {
       const rest = await take(name, `${name}-group`, 50);
       const offsets = [...first, ...rest].map((r) => r.offset);
       check(offsets.length === 150 && offsets.every((o, i) => o === i), 'not each record once, in order');
+    },
+    async 'out-of-range'() {
+      const name = await topic(1), group = `${name}-group`;
+      await client.produce(name, values(100, 'a'), {});
+      await take(name, group, 100);
+      await client.produce(name, values(100, 'b'), {});
+      await promisify(execFile)(process.env.COMPAT_DELETE_RECORDS, [name, '150']);
+      const [afterReset] = await take(name, group, 50);
+      check(afterReset.offset === 150, `the member resets to ${afterReset.offset}`);
+      await client.produce(name, values(10, 'c'), {});
+      const [afterCommit] = await take(name, group, 10);
+      check(afterCommit.offset === 200, `the next member begins at ${afterCommit.offset}`);
     },
     async coordinator() {
       if (client.coordinatorNote) return client.coordinatorNote;

@@ -74,9 +74,17 @@ main({
   async member(topic, group) {
     const consumer = makeConsumer(group);
     const records = [];
-    let last;
-    const stream = await consumer.consume({ topics: [topic], autocommit: false, mode: MessagesStreamModes.COMMITTED, fallbackMode: 'earliest' });
-    stream.on('data', (m) => { last = m; records.push(record(m)); });
+    let last, stream;
+    const consume = async (mode) => {
+      stream = await consumer.consume({ topics: [topic], autocommit: false, mode, fallbackMode: 'earliest' });
+      stream.on('data', (m) => { last = m; records.push(record(m)); });
+      // This client has no reset policy: it ends the stream, and the application opens a new one.
+      stream.on('error', (e) => {
+        if (!e.findBy?.('apiId', 'OFFSET_OUT_OF_RANGE')) throw e;
+        consume(MessagesStreamModes.EARLIEST);
+      });
+    };
+    await consume(MessagesStreamModes.COMMITTED);
     return {
       records,
       assigned: () => consumer.assignments?.find((a) => a.topic === topic)?.partitions.length ?? 0,

@@ -157,6 +157,20 @@ class Suite:
         rest = self.take(topic, group, 150 - len(first))
         check([r.offset for r in first + rest] == list(range(150)), "not each record once, in order")
 
+    def out_of_range(self):
+        """A member whose committed offset has been deleted resets to the log start offset, reads on and commits."""
+        topic = self.topic(1)
+        group = topic + "-group"
+        self.client.produce(topic, values(100, b"a"))
+        self.take(topic, group, 100)
+        self.client.produce(topic, values(100, b"b"))
+        subprocess.run([os.environ["COMPAT_DELETE_RECORDS"], topic, "150"], check=True)
+        first = self.take(topic, group, 50)[0].offset
+        check(first == 150, "the member resets to %d" % first)
+        self.client.produce(topic, values(10, b"c"))
+        first = self.take(topic, group, 10)[0].offset
+        check(first == 200, "the next member begins at %d" % first)
+
     def take(self, topic, group, at_least):
         member = self.client.member(topic, group)
         got, end = [], time.time() + 60
@@ -246,6 +260,7 @@ def features(suite):
     for assignor, name in getattr(suite.client, "assignors", {}).items():
         yield name, lambda assignor=assignor: suite.group(assignor=assignor)
     yield "resume", suite.resume
+    yield "out-of-range", suite.out_of_range
     yield "coordinator", suite.coordinator
     yield "kill", suite.kill
 

@@ -1,10 +1,22 @@
-"""kafka-python, the newest."""
+"""kafka-python: the newest, and 2.0.2."""
 import time
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
 
 from common import BOOTSTRAP, Record, main
+
+HAS_IDEMPOTENCE = "enable_idempotence" in KafkaProducer.DEFAULT_CONFIG
+
+
+def create_producer(idempotent, **settings):
+    if HAS_IDEMPOTENCE:
+        settings["enable_idempotence"] = idempotent
+    elif idempotent:
+        raise NotImplementedError("this version has no idempotent producer")
+    else:
+        settings.update(retries=100, max_in_flight_requests_per_connection=1)  # by default it never retries
+    return KafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", **settings)
 
 
 def record(m):
@@ -36,8 +48,7 @@ class KafkaPython:
         admin.close()
 
     def produce(self, topic, records, compression=None, idempotent=False):
-        producer = KafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", compression_type=compression,
-                                 enable_idempotence=idempotent)
+        producer = create_producer(idempotent, compression_type=compression)
         sent = [producer.send(topic, value, key=key, headers=headers, timestamp_ms=timestamp)
                 for key, value, headers, timestamp in records]
         producer.flush(30)
@@ -70,7 +81,7 @@ class KafkaPython:
         return Member(topic, group)
 
     def produce_forever(self, topic, stop):
-        producer = KafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", enable_idempotence=True)
+        producer = create_producer(idempotent=HAS_IDEMPOTENCE)
         sent, n = [], 0
         while not stop.is_set():
             value = b"%d" % n
