@@ -102,12 +102,6 @@ if(TARGET flotilla AND TARGET flotillad)
   foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
     set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
   endforeach()
-  # ./run torture
-  add_executable(torture torture/main.c torture/disks.c torture/hosts.c torture/network.c torture/operator.c)
-  target_link_libraries(torture PRIVATE scene)
-  set_target_properties(torture PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/torture COMMAND torture 1)
-  set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
   # Preloaded below a node by cluster/disk_errors and the torture; without sanitizers, whose runtime would have to come first.
   add_library(disk_fault MODULE cluster/disk_fault.c)
   set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
@@ -119,7 +113,6 @@ if(TARGET flotilla AND TARGET flotillad)
   target_link_libraries(clock_fault PRIVATE ${CMAKE_DL_LIBS})
   add_dependencies(disk_fault clock_fault)
   add_dependencies(cluster_disk_errors disk_fault)
-  add_dependencies(torture disk_fault)
   file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
        ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
   foreach(script ${scripts})
@@ -129,6 +122,25 @@ if(TARGET flotilla AND TARGET flotillad)
     set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
   endforeach()
   set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600) # a bench waits up to a minute for a calm disk
+endif()
+
+# ./run torture; left out where librdkafka is not installed.
+pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
+if(TARGET scene AND RDKAFKA_FOUND)
+  add_library(torture_checkers STATIC torture/commits.c torture/kafka_ledger.c torture/pause.c)
+  target_link_libraries(torture_checkers PUBLIC cli)
+  unit_tests(torture torture_checkers)
+  add_executable(torture_librdkafka torture/drivers/librdkafka.c)
+  target_link_libraries(torture_librdkafka PRIVATE PkgConfig::RDKAFKA Threads::Threads)
+  add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/hosts.c torture/kafka_client.c
+                         torture/monitor.c torture/network.c torture/operator.c)
+  target_link_libraries(torture PRIVATE scene torture_checkers)
+  add_dependencies(torture disk_fault torture_librdkafka)
+  set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/torture COMMAND torture 1)
+  set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
+  add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
+  set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
 
 # tests/fuzz/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`
@@ -172,7 +184,6 @@ target_link_libraries(bench_groups PRIVATE server sim ${CMOCKA_LIBRARY})
 add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
 
 # ./run bench kafka; left out where librdkafka is not installed.
-pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
 if(RDKAFKA_FOUND)
   add_executable(kafka_meter bench/kafka_meter.c bench/kafka_meter_client.c bench/kafka_meter_read.c
                              bench/kafka_meter_kill.c bench/kafka_meter_host.c bench/kafka_shelf.c bench/ready_batch.c)

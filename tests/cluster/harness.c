@@ -171,14 +171,15 @@ void scene_end_load(struct scene *s)
 
 /* ---- judgement ---- */
 
-static void judge(struct scene *s, const struct ledger_reader *reader, const char *error)
+static void judge(struct scene *s, const struct ledger *ledger, const struct ledger_reader *reader,
+                  const char *error)
 {
-    struct ledger_verdict v = ledger_judge(&s->fleet.ledger, reader);
+    struct ledger_verdict v = ledger_judge(ledger, reader);
     print_message("%s: acknowledged %" PRIu64 " read %" PRIu64 " lost %" PRIu64 " duplicated %" PRIu64
                   " out of order %" PRIu64 " altered %" PRIu64 " %s\n",
                   reader->name, v.acknowledged, v.read, v.lost, v.duplicated, v.out_of_order, v.altered,
                   error);
-    if (!ledger_clean(&v) || v.acknowledged != s->fleet.count) {
+    if (!ledger_clean(&v)) {
         fail_msg("a promise was broken; nodes' files are in %s", s->cluster.directory);
     }
 }
@@ -188,8 +189,9 @@ void scene_judge(struct scene *s)
     scene_wait_acknowledged(s, s->fleet.count);
     fleet_join(&s->fleet);
     for (unsigned i = 0; i < READERS; i++) {
-        judge(s, &s->fleet.reader[i].ledger, s->fleet.reader[i].error);
+        judge(s, &s->fleet.ledger, &s->fleet.reader[i].ledger, s->fleet.reader[i].error);
     }
+    assert_int_equal(s->fleet.ledger.acknowledged, s->fleet.count);
     s->judged = true;
 }
 
@@ -221,20 +223,20 @@ static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct le
     flotilla_batch_release(batch);
 }
 
-void scene_audit(struct scene *s)
+void scene_audit_topic(struct scene *s, const char *topic, const struct ledger *ledger)
 {
     struct audit a = {.scene = s};
     struct ledger_reader reader;
     struct flotilla_consumer *consumer = NULL;
-    char error[512] = "";
+    char name[300], error[512] = "";
     uint64_t progress = cli_now_ns();
-    assert_true(s->judged);
-    ledger_reader_init(&reader, "audit", s->fleet.count);
+    snprintf(name, sizeof(name), "audit of %s", topic);
+    ledger_reader_init(&reader, name, ledger->count);
     assert_int_equal(flotilla_consumer_create(&consumer, s->client, NULL, error, sizeof(error)), 0);
-    assert_int_equal(flotilla_consumer_subscribe(consumer, s->topic, FLOTILLA_PARTITION_ALL,
+    assert_int_equal(flotilla_consumer_subscribe(consumer, topic, FLOTILLA_PARTITION_ALL,
                                                  FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),
                      0);
-    while (reader.distinct < s->fleet.count && cli_now_ns() - progress < 20000000000u) {
+    while (reader.distinct < ledger->acknowledged && cli_now_ns() - progress < 20000000000u) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 50);
         if (batch != NULL) {
             progress = cli_now_ns();
@@ -242,8 +244,14 @@ void scene_audit(struct scene *s)
         }
     }
     flotilla_consumer_destroy(consumer);
-    judge(s, &reader, "");
+    judge(s, ledger, &reader, "");
     ledger_reader_close(&reader);
+}
+
+void scene_audit(struct scene *s)
+{
+    assert_true(s->judged);
+    scene_audit_topic(s, s->topic, &s->fleet.ledger);
 }
 
 /* ---- end ---- */

@@ -56,6 +56,8 @@ void scene_judge(struct scene *s);
 void scene_end(struct scene *s);
 /* Reads the topic again from its beginning and judges that; needs a scene that has been judged. */
 void scene_audit(struct scene *s);
+/* Does the same for another topic, which holds the scene's kind of records as `ledger` lists them. */
+void scene_audit_topic(struct scene *s, const char *topic, const struct ledger *ledger);
 /* Waits until every node is up and every partition has its leader and all replicas in sync. */
 void scene_wait_settled(struct scene *s);
 unsigned scene_leader(struct scene *s, uint32_t partition);

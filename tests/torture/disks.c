@@ -25,6 +25,7 @@ static void take_rotting_node_down(struct torture *t, bool planned)
     scene_wait_settled(s);
     (planned ? scene_stop_node : scene_kill)(s, t->rotting_node);
     scene_wait_acknowledged(s, s->fleet.sent + MOVED_ON_RECORDS);
+    monitor_wait_progress(&t->monitor); /* every client must fail over while the node is down */
 }
 
 /* The newest only: a repair is to take no longer in the last minute than in the first. */
@@ -178,7 +179,8 @@ static void mend_disk(struct torture *t)
     }
 }
 
-const struct fault fault_damaged_log = {"damaged segment or index", damage_log, NULL};
-const struct fault fault_damaged_state = {"damaged journal, identity or metadata", damage_state, NULL};
-const struct fault fault_full_disk = {"full disk", fill, make_room};
-const struct fault fault_failing_disk = {"failing disk", break_disk, mend_disk};
+const struct fault fault_damaged_log = {"damaged segment or index", damage_log, NULL, SERVICE_CONTINUES};
+const struct fault fault_damaged_state = {"damaged journal, identity or metadata", damage_state, NULL,
+                                          SERVICE_CONTINUES};
+const struct fault fault_full_disk = {"full disk", fill, make_room, OUTAGE};
+const struct fault fault_failing_disk = {"failing disk", break_disk, mend_disk, OUTAGE};

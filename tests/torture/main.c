@@ -1,8 +1,10 @@
 /* Everything that can happen to three real nodes, up to three things at once, at random from a seed and under
- * load; then the ledger judges what was acknowledged, committed offsets must not have gone back, and the
- * files must be sound.
+ * load from libflotilla and from real Kafka clients. Then the ledgers judge what was acknowledged, committed
+ * offsets must not have gone back, no client may have paused for too long, and the files must be sound.
  *
- *     torture MINUTES [SEED]
+ *     torture [--java CLASSPATH] MINUTES [SEED]
+ *
+ * librdkafka always takes part; with_java.sh prepares the class path for the Java client.
  *
  * Where it may, it gives each node a network namespace (hosts.h), and one of them a small disk
  * that fills up. What the seed decides is what is done and for how long; when the kernel runs what is not
@@ -12,6 +14,7 @@
 #include <inttypes.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 
@@ -21,11 +24,13 @@ static const struct fault *const faults[] = {
     &fault_rolling_restart, &fault_damaged_log,  &fault_damaged_state,
     &fault_strangers,       &fault_cut,          &fault_slow_links,
     &fault_full_disk,       &fault_failing_disk, &fault_stop,
-    &fault_freeze,          &fault_kill,         &fault_topics};
+    &fault_freeze,          &fault_kill,         &fault_kill_all,
+    &fault_topics};
 
 enum { FAULTS = COUNT_OF(faults), AT_ONCE = 3, RATE = 2000, BETWEEN_MS = 500, LASTS_MS = 3000 };
 
 static unsigned minutes = 1;
+static const char *java_class_path; /* NULL: without the Java client */
 static bool own_mounts, own_hosts;
 
 void say(struct torture *t, const char *format, ...)
@@ -70,6 +75,20 @@ static void last(struct torture *t, unsigned most_ms)
     cli_sleep_ms(chance(t, chance(t, 3) == 0 ? most_ms / 10 : most_ms));
 }
 
+static void begin_outage(struct torture *t)
+{
+    t->outages++;
+    monitor_expect_outage(&t->monitor);
+}
+
+static void end_outage(struct torture *t)
+{
+    uint64_t now_ns = cli_now_ns();
+    if (--t->outages == 0) {
+        monitor_expect_service(&t->monitor, now_ns > t->retransmitted_ns ? now_ns : t->retransmitted_ns);
+    }
+}
+
 static void play_round(struct torture *t, struct deck *deck)
 {
     unsigned hand = deal(t, deck);
@@ -77,6 +96,9 @@ static void play_round(struct torture *t, struct deck *deck)
     for (unsigned i = 0; i < FAULTS; i++) {
         if ((hand & 1u << i) != 0) {
             last(t, BETWEEN_MS);
+            if (faults[i]->effect == OUTAGE) {
+                begin_outage(t);
+            }
             begun[i] = faults[i]->begin(t);
             deck->played[i] += begun[i];
         }
@@ -87,57 +109,15 @@ static void play_round(struct torture *t, struct deck *deck)
             faults[i]->end(t);
         }
         if ((hand & 1u << i) != 0) {
+            if (faults[i]->effect == OUTAGE) {
+                end_outage(t);
+            }
             last(t, BETWEEN_MS);
         }
     }
 }
 
 /* ---- what must hold ---- */
-
-static const char *const groups[] = {"email", "inventory"};
-
-/* False: nobody can say just now. */
-static bool check_group(struct torture *t, unsigned reader)
-{
-    const struct flotilla_offsets *list = NULL;
-    if (flotilla_group_offsets(t->scene->client, groups[reader], t->scene->topic, 2000, &list, NULL, 0) !=
-        0) {
-        return false;
-    }
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_group_offset *o = list->offsets[i];
-        assert_true(o->partition < PARTITIONS);
-        int64_t *seen = &t->committed[reader][o->partition];
-        if (o->offset < *seen) {
-            fail_msg("group %s, partition %u: committed offset went back from %" PRId64 " to %" PRId64
-                     "; nodes' files are in %s",
-                     groups[reader], o->partition, *seen, o->offset, t->scene->cluster.directory);
-        }
-        *seen = o->offset;
-    }
-    flotilla_result_free(list);
-    return true;
-}
-
-static bool check_groups(void *torture)
-{
-    return check_group(torture, 0) && check_group(torture, 1);
-}
-
-/* The readers have left after they had read all of it. */
-static void check_groups_at_end(struct torture *t)
-{
-    int64_t sum[2] = {0, 0};
-    wait_until(check_groups, t, 60000, "the groups' offsets are told");
-    for (unsigned reader = 0; reader < 2; reader++) {
-        for (unsigned partition = 0; partition < PARTITIONS; partition++) {
-            sum[reader] += t->committed[reader][partition];
-        }
-        print_message("group %s has committed %" PRId64 " of %" PRIu64 "\n", groups[reader], sum[reader],
-                      t->scene->fleet.count);
-        assert_true((uint64_t)sum[reader] == t->scene->fleet.count);
-    }
-}
 
 static void check_disks(struct torture *t)
 {
@@ -160,11 +140,24 @@ static void prepare(struct scene *s)
 {
     char data[DAMAGE_PATH], options[32];
     scene_data_path(s, SMALL_DISK_NODE, "", data);
-    snprintf(options, sizeof(options), "size=%um", 192 + minutes * 96);
+    snprintf(options, sizeof(options), "size=%um", 384 + minutes * 160);
     own_mounts = own_mounts && mkdir(data, 0755) == 0 && mount("none", data, "tmpfs", 0, options) == 0;
     scene_make_disks_breakable(s);
     if (own_hosts) {
         hosts_place_nodes(s);
+    }
+}
+
+static void choose_kafka_clients(struct torture *t)
+{
+    static char librdkafka_driver[4200];
+    local_program("torture_librdkafka", librdkafka_driver, sizeof(librdkafka_driver));
+    t->kafka[t->kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {librdkafka_driver}};
+    if (java_class_path != NULL) {
+        /* The optimizing compiler would take CPU time from the nodes. */
+        t->kafka[t->kafka_count++] = (struct kafka_client){
+            .name = "java",
+            .command = {"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", java_class_path, "Driver"}};
     }
 }
 
@@ -193,19 +186,21 @@ static void begin(struct torture *t)
         "%u minutes; logs and files: %s; a network namespace for each node: %s; a disk that fills up: %s\n",
         minutes, t->scene->cluster.directory, own_hosts ? "yes" : "not permitted here",
         own_mounts ? "yes" : "not permitted here");
+    choose_kafka_clients(t);
+    clients_start(t, &o);
 }
 
 static void everything_at_once(void **state)
 {
     (void)state;
-    struct torture t = {.scene = NULL};
+    static struct torture t; /* threads use it after a failure has left this function */
     struct deck deck = {.left = 0};
     begin(&t);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
         play_round(&t, &deck);
-        check_groups(&t);
         if (chance(&t, 3) == 0) {
             scene_wait_settled(t.scene);
+            monitor_wait_progress(&t.monitor); /* or the next outage would hide a stalled client */
         }
     }
     say(&t, "everything is mended");
@@ -213,10 +208,7 @@ static void everything_at_once(void **state)
         print_message("%6u x %s\n", deck.played[i], faults[i]->name);
     }
     scene_wait_settled(t.scene);
-    scene_end_load(t.scene);
-    scene_judge(t.scene);
-    scene_audit(t.scene);
-    check_groups_at_end(&t);
+    clients_judge(&t);
     disks_scrub(&t);
     check_disks(&t);
     scene_end(t.scene);
@@ -224,6 +216,11 @@ static void everything_at_once(void **state)
 
 int main(int argc, char **argv)
 {
+    if (argc > 2 && strcmp(argv[1], "--java") == 0) {
+        java_class_path = argv[2];
+        argc -= 2;
+        argv += 2;
+    }
     if (argc > 1) {
         minutes = (unsigned)strtoul(argv[1], NULL, 10);
     }
@@ -231,7 +228,7 @@ int main(int argc, char **argv)
         setenv("SCENE_SEED", argv[2], 1);
     }
     if (minutes == 0 || minutes > 10000) {
-        fprintf(stderr, "usage: torture MINUTES [SEED]\n");
+        fprintf(stderr, "usage: torture [--java CLASSPATH] MINUTES [SEED]\n");
         return 2;
     }
     const struct CMUnitTest tests[] = {cmocka_unit_test(everything_at_once)};

@@ -93,6 +93,11 @@ static void join(struct torture *t)
 {
     if (t->has_hosts) {
         each_cut_link(&t->cut, hosts_deliver);
+        /* TCP doubles its retransmission timeout, so it may stay silent as long again as the cut lasted. */
+        uint64_t now_ns = cli_now_ns(), retransmitted_ns = now_ns + (now_ns - t->cut.began_ns);
+        if (retransmitted_ns > t->retransmitted_ns) {
+            t->retransmitted_ns = retransmitted_ns;
+        }
     } else {
         wait_until(drops_nothing, t, MENDED_WITHIN_MS, "the node that was cut off answers");
     }
@@ -102,7 +107,7 @@ static void join(struct torture *t)
 static struct cut choose_cut(struct torture *t)
 {
     unsigned hosts = t->has_hosts ? HOSTS : NODES;
-    struct cut cut = {.node = 1 + chance(t, NODES)};
+    struct cut cut = {.node = 1 + chance(t, NODES), .began_ns = cli_now_ns()};
     cut.ways = t->has_hosts ? (enum cut_ways)chance(t, CUT_WAYS) : CUT_BOTH_WAYS;
     while (cut.others == 0) {
         cut.others = chance(t, 1u << hosts) & ~node_bit(cut.node);
@@ -180,6 +185,6 @@ static void send_strangers_away(struct torture *t)
     }
 }
 
-const struct fault fault_slow_links = {"slow links", slow_down, speed_up};
-const struct fault fault_cut = {"cut links", cut, join};
-const struct fault fault_strangers = {"strangers", let_strangers_in, send_strangers_away};
+const struct fault fault_slow_links = {"slow links", slow_down, speed_up, OUTAGE};
+const struct fault fault_cut = {"cut links", cut, join, OUTAGE};
+const struct fault fault_strangers = {"strangers", let_strangers_in, send_strangers_away, SERVICE_CONTINUES};

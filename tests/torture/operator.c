@@ -12,7 +12,7 @@ static unsigned signal_nodes(struct torture *t, unsigned nodes, int signal, cons
 {
     unsigned reached = 0;
     for (unsigned node = 1; node <= NODES; node++) {
-        if ((nodes & ~t->stopped & node_bit(node)) == 0) {
+        if ((nodes & ~(t->stopped | t->killed) & node_bit(node)) == 0) {
             continue;
         }
         if (local_signal(&t->scene->cluster, node, signal)) {
@@ -46,6 +46,17 @@ static bool kill_some(struct torture *t)
 static void start_killed(struct torture *t)
 {
     start_nodes(t, &t->killed);
+}
+
+static bool kill_all(struct torture *t)
+{
+    t->killed_together = signal_nodes(t, ALL_NODES, SIGKILL, "SIGKILL");
+    return t->killed_together != 0;
+}
+
+static void start_all(struct torture *t)
+{
+    start_nodes(t, &t->killed_together);
 }
 
 static bool stop_some(struct torture *t)
@@ -99,8 +110,9 @@ static bool make_or_delete_topic(struct torture *t)
     return true;
 }
 
-const struct fault fault_kill = {"kill -9", kill_some, start_killed};
-const struct fault fault_stop = {"planned stop", stop_some, start_stopped};
-const struct fault fault_freeze = {"freeze", freeze_some, thaw};
-const struct fault fault_rolling_restart = {"rolling restart", restart_in_turn, NULL};
-const struct fault fault_topics = {"topic comes or goes", make_or_delete_topic, NULL};
+const struct fault fault_kill = {"kill -9", kill_some, start_killed, OUTAGE};
+const struct fault fault_kill_all = {"kill -9 of all nodes", kill_all, start_all, OUTAGE};
+const struct fault fault_stop = {"planned stop", stop_some, start_stopped, OUTAGE};
+const struct fault fault_freeze = {"freeze", freeze_some, thaw, OUTAGE};
+const struct fault fault_rolling_restart = {"rolling restart", restart_in_turn, NULL, SERVICE_CONTINUES};
+const struct fault fault_topics = {"topic comes or goes", make_or_delete_topic, NULL, SERVICE_CONTINUES};

@@ -61,6 +61,9 @@ void ledger_acknowledge(struct ledger *l, uint64_t number, const struct flotilla
     }
     l->offset[number] = delivery->offset;
     l->partition[number] = (int16_t)delivery->partition;
+    if (delivery->partition >= 0 && delivery->partition < LEDGER_PARTITIONS_MAX) {
+        atomic_fetch_add(&l->acknowledged_in[delivery->partition], 1);
+    }
     atomic_fetch_add(&l->acknowledged, 1);
 }
 
@@ -121,7 +124,8 @@ struct ledger_verdict ledger_judge(const struct ledger *l, const struct ledger_r
         .altered = r->altered,
     };
     for (uint64_t i = 0; i < l->count; i++) {
-        if (l->offset[i] >= 0 && (r->seen[i] == 0 || r->offset[i] != l->offset[i])) {
+        bool moved = l->offset[i] != LEDGER_ANY_OFFSET && r->offset[i] != l->offset[i];
+        if (l->offset[i] >= 0 && (r->seen[i] == 0 || moved)) {
             v.lost++;
         }
     }

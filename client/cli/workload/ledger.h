@@ -15,12 +15,16 @@
 
 enum { LEDGER_PARTITIONS_MAX = 64, LEDGER_HEADER_SIZE = 8 };
 
+/* The offset of an acknowledgement that did not name one: the record must be read, at any offset. */
+#define LEDGER_ANY_OFFSET INT64_MAX
+
 struct ledger {
     uint64_t count;
     /* By number; written on the thread that takes deliveries, read after it has stopped. */
     int64_t *offset; /* acknowledged at; -1: not */
     int16_t *partition;
     _Atomic uint64_t acknowledged;
+    _Atomic uint64_t acknowledged_in[LEDGER_PARTITIONS_MAX]; /* per partition */
     _Atomic uint64_t failed;
 };
 

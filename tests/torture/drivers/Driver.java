@@ -1,0 +1,103 @@
+// The torture's driver for Kafka's Java client. tests/torture/kafka_ledger.h defines its arguments, input and output.
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.RebalanceInProgressException;
+import org.apache.kafka.common.errors.RetriableException;
+import org.apache.kafka.common.header.Header;
+import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
+
+public class Driver {
+    static final Duration COMMIT_INTERVAL = Duration.ofMillis(100);
+
+    static void reportError(String what, Throwable error) {
+        System.out.println("error " + what + ": " + error.toString().replace('\n', ' '));
+    }
+
+    static long recordNumber(ConsumerRecord<String, String> record) {
+        Header header = record.headers().lastHeader("n");
+        boolean valid = header != null && header.value() != null && header.value().length == Long.BYTES;
+        return valid ? ByteBuffer.wrap(header.value()).getLong() : -1;
+    }
+
+    // Reports the records of one commit interval, and moves the positions past them.
+    static void receive(Consumer<String, String> consumer, Map<TopicPartition, OffsetAndMetadata> positions) {
+        for (long end = System.nanoTime() + COMMIT_INTERVAL.toNanos(); System.nanoTime() < end;) {
+            ConsumerRecords<String, String> records = consumer.poll(COMMIT_INTERVAL);
+            for (ConsumerRecord<String, String> r : records)
+                System.out.println(
+                    "record " + r.partition() + " " + r.offset() + " " + recordNumber(r) + " " + r.key() + " " + r.value());
+            positions.putAll(records.nextOffsets());
+        }
+    }
+
+    // Clears the positions if the commit succeeds. Applications are expected to survive the exceptions caught here.
+    static void commit(Consumer<String, String> consumer, Map<TopicPartition, OffsetAndMetadata> positions) {
+        try {
+            consumer.commitSync(positions);
+            positions.forEach((p, position) -> System.out.println("commit " + p.partition() + " " + position.offset()));
+            positions.clear();
+        } catch (CommitFailedException | RebalanceInProgressException | RetriableException e) {
+            System.err.println("commit: " + e);
+        }
+    }
+
+    static void consume(String bootstrap, String topic, String group) {
+        Map<String, Object> settings = Map.of(
+            "bootstrap.servers", bootstrap, "group.id", group, "enable.auto.commit", false, "auto.offset.reset", "earliest");
+        Consumer<String, String> consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
+        Map<TopicPartition, OffsetAndMetadata> positions = new HashMap<>();
+        consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+            public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
+
+            // The consumer restarts at the committed offsets, so the next commit must not be ahead of them.
+            public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+                positions.keySet().removeAll(partitions);
+            }
+        });
+        while (true) {
+            receive(consumer, positions);
+            commit(consumer, positions);
+        }
+    }
+
+    static void produce(String bootstrap, String topic) throws IOException {
+        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "enable.idempotence", true);
+        Producer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
+        for (String line; (line = input.readLine()) != null;) {
+            String[] fields = line.split(" ", 3);
+            long number = Long.parseLong(fields[0]);
+            ProducerRecord<String, String> record = new ProducerRecord<>(topic, fields[1], fields[2]);
+            record.headers().add("n", ByteBuffer.allocate(Long.BYTES).putLong(number).array());
+            producer.send(record, (stored, error) -> {
+                if (error != null)
+                    reportError("delivery of record " + number, error);
+                else
+                    System.out.println("ack " + stored.partition() + " " + stored.offset() + " " + number);
+            });
+        }
+    }
+
+    public static void main(String[] arguments) throws IOException {
+        System.setProperty("org.slf4j.simpleLogger.showDateTime", "true");
+        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            reportError(thread.getName(), error);
+            System.exit(1);
+        });
+        new Thread(() -> consume(arguments[0], arguments[1], arguments[2]), "consumer").start();
+        produce(arguments[0], arguments[1]);
+        System.exit(0);
+    }
+}

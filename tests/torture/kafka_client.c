@@ -1,0 +1,147 @@
+#include "tests/torture/kafka_client.h"
+
+#include "client/cli/demo/source.h"
+#include "tests/torture/torture.h"
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { CREATE_TIMEOUT_MS = 60000, FEED_INTERVAL_MS = 5, LINE_SIZE = 1024 };
+
+/* Returns false when the driver has exited. */
+static bool feed_record(struct kafka_client *client, uint64_t number)
+{
+    const struct fleet_source *source = &client->ledger.source;
+    char scratch[LINE_SIZE], line[LINE_SIZE];
+    const void *key, *value;
+    size_t key_size, value_size;
+    source->message(source->data, number, &key, &key_size, &value, &value_size, scratch, sizeof(scratch));
+    snprintf(line, sizeof(line), "%" PRIu64 " %.*s %.*s\n", number, (int)key_size, (const char *)key,
+             (int)value_size, (const char *)value);
+    return send(client->socket, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line);
+}
+
+static void *feeder_main(void *argument)
+{
+    struct kafka_client *client = argument;
+    uint64_t start_ns = cli_now_ns();
+    while (!client->load_ends && client->sent < client->ledger.produced.count) {
+        uint64_t due = (cli_now_ns() - start_ns) / 1000000 * KAFKA_RATE / 1000;
+        if (client->sent >= due) {
+            cli_sleep_ms(FEED_INTERVAL_MS);
+        } else if (feed_record(client, client->sent)) {
+            client->sent++;
+        } else {
+            break;
+        }
+    }
+    client->is_feeding = false;
+    return NULL;
+}
+
+static void *listener_main(void *argument)
+{
+    struct kafka_client *client = argument;
+    FILE *events = fdopen(fcntl(client->socket, F_DUPFD_CLOEXEC, 0), "r");
+    char *line = NULL;
+    size_t capacity = 0;
+    ssize_t size;
+    if (events == NULL) {
+        abort();
+    }
+    /* Killing the driver may cut its last line short. */
+    while ((size = getline(&line, &capacity, events)) > 0 && line[size - 1] == '\n') {
+        line[size - 1] = '\0';
+        kafka_ledger_enter(&client->ledger, line);
+    }
+    if (!client->is_stopping) {
+        kafka_ledger_enter(&client->ledger, "error the driver exited");
+    }
+    free(line);
+    fclose(events);
+    return NULL;
+}
+
+static void format_bootstrap(const struct local_cluster *cluster, char *out, size_t size)
+{
+    size_t used = 0;
+    for (unsigned i = 0; i < cluster->count && used < size; i++) {
+        used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", cluster->nodes[i].host,
+                                 cluster->nodes[i].kafka_port);
+    }
+}
+
+/* The driver inherits this process's network namespace, which is the clients' host. If this process dies, the
+ * driver reaches the end of its input and exits. */
+static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster)
+{
+    const char *arguments[KAFKA_COMMAND_MAX + 3] = {NULL};
+    char bootstrap[256];
+    size_t count = 0;
+    format_bootstrap(cluster, bootstrap, sizeof(bootstrap));
+    for (; client->command[count] != NULL; count++) {
+        arguments[count] = client->command[count];
+    }
+    arguments[count++] = bootstrap;
+    arguments[count++] = client->name;
+    arguments[count++] = client->name;
+
+    int ends[2];
+    posix_spawn_file_actions_t actions;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, ends[1], STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, client->log_path, O_WRONLY | O_CREAT, 0644);
+    int error = posix_spawnp(&client->pid, arguments[0], &actions, NULL, (char *const *)(uintptr_t)arguments,
+                             environ);
+    posix_spawn_file_actions_destroy(&actions);
+    close(ends[1]);
+    client->socket = ends[0];
+    if (error != 0) {
+        fail_msg("cannot start %s: %s", arguments[0], strerror(error));
+    }
+}
+
+void kafka_client_start(struct kafka_client *client, struct scene *scene, const struct scene_options *options)
+{
+    char error[512] = "";
+    if (flotilla_topic_create(scene->client, client->name, KAFKA_PARTITIONS, NODES, options->config,
+                              options->config_count, CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
+        fail_msg("cannot create %s: %s", client->name, error);
+    }
+    kafka_ledger_init(&client->ledger, demo_orders, options->count);
+    snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scene->cluster.directory, client->name);
+    spawn_driver(client, &scene->cluster);
+    client->is_feeding = true;
+    assert_int_equal(pthread_create(&client->listener, NULL, listener_main, client), 0);
+    assert_int_equal(pthread_create(&client->feeder, NULL, feeder_main, client), 0);
+}
+
+void kafka_client_end_load(struct kafka_client *client)
+{
+    client->load_ends = true;
+}
+
+void kafka_client_stop(struct kafka_client *client)
+{
+    client->load_ends = true;
+    client->is_stopping = true;
+    kill(client->pid, SIGKILL);
+    waitpid(client->pid, NULL, 0);
+    pthread_join(client->feeder, NULL);
+    pthread_join(client->listener, NULL);
+    close(client->socket);
+}
+
+void kafka_client_close(struct kafka_client *client)
+{
+    kafka_ledger_close(&client->ledger);
+    unlink(client->log_path);
+}

@@ -1,0 +1,139 @@
+#include "tests/torture/kafka_ledger.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { RECORD_TEXT_SIZE = 1024 };
+
+struct event {
+    uint32_t partition;
+    int64_t offset;
+    uint64_t number;
+};
+
+void kafka_ledger_init(struct kafka_ledger *ledger, struct fleet_source source, uint64_t count)
+{
+    *ledger = (struct kafka_ledger){.source = source};
+    ledger_init(&ledger->produced, count);
+    ledger_reader_init(&ledger->consumed, "consumer", count);
+}
+
+void kafka_ledger_close(struct kafka_ledger *ledger)
+{
+    ledger_reader_close(&ledger->consumed);
+    ledger_close(&ledger->produced);
+}
+
+static void enter_error(struct kafka_ledger *ledger, const char *line)
+{
+    if (ledger->errors == 0) {
+        snprintf(ledger->first_error, sizeof(ledger->first_error), "%s", line);
+    }
+    ledger->errors++;
+}
+
+struct expectation {
+    const struct fleet_source *source;
+    char text[RECORD_TEXT_SIZE];
+};
+
+/* Returns "KEY VALUE", so that the ledger compares both. */
+static const void *expected_text(void *data, uint64_t number, size_t *size)
+{
+    struct expectation *expectation = data;
+    char scratch[RECORD_TEXT_SIZE];
+    const void *key, *value;
+    size_t key_size, value_size;
+    expectation->source->message(expectation->source->data, number, &key, &key_size, &value, &value_size,
+                                 scratch, sizeof(scratch));
+    snprintf(expectation->text, sizeof(expectation->text), "%.*s %.*s", (int)key_size, (const char *)key,
+             (int)value_size, (const char *)value);
+    *size = strlen(expectation->text);
+    return expectation->text;
+}
+
+static bool is_redelivery(const struct kafka_ledger *ledger, const struct event *event)
+{
+    const struct ledger_reader *consumed = &ledger->consumed;
+    return event->number < consumed->count && consumed->seen[event->number] > 0 &&
+           consumed->offset[event->number] == event->offset;
+}
+
+static void enter_redelivery(struct kafka_ledger *ledger, const struct event *event, const char *text)
+{
+    struct expectation expectation = {.source = &ledger->source};
+    size_t size;
+    if (strcmp(text, expected_text(&expectation, event->number, &size)) != 0) {
+        ledger->consumed.altered++;
+    }
+    if ((uint64_t)event->offset < ledger->commits.confirmed[event->partition]) {
+        ledger->commits.regressions++;
+    }
+}
+
+static void enter_first_delivery(struct kafka_ledger *ledger, const struct event *event, const char *text)
+{
+    struct expectation expectation = {.source = &ledger->source};
+    unsigned char number[LEDGER_HEADER_SIZE];
+    struct flotilla_header header;
+    ledger_header(number, event->number, &header);
+    struct flotilla_record record = {.partition = (int32_t)event->partition,
+                                     .offset = event->offset,
+                                     .value = text,
+                                     .value_size = strlen(text),
+                                     .headers = &header,
+                                     .header_count = 1};
+    ledger_read(&ledger->consumed, &record, expected_text, &expectation);
+}
+
+/* Each of the next three returns false if the line is not a well-formed event of its kind. */
+
+static bool enter_ack(struct kafka_ledger *ledger, const char *line)
+{
+    struct event e;
+    if (sscanf(line, "ack %" SCNu32 " %" SCNd64 " %" SCNu64, &e.partition, &e.offset, &e.number) != 3 ||
+        e.partition >= LEDGER_PARTITIONS_MAX || e.number >= ledger->produced.count) {
+        return false;
+    }
+    /* librdkafka has no offset for a batch whose success it infers from the success of a later batch. */
+    struct flotilla_delivery delivery = {.partition = (int32_t)e.partition,
+                                         .offset = e.offset >= 0 ? e.offset : LEDGER_ANY_OFFSET};
+    ledger_acknowledge(&ledger->produced, e.number, &delivery);
+    return true;
+}
+
+static bool enter_record(struct kafka_ledger *ledger, const char *line)
+{
+    struct event e;
+    int text_start = 0;
+    if (sscanf(line, "record %" SCNu32 " %" SCNd64 " %" SCNu64 " %n", &e.partition, &e.offset, &e.number,
+               &text_start) != 3 ||
+        e.partition >= LEDGER_PARTITIONS_MAX || e.offset < 0) {
+        return false;
+    }
+    if (is_redelivery(ledger, &e)) {
+        enter_redelivery(ledger, &e, line + text_start);
+    } else {
+        enter_first_delivery(ledger, &e, line + text_start);
+    }
+    return true;
+}
+
+static bool enter_commit(struct kafka_ledger *ledger, const char *line)
+{
+    struct event e;
+    if (sscanf(line, "commit %" SCNu32 " %" SCNd64, &e.partition, &e.offset) != 2 ||
+        e.partition >= LEDGER_PARTITIONS_MAX || e.offset < 0) {
+        return false;
+    }
+    commits_confirm(&ledger->commits, e.partition, (uint64_t)e.offset);
+    return true;
+}
+
+void kafka_ledger_enter(struct kafka_ledger *ledger, const char *line)
+{
+    if (!enter_ack(ledger, line) && !enter_record(ledger, line) && !enter_commit(ledger, line)) {
+        enter_error(ledger, line);
+    }
+}

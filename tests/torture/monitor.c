@@ -1,0 +1,120 @@
+#include "tests/torture/monitor.h"
+
+#include "tests/torture/torture.h"
+
+enum { SAMPLE_INTERVAL_MS = 100, QUERY_TIMEOUT_MS = 2000, PROGRESS_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
+
+static void query_commits(struct monitor *monitor, struct monitored_client *client)
+{
+    const struct flotilla_offsets *list = NULL;
+    uint64_t offsets[LEDGER_PARTITIONS_MAX] = {0};
+    commits_query_begin(client->commits);
+    if (flotilla_group_offsets(monitor->connection, client->group, client->topic, QUERY_TIMEOUT_MS, &list,
+                               NULL, 0) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        const struct flotilla_group_offset *entry = list->offsets[i];
+        if (entry->partition < client->partitions && entry->offset > 0) {
+            offsets[entry->partition] = (uint64_t)entry->offset;
+        }
+    }
+    flotilla_result_free(list);
+    commits_query_end(client->commits, offsets);
+}
+
+/* A Kafka client has committed when it has received the confirmation. libflotilla commits in the background
+ * and does not report it, so its commits are known from the queries only. */
+static const _Atomic uint64_t *committed(const struct monitored_client *client)
+{
+    return client->kafka != NULL ? client->commits->confirmed : client->commits->stored;
+}
+
+static void sample(struct monitor *monitor, struct pause_meter *meter, const _Atomic uint64_t *counters)
+{
+    uint64_t values[LEDGER_PARTITIONS_MAX];
+    for (unsigned p = 0; p < meter->partitions; p++) {
+        values[p] = counters[p];
+    }
+    uint64_t now_ns = cli_now_ns();
+    pause_sample(meter, values, now_ns, monitor->available_since_ns);
+}
+
+static void *monitor_main(void *argument)
+{
+    struct monitor *monitor = argument;
+    while (!monitor->stop) {
+        for (unsigned i = 0; i < monitor->count; i++) {
+            struct monitored_client *client = &monitor->clients[i];
+            query_commits(monitor, client);
+            sample(monitor, &client->ack_pause, client->produced->acknowledged_in);
+            sample(monitor, &client->commit_pause, committed(client));
+        }
+        cli_sleep_ms(SAMPLE_INTERVAL_MS);
+    }
+    return NULL;
+}
+
+void monitor_start(struct monitor *monitor, const char *bootstrap)
+{
+    for (unsigned i = 0; i < monitor->count; i++) {
+        struct monitored_client *client = &monitor->clients[i];
+        client->ack_pause = client->commit_pause = (struct pause_meter){.partitions = client->partitions};
+    }
+    monitor_expect_outage(monitor);
+    assert_int_equal(flotilla_client_create(&monitor->connection, bootstrap, NULL, NULL, 0), 0);
+    assert_int_equal(pthread_create(&monitor->thread, NULL, monitor_main, monitor), 0);
+}
+
+void monitor_stop(struct monitor *monitor)
+{
+    monitor->stop = true;
+    pthread_join(monitor->thread, NULL);
+    flotilla_client_destroy(monitor->connection);
+}
+
+void monitor_expect_outage(struct monitor *monitor)
+{
+    monitor->available_since_ns = PAUSE_OUTAGE;
+}
+
+void monitor_expect_service(struct monitor *monitor, uint64_t since_ns)
+{
+    monitor->available_since_ns = since_ns;
+}
+
+static void wait_for_partition(const struct monitored_client *client, unsigned partition,
+                               uint64_t acknowledged, uint64_t deadline_ns)
+{
+    for (;;) {
+        bool has_acks = client->produced->acknowledged_in[partition] > acknowledged;
+        /* Offsets start at 0 and have no gaps, so this commit covers a record beyond those acknowledged. */
+        if (has_acks && committed(client)[partition] > acknowledged) {
+            return;
+        }
+        if (client->kafka != NULL && client->kafka->errors > 0) {
+            fail_msg("%s: %s", client->library, client->kafka->first_error);
+        }
+        if (cli_now_ns() > deadline_ns) {
+            fail_msg("%s, group %s: no %s in partition %u for %d s", client->library, client->group,
+                     has_acks ? "commit" : "acknowledgement", partition, PROGRESS_TIMEOUT_MS / 1000);
+        }
+        cli_sleep_ms(5);
+    }
+}
+
+void monitor_wait_progress(struct monitor *monitor)
+{
+    uint64_t acknowledged[MONITOR_CLIENTS_MAX][LEDGER_PARTITIONS_MAX];
+    uint64_t deadline_ns = cli_now_ns() + (uint64_t)PROGRESS_TIMEOUT_MS * 1000000;
+    for (unsigned i = 0; i < monitor->count; i++) {
+        for (unsigned p = 0; p < LEDGER_PARTITIONS_MAX; p++) {
+            acknowledged[i][p] = monitor->clients[i].produced->acknowledged_in[p];
+        }
+    }
+    for (unsigned i = 0; i < monitor->count; i++) {
+        for (unsigned p = 0; p < monitor->clients[i].partitions; p++) {
+            wait_for_partition(&monitor->clients[i], p, acknowledged[i][p], deadline_ns);
+        }
+    }
+}

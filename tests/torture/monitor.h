@@ -1,0 +1,50 @@
+/* Watches all clients from outside while the faults are injected. A thread polls each consumer group's
+ * committed offsets and each producer's acknowledgements, and measures how long they pause.
+ *
+ * Call every function from the test's thread. */
+#ifndef TESTS_TORTURE_MONITOR_H
+#define TESTS_TORTURE_MONITOR_H
+
+#include "tests/torture/kafka_ledger.h"
+#include "tests/torture/pause.h"
+
+enum { MONITOR_CLIENTS_MAX = 4 };
+
+/* A producer and one consumer group that reads its topic. The pointers must outlive the monitor. */
+struct monitored_client {
+    const char *library;
+    const char *topic;
+    const char *group;
+    unsigned partitions;
+    const struct ledger *produced;
+    const struct ledger_reader *consumed;
+    struct commits *commits;
+    const struct kafka_ledger *kafka; /* NULL for libflotilla */
+    /* Results; read them after monitor_stop. */
+    struct pause_meter ack_pause, commit_pause;
+};
+
+struct monitor {
+    /* Set before monitor_start. */
+    struct monitored_client clients[MONITOR_CLIENTS_MAX];
+    unsigned count;
+    /* Private. */
+    struct flotilla_client *connection;
+    pthread_t thread;
+    _Atomic bool stop;
+    _Atomic uint64_t available_since_ns;
+};
+
+/* Starts the thread. Pauses do not count until monitor_expect_service. */
+void monitor_start(struct monitor *monitor, const char *bootstrap);
+void monitor_stop(struct monitor *monitor);
+
+/* Pauses stop counting, or count again from `since_ns` (by cli_now_ns; may be in the future). */
+void monitor_expect_outage(struct monitor *monitor);
+void monitor_expect_service(struct monitor *monitor, uint64_t since_ns);
+
+/* Waits until, in every partition of every client, a further record has been acknowledged, consumed and
+ * committed. Fails the test after a client error, or when that takes three times the pause limit. */
+void monitor_wait_progress(struct monitor *monitor);
+
+#endif

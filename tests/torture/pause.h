@@ -1,0 +1,34 @@
+/* Measures the longest time for which a counter of any one partition did not advance, such as the number of
+ * acknowledged records or the committed offset. Only time in which the cluster is expected to serve counts:
+ * an outage ends the current pause, and the next one starts when the outage is over. Not thread-safe. */
+#ifndef TESTS_TORTURE_PAUSE_H
+#define TESTS_TORTURE_PAUSE_H
+
+#include "client/cli/workload/ledger.h"
+
+/* docs/testing.md explains the value. */
+enum { PAUSE_LIMIT_MS = 15000 };
+
+/* The value of `available_since_ns` during an outage. */
+#define PAUSE_OUTAGE UINT64_MAX
+
+/* Zero-initialize it and set `partitions`. All times are from one monotonic clock. */
+struct pause_meter {
+    unsigned partitions;
+    uint64_t counter[LEDGER_PARTITIONS_MAX];
+    uint64_t advanced_ns[LEDGER_PARTITIONS_MAX];
+    /* The result so far. */
+    uint64_t longest_ns;
+    uint64_t longest_end_ns;
+    unsigned longest_partition;
+};
+
+/* Records the counters, one per partition, as they are at `now_ns`. The cluster has been expected to serve
+ * without interruption since `available_since_ns`, which may be in the future. A pause is measured between
+ * samples that show the same value, so late samples can shorten it but never lengthen it. */
+void pause_sample(struct pause_meter *meter, const uint64_t *counters, uint64_t now_ns,
+                  uint64_t available_since_ns);
+
+bool pause_within_limit(const struct pause_meter *meter);
+
+#endif

@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# Runs the torture with the Java client as well. Maven fetches the client first, because the torture's network
+# namespace has no route to the outside. Exits with 77 when the client cannot be installed.
+#
+#   with_java.sh BUILD_DIRECTORY MINUTES [SEED]
+set -euo pipefail
+build=$(realpath "$1")
+drivers=$(dirname "$(realpath "${BASH_SOURCE[0]}")")/drivers
+classes=$build/torture-java
+
+skip() {
+    echo "cannot install the Java client: $1. To run without it: $build/torture MINUTES [SEED]" >&2
+    exit 77
+}
+
+command -v javac >/dev/null || skip "javac is missing (package default-jdk-headless)"
+if ! cmp -s "$drivers/pom.xml" "$classes/pom.xml"; then
+    command -v mvn >/dev/null || skip "mvn is missing (package maven)"
+    rm -rf "$classes"
+    mvn -q -B -f "$drivers/pom.xml" dependency:copy-dependencies -DoutputDirectory="$classes" >&2 || skip "Maven failed"
+    cp "$drivers/pom.xml" "$classes"
+fi
+if [ "$drivers/Driver.java" -nt "$classes/Driver.class" ]; then
+    javac -cp "$classes/*" -d "$classes" "$drivers/Driver.java"
+fi
+exec "$build/torture" --java "$classes:$classes/*" "${@:2}"

@@ -1,0 +1,177 @@
+#include "tests/torture/kafka_ledger.h"
+
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#define ENTER(ledger, ...) enter_lines(ledger, (const char *const[]){__VA_ARGS__, NULL})
+
+/* Record N has the key "k" and the value "vN". */
+static void message(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
+                    size_t *value_size, char *scratch, size_t scratch_size)
+{
+    (void)data;
+    *key = "k";
+    *key_size = 1;
+    *value = scratch;
+    *value_size = (size_t)snprintf(scratch, scratch_size, "v%" PRIu64, number);
+}
+
+static void enter_lines(struct kafka_ledger *ledger, const char *const *lines)
+{
+    for (; *lines != NULL; lines++) {
+        kafka_ledger_enter(ledger, *lines);
+    }
+}
+
+/* Records 0 and 1 are acknowledged in partition 3, at offsets 0 and 1. */
+static int set_up(void **state)
+{
+    struct kafka_ledger *ledger = *state = malloc(sizeof(*ledger));
+    assert_non_null(ledger);
+    kafka_ledger_init(ledger, (struct fleet_source){message, NULL}, 10);
+    ENTER(ledger, "ack 3 0 0", "ack 3 1 1");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    kafka_ledger_close(*state);
+    free(*state);
+    return 0;
+}
+
+static struct ledger_verdict verdict(const struct kafka_ledger *ledger)
+{
+    return ledger_judge(&ledger->produced, &ledger->consumed);
+}
+
+static void query(struct commits *commits, uint64_t offset)
+{
+    commits_query_begin(commits);
+    commits_query_end(commits, (const uint64_t[LEDGER_PARTITIONS_MAX]){[3] = offset});
+}
+
+static void test_redelivery_after_last_commit_is_clean(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 1 1 k v1", "record 3 1 1 k v1", "commit 3 2");
+    query(&ledger->commits, 2);
+    struct ledger_verdict v = verdict(ledger);
+    assert_true(ledger_clean(&v));
+    assert_int_equal(v.read, 2);
+    assert_int_equal(ledger->produced.acknowledged_in[3], 2);
+    assert_int_equal(ledger->commits.regressions, 0);
+    assert_int_equal(ledger->errors, 0);
+}
+
+static void test_record_never_received_is_lost(void **state)
+{
+    ENTER(*state, "record 3 1 1 k v1");
+    assert_int_equal(verdict(*state).lost, 1);
+}
+
+static void test_record_acknowledged_without_offset_must_be_received(void **state)
+{
+    ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "ack 3 -1001 2");
+    assert_int_equal(verdict(*state).lost, 1);
+    ENTER(*state, "record 3 2 2 k v2");
+    assert_int_equal(verdict(*state).lost, 0);
+}
+
+static void test_record_at_second_offset_is_duplicated(void **state)
+{
+    ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "record 3 2 1 k v1");
+    assert_int_equal(verdict(*state).duplicated, 1);
+}
+
+static void test_records_in_wrong_order_are_reordered(void **state)
+{
+    ENTER(*state, "record 3 0 1 k v1", "record 3 1 0 k v0");
+    assert_int_equal(verdict(*state).out_of_order, 1);
+}
+
+static void test_offset_redelivered_with_other_record_is_reordered(void **state)
+{
+    ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "record 3 1 2 k v2");
+    assert_int_equal(verdict(*state).out_of_order, 1);
+}
+
+static void test_record_with_wrong_key_value_or_header_is_altered(void **state)
+{
+    ENTER(*state, "record 3 0 0 x v0", "record 3 1 1 k v9", "record 3 2 -1 k v2");
+    assert_int_equal(verdict(*state).altered, 3);
+}
+
+static void test_redelivery_with_wrong_value_is_altered(void **state)
+{
+    ENTER(*state, "record 3 0 0 k v0", "record 3 0 0 k v9");
+    assert_int_equal(verdict(*state).altered, 1);
+}
+
+static void test_redelivery_of_committed_record_is_regression(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 0 0 k v0");
+    assert_int_equal(ledger->commits.regressions, 1);
+}
+
+static void test_query_below_confirmed_commit_is_regression(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    ENTER(ledger, "commit 3 2");
+    query(&ledger->commits, 1);
+    assert_int_equal(ledger->commits.regressions, 1);
+}
+
+static void test_query_below_earlier_query_is_regression(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    query(&ledger->commits, 2);
+    query(&ledger->commits, 0);
+    assert_int_equal(ledger->commits.regressions, 1);
+}
+
+static void test_query_concurrent_with_commit_may_return_older_offset(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    ENTER(ledger, "commit 3 1");
+    commits_query_begin(&ledger->commits);
+    ENTER(ledger, "commit 3 2");
+    commits_query_end(&ledger->commits, (const uint64_t[LEDGER_PARTITIONS_MAX]){[3] = 1});
+    assert_int_equal(ledger->commits.regressions, 0);
+}
+
+static void test_error_or_malformed_event_counts_as_error(void **state)
+{
+    struct kafka_ledger *ledger = *state;
+    ENTER(ledger, "error fenced", "ack 3 2", "ack 3 2 10", "commit 64 1", "record -1 0 0 k v0", "");
+    assert_int_equal(ledger->errors, 6);
+    assert_string_equal(ledger->first_error, "error fenced");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_redelivery_after_last_commit_is_clean),
+        TEST(test_record_never_received_is_lost),
+        TEST(test_record_acknowledged_without_offset_must_be_received),
+        TEST(test_record_at_second_offset_is_duplicated),
+        TEST(test_records_in_wrong_order_are_reordered),
+        TEST(test_offset_redelivered_with_other_record_is_reordered),
+        TEST(test_record_with_wrong_key_value_or_header_is_altered),
+        TEST(test_redelivery_with_wrong_value_is_altered),
+        TEST(test_redelivery_of_committed_record_is_regression),
+        TEST(test_query_below_confirmed_commit_is_regression),
+        TEST(test_query_below_earlier_query_is_regression),
+        TEST(test_query_concurrent_with_commit_may_return_older_offset),
+        TEST(test_error_or_malformed_event_counts_as_error),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
