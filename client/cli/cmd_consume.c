@@ -319,7 +319,10 @@ static int consume(struct consume *c, const struct flotilla_options *options)
         status = learn_partitions(c, c->topics[i]);
     }
     if (status == CLI_OK) {
-        interrupt_catch_once();
+        interrupt_catch(c->group != NULL
+                            ? "the output to be read, and for the coordinator to commit the offsets"
+                            : "the output to be read",
+                        INTERRUPT_RESTARTS_IO);
         int rc = flotilla_consumer_create(&consumer, c->client, options, error, sizeof(error));
         if (rc == 0) {
             rc = begin(c, consumer, error, sizeof(error));

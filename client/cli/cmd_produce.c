@@ -14,7 +14,7 @@ enum {
     ERROR_SIZE = 512,
     HEADERS_MAX = 32,
     PROGRESS_EVERY_NS = 1000000000,
-    FLUSH_STEP_MS = 200,
+    FLUSH_STEP_MS = 50,
     INTERRUPTS_MAX = 2 /* the first one ends the input, the second the wait for acknowledgements */
 };
 
@@ -153,7 +153,9 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
     size_t capacity = 0;
     ssize_t size;
     int status = 0;
-    while (status == 0 && interrupt_count() == 0 && (size = getline(&line, &capacity, in)) >= 0) {
+    /* After a signal or a read error, getline returns the part of the line that it has. */
+    while (status == 0 && interrupt_count() == 0 && (size = getline(&line, &capacity, in)) >= 0 &&
+           !ferror(in)) {
         if (size > 0 && line[size - 1] == '\n') {
             size--;
         }
@@ -234,7 +236,8 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
     if (cli_is_terminal(in)) {
         cli_hint("one record a line; Ctrl-D ends");
     }
-    interrupt_catch();
+    interrupt_catch("acknowledgements of the records already sent, at most until --delivery-timeout",
+                    INTERRUPT_BREAKS_IO);
     p->started_ns = p->progress_ns = cli_now_ns();
     status = report(p, target, producer, send_all(p, producer, in));
     flotilla_producer_destroy(producer);

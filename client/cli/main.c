@@ -1,5 +1,6 @@
 /* The flotilla command: finds the sub-command and runs it. */
 #include "client/cli/commands.h"
+#include "client/cli/interrupt.h"
 #include "client/cli/man.h"
 
 #include "proto/nearest.h"
@@ -170,5 +171,6 @@ static int end_output(int status)
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
+    interrupt_init();
     return end_output(run(argc, argv));
 }

@@ -161,11 +161,32 @@ says_down() { for ((i = 0; i < 100; i++)); do grep -qE '^ *3 +down' <(timeout 2 
 says_down || fail "no word of the node that is down"
 expect 5 'node 3: down or unreachable' flotilla cluster status
 expect 5 '"healthy":false,"problems":.*"node":3,"code":"node_down"' flotilla cluster status --json
+# Two commands that will be interrupted once the majority is gone.
+mkfifo "$directory/late"
+exec 4<>"$directory/late"
+flotilla produce orders --file "$directory/late" --partition 0 2>"$directory/produce.err" &
+producer=$!
+flotilla consume orders --group late >"$directory/late.out" 2>"$directory/consume.err" &
+consumer=$!
+echo before >&4
+eventually 0 before grep -x before "$directory/late.out"
 flotilla local kill 2 --dir "$directory/c"
 lost_majority() { for ((i = 0; i < 100; i++)); do grep -q 'no majority' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
 lost_majority || fail "no word of the lost majority"
+# The first signal is followed by what the command waits for, the second ends it. An incomplete line is not sent.
+printf 'after\nincompl' >&4
+while read -rt 0 -u 4; do sleep 0.05; done
 # Unknown (3) if the survivor was the controller and took it, else certainly not done (1).
 expect '[13]' 'majority' flotilla topic create late --timeout 1s
+kill -TERM $producer $consumer
+eventually 0 'waiting for acknowledgements' cat "$directory/produce.err"
+eventually 0 'waiting for .* the coordinator' cat "$directory/consume.err"
+kill -INT $producer $consumer
+wait $producer && rc=0 || rc=$?
+[ $rc -eq 130 ] || fail "produce exited with $rc after two signals"
+expect 0 '2 records sent, 1 acknowledged' cat "$directory/produce.err"
+wait $consumer || true
+exec 4>&-
 flotilla local restart 2 --dir "$directory/c"
 flotilla local restart 3 --dir "$directory/c"
 flotilla local start --dir "$directory/c" >/dev/null

@@ -1,7 +1,11 @@
 #include "client/cli/local/guard.h"
 
 #include "client/cli/cli.h"
+#include "client/cli/interrupt.h"
+#include <stdlib.h>
 #include <unistd.h>
+
+static const char cleanup[] = "temporary topics and nodes to be removed";
 
 static void *watch(void *argument)
 {
@@ -10,6 +14,8 @@ static void *watch(void *argument)
     while (sigwait(&g->signals, &signal) != 0) {
     }
     pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
+    interrupt_catch(cleanup, INTERRUPT_RESTARTS_IO);
+    interrupt_note();
     g->clear_away(g->data);
     _exit(CLI_INTERRUPTED);
 }
@@ -17,6 +23,9 @@ static void *watch(void *argument)
 bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data)
 {
     static const int wanted[] = {SIGINT, SIGTERM, SIGHUP};
+    if (interrupt_count() > 0) { /* during the cleanup after an earlier guard */
+        exit(CLI_INTERRUPTED);
+    }
     *g = (struct guard){.clear_away = clear_away, .data = data};
     sigemptyset(&g->signals);
     for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++) {
@@ -35,5 +44,6 @@ void guard_stop(struct guard *g)
     if (g->started) {
         pthread_cancel(g->thread);
         pthread_join(g->thread, NULL);
+        interrupt_catch(cleanup, INTERRUPT_RESTARTS_IO);
     }
 }
