@@ -55,6 +55,27 @@ groups:
         expr: flotilla_replicas_over_file_limit > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} stay closed: its limit of open files is too low"}
+      - alert: FlotillaDiskLow
+        expr: flotilla_disk_free_bytes / flotilla_disk_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"}
+      - alert: FlotillaDescriptorsLow
+        expr: flotilla_open_fds / flotilla_max_fds > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"}
+      - alert: FlotillaMemoryHigh
+        expr: flotilla_memory_resident_bytes / flotilla_memory_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"}
+      # Adapt the threshold to the traffic of your topics. ">= 0" drops partitions whose lag is not known (NaN).
+      - alert: FlotillaConsumerLag
+        expr: sum by (group, topic) (flotilla_consumer_lag_records >= 0) > 10000
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "consumer group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"}
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}

@@ -179,6 +179,11 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 /* A producer id that no other producer has; taken from a range reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
+/* The types of the requests that nodes send each other with consensus_forward. */
+enum forward_type {
+    FORWARD_CONTROLLER_REQUEST = 1, /* ControllerRequest, ControllerAnswer */
+    FORWARD_WATERMARKS_REQUEST = 2, /* WatermarksRequest, WatermarksResponse; served by the server module */
+};
 /* A request that a peer forwarded to this node as the controller. */
 void cluster_forwarded(struct cluster *c, uint64_t ticket, uint16_t type, const void *header, size_t size);
 

@@ -263,10 +263,6 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
 typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerAnswer *answer,
                                 bool uncertain);
 
-/* The type under which a packed ControllerRequest travels through consensus_forward; its answer is a
- * ControllerAnswer. */
-enum { FORWARD_CONTROLLER_REQUEST = 1 };
-
 /* Takes a request to whoever is the controller, again and again while leadership moves, until it is answered
  * or the time is over. */
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,

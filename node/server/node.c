@@ -78,7 +78,9 @@ static void on_peer_clock(void *data, uint32_t node_id, int64_t wall_ms)
 static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
 {
     struct node *n = data;
-    if (n->cluster != NULL)
+    if (type == FORWARD_WATERMARKS_REQUEST)
+        consumer_lag_serve(&n->consumer_lag, n->consensus, ticket, header, size);
+    else if (n->cluster != NULL)
         cluster_forwarded(n->cluster, ticket, type, header, size);
     else
         consensus_forward_answer(n->consensus, ticket, ERR_LEADER_NOT_AVAILABLE, NULL, 0);
@@ -391,6 +393,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
         return rv;
     }
     node_metrics_add(s.node);
+    consumer_lag_start(&s.node->consumer_lag, &s.node->server);
     s.node->started = true;
     log_started(s.node);
     warn_of_loopback(s.node);

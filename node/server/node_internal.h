@@ -4,6 +4,7 @@
 
 #include "node/broker/partition.h"
 #include "node/consensus/consensus.h"
+#include "node/server/consumer_lag.h"
 #include "node/server/file_budget.h"
 #include "node/server/http/endpoints.h"
 #include "node/server/node.h"
@@ -28,6 +29,7 @@ struct node {
     struct cluster *cluster;
     struct server server;
     bool server_open;
+    struct consumer_lag consumer_lag;
     struct http *http;
     struct endpoints endpoints;
     struct node_meta self;

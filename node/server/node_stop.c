@@ -59,6 +59,7 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->http = NULL;
     n->endpoints.cluster = NULL;
+    consumer_lag_stop(&n->consumer_lag);
     if (n->cluster != NULL)
         cluster_close(n->cluster, n->clean, close_consensus, n);
     else

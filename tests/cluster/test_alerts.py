@@ -64,6 +64,13 @@ class Moment:
     def values(self, node, name):
         return [(labels, value) for n, labels, value in self.samples[node] or [] if n == name]
 
+    def value(self, node, name):
+        return next((value for _, value in self.values(node, name)), None)
+
+    def substitute(self, node, name, value):
+        self.samples[node] = [(n, labels, value if n == name else v) for n, labels, v in self.samples[node]]
+        return self
+
 
 def compare(left, operator, right):
     return {"==": left == right, "<": left < right, ">": left > right}[operator]
@@ -85,7 +92,7 @@ def holds(expression, before, now):
     """Whether the rule is true of any node, or of their sum."""
     if found := re.fullmatch(r"absent\((\w+)\)", expression):
         return not any(now.values(node, found[1]) for node in NODES)
-    match = re.fullmatch(r'(.+?) (==|<|>) (\S+)', expression)
+    match = re.fullmatch(r'(.+) (==|<|>) (\S+)', expression)
     term, operator, right = match.groups()
     for node in NODES:
         if term.startswith("up{"):
@@ -95,6 +102,14 @@ def holds(expression, before, now):
         elif found := re.fullmatch(r"increase\((\w+)\[5m\]\)", term):
             value = None if now.samples[node] is None else sum(
                 v for _, v in now.values(node, found[1])) - sum(v for _, v in before.values(node, found[1]))
+        elif found := re.fullmatch(r"sum by \(group, topic\) \((\w+) >= 0\)", term):
+            sums = {}
+            for labels, v in now.values(node, found[1]):
+                key = labels["group"], labels["topic"]
+                sums[key] = sums.get(key, 0) + (v if v >= 0 else 0)
+            value = max(sums.values(), default=None)
+        elif found := re.fullmatch(r"(\w+) / (\w+)", term):
+            value = None if now.samples[node] is None else now.value(node, found[1]) / now.value(node, found[2])
         elif found := re.fullmatch(r"sum\((\w+)\)", term):
             value = sum(v for n in NODES for _, v in now.values(n, found[1]))
         else:
@@ -124,6 +139,7 @@ def expect(before, *alerts):
 
 def expect_none(*but):
     """No other alert is true for long: there comes a moment without any."""
+    but += ("FlotillaDiskLow",)  # depends on the host; see check_resources
     for _ in range(100):
         before = Moment()
         time.sleep(0.3)
@@ -188,6 +204,36 @@ def set_disk(fault):
         os.rename(trigger + ".new", trigger)
 
 
+def check_resources():
+    """The samples agree with the operating system. The test cannot resize the host, so it substitutes those sizes."""
+    pid = int(open(f"{directory}/c/node-1/pid").read().split()[0])
+    now = Moment()
+    size, resident = now.value(1, "flotilla_disk_size_bytes"), now.value(1, "flotilla_memory_resident_bytes")
+    if size != shutil.disk_usage(directory).total or not 0 < now.value(1, "flotilla_disk_free_bytes") <= size:
+        fail("the disk metrics do not describe the data directory's file system")
+    if not 2**20 < resident < now.value(1, "flotilla_memory_limit_bytes"):
+        fail(f"{resident} bytes of resident memory")
+    for alert, name, healthy_value, alarming_value in (
+            ("FlotillaDiskLow", "flotilla_disk_free_bytes", size * 0.2, size * 0.1),
+            ("FlotillaMemoryHigh", "flotilla_memory_limit_bytes", resident * 100, resident * 1.1)):
+        for value, expected in ((healthy_value, False), (alarming_value, True)):
+            for node in NODES:
+                now.substitute(node, name, value)
+            if holds(rules[alert], now, now) != expected:
+                fail(f"{alert} is not {expected} with {name} = {value}")
+        seen.add(alert)
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (len(os.listdir(f"/proc/{pid}/fd")) + 4, limits[1]))
+    expect(now, "FlotillaDescriptorsLow")
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+
+
+def provoke_lag(before):
+    flotilla("consume", "alerts", "--group", "slow", "--exit-at-end", "--bootstrap", bootstrap)
+    load(count=11000)
+    expect(before, "FlotillaConsumerLag")
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "What `/metrics` exports, from the node's own help texts (`tests/cluster/test_alerts.py BUILD_DIR --write` prints this",
             "page anew). What to watch and what to do: [operations.md](operations.md); rules: [alerts.yml](alerts.yml).", "",
@@ -227,7 +273,10 @@ try:
     load()
     healthy = expect_none("FlotillaRestarted", "FlotillaSlowDisk")
     expect(healthy, "FlotillaRestarted")
+    check_resources()
+    provoke_lag(healthy)
     check_pages()
+    flotilla("group", "delete", "slow", "--bootstrap", bootstrap)
 
     greet(1, b"GET / HTTP/1.1\r\n\r\n", 15)
     expect(healthy, "FlotillaProtocolErrors")
