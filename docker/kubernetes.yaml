@@ -46,7 +46,7 @@ metadata:
 spec:
   serviceName: flotilla-nodes
   replicas: 3
-  # The first start needs a majority at once; updates still go one pod after the other, as each becomes ready.
+  # The first start needs all pods together; updates still go one pod after the other, as each becomes ready.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: 5

@@ -4,6 +4,7 @@
 #include "node/env/slack_timer.h"
 #include "node/server/config.h"
 #include "node/server/node.h"
+#include "node/server/repair_command.h"
 #include <malloc.h>
 #include <signal.h>
 #include <stddef.h>
@@ -147,6 +148,16 @@ static int run(struct node_config *config)
     return d.status;
 }
 
+static int repair(const struct node_config *config)
+{
+    struct env *env = env_uv_create(0);
+    char message[2048];
+    int rv = repair_command_run(env, config, config->repair, message, sizeof(message));
+    fprintf(rv == 0 ? stdout : stderr, "flotillad: %s\n", message);
+    env_destroy(env);
+    return rv == 0 ? EXIT_STOPPED : EXIT_NOT_STARTED;
+}
+
 int main(int argc, char **argv)
 {
     struct node_config config;
@@ -163,6 +174,8 @@ int main(int argc, char **argv)
         config_print_man(STDOUT_FILENO);
     else if (config.print_defaults)
         config_print_defaults(STDOUT_FILENO);
+    else if (config.repair != REPAIR_NONE)
+        return repair(&config);
     else
         return run(&config);
     return EXIT_STOPPED;

@@ -175,6 +175,11 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
         json_object_set_new(object, "index", json_integer((json_int_t)r->floor_index));
     } else if (r->type == INSPECT_JOURNAL_FETCHED) {
         json_object_set_new(object, "index", json_integer((json_int_t)r->fetched_from));
+    } else if (r->type == INSPECT_JOURNAL_COMMIT) {
+        json_object_set_new(object, "index", json_integer((json_int_t)r->commit_index));
+        json_object_set_new(object, "term", json_integer((json_int_t)r->commit_term));
+    } else if (r->type == INSPECT_JOURNAL_MARK) {
+        json_object_set_new(object, "mark", json_string(r->mark));
     } else if (r->type == INSPECT_JOURNAL_DAMAGED) {
         json_object_set_new(object, "damaged", json_boolean(r->damaged));
         if (r->emptied)
@@ -214,6 +219,12 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         break;
     case INSPECT_JOURNAL_FETCHED:
         printf(" from index %" PRIu64, r->fetched_from);
+        break;
+    case INSPECT_JOURNAL_COMMIT:
+        printf(" index %" PRIu64 " term %" PRIu64, r->commit_index, r->commit_term);
+        break;
+    case INSPECT_JOURNAL_MARK:
+        printf(" %s", r->mark);
         break;
     case INSPECT_JOURNAL_FORGET:
         break;

@@ -131,6 +131,17 @@ static double read_replica_capacity_used(void *data)
                : (double)HASH_COUNT(c->reconciler.replicas) / c->self.replica_capacity;
 }
 
+static double read_replicas_contradicted(void *data)
+{
+    return readiness_contradicted(data);
+}
+
+static double read_bootstrap_waiting(void *data)
+{
+    char peers[256];
+    return readiness_awaits_bootstrap(data, peers, sizeof peers) ? 1 : 0;
+}
+
 static double read_transfers_under_way(void *data)
 {
     const struct cluster *c = data;
@@ -174,6 +185,11 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_replica_capacity", "Replicas that may be placed on this node", read_replica_capacity},
     {"flotilla_replica_capacity_used_ratio", "Replicas of this node divided by its capacity",
      read_replica_capacity_used},
+    {"flotilla_replicas_contradicted",
+     "Replicas of this node that are stopped because a leader contradicts their committed entries",
+     read_replicas_contradicted},
+    {"flotilla_bootstrap_waiting", "1 while this node is empty and a peer holds data or does not respond",
+     read_bootstrap_waiting},
     {"flotilla_leadership_transfers_under_way", "Leaderships that this node is handing over",
      read_transfers_under_way},
     {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",

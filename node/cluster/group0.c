@@ -145,7 +145,10 @@ static void on_failed(void *data, int status, const char *message)
     g->is_ready = false;
     LOG(g->options.logger, LOG_ERROR,
         is_reopened ? "the metadata replica of this node failed and will be opened again"
-                    : "the metadata replica of this node failed: repair its disk and restart the node",
+        : status == GROUP_CONTRADICTED
+            ? "a leader contradicts the committed metadata: the replica keeps its files and stays stopped; "
+              "see 'A lost majority' in docs/operations.md"
+            : "the metadata replica of this node failed: repair its disk and restart the node",
         "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
     if (is_reopened && g->reopening == GROUP0_STAYS) {
         g->reopening = GROUP0_FAILED;
@@ -207,6 +210,14 @@ static int open_group(struct group0 *g, struct group **group,
     return group_open(g->options.consensus, &options, group, opened);
 }
 
+/* The node runs without metadata, so that it can report why. It starts and erases no partition. */
+static void on_contradicted_at_start(struct env_timer *timer)
+{
+    struct group0 *g = container_of(timer, struct group0, timer);
+    on_failed(g, GROUP_CONTRADICTED, "it was stopped before this start");
+    g->opened(g->options.data, 0, "");
+}
+
 int group0_open(struct group0 *g, const struct group0_options *options,
                 void (*opened)(void *data, int status, const char *message))
 {
@@ -215,6 +226,10 @@ int group0_open(struct group0 *g, const struct group0_options *options,
     queue_init(&g->proposals);
     int rc = open_group(g, &g->group, on_opened);
     g->is_open = rc == 0;
+    if (rc == GROUP_CONTRADICTED) {
+        env_timer_start(options->env, &g->timer, 0, on_contradicted_at_start);
+        return 0;
+    }
     return rc;
 }
 

@@ -48,7 +48,7 @@ struct group0 {
 };
 
 /* A nonzero return: nothing was opened. Otherwise `opened` is called once, and group0_close is due even after
- * an error. */
+ * an error, if group0_is_open. A contradicted replica stays closed, with has_failed set. */
 int group0_open(struct group0 *g, const struct group0_options *options,
                 void (*opened)(void *data, int status, const char *message));
 /* Whether group0_close is due. */

@@ -195,6 +195,11 @@ void readiness_step(struct cluster *c);
 unsigned readiness_failed(const struct cluster *c);
 /* Replicas that wait for room on the disk. */
 unsigned readiness_without_room(const struct cluster *c);
+/* Counts the replicas, the metadata's included, that a leader's contradiction has stopped. */
+unsigned readiness_contradicted(const struct cluster *c);
+/* Returns true while this node is empty and may not bootstrap a cluster; `peers` then says what it waits for.
+ */
+bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size);
 /* The replicas are gone: closes group 0. */
 void cluster_replicas_closed(struct cluster *c);
 /* The peer's record in the static list, or NULL. */
@@ -217,6 +222,8 @@ void reconciler_init(struct reconciler *r);
 void reconciler_run(struct cluster *c);
 /* Returns how many replicas are not open because of open_replicas_max. */
 unsigned reconciler_over_limit(const struct cluster *c);
+/* Returns true if the journal records that a leader contradicted this replica's committed entries. */
+bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t group_id);
 /* This node's disk was replaced, and the tables show what it had. */
 void reconciler_distrust_all(struct cluster *c);
 

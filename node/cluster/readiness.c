@@ -58,6 +58,43 @@ unsigned readiness_without_room(const struct cluster *c)
     return without_room;
 }
 
+struct contradicted_count {
+    const struct cluster *cluster;
+    unsigned replicas;
+};
+
+static void count_contradicted(void *data, uint64_t group_id)
+{
+    struct contradicted_count *count = data;
+    count->replicas += cluster_replica_is_contradicted(count->cluster, group_id) ? 1 : 0;
+}
+
+unsigned readiness_contradicted(const struct cluster *c)
+{
+    struct contradicted_count count = {.cluster = c};
+    journal_each(c->options.journal, count_contradicted, &count);
+    return count.replicas;
+}
+
+bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size)
+{
+    return c->group0.group != NULL && group_awaits_bootstrap(c->group0.group, peers, peers_size);
+}
+
+/* Returns true if it added a problem. */
+static bool check_contradictions(const struct cluster *c, struct problem_list *list)
+{
+    unsigned contradicted = readiness_contradicted(c);
+    if (cluster_replica_is_contradicted(c, METADATA_GROUP_ID)) {
+        problem_add(list, PROBLEM_REPLICA_STOPPED,
+                    "the metadata replica is stopped: a leader contradicts its committed entries");
+    } else if (contradicted > 0) {
+        problem_add(list, PROBLEM_REPLICA_STOPPED,
+                    "%u replicas are stopped: a leader contradicts their committed records", contradicted);
+    }
+    return contradicted > 0;
+}
+
 static bool is_leaving(const struct replica *r)
 {
     return (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->is_reopened;
@@ -183,12 +220,18 @@ void readiness_step(struct cluster *c)
 
 static void report_no_controller(const struct cluster *c, struct problem_list *list)
 {
+    char peers[256];
     unsigned reached = 0;
     for (unsigned i = 0; i < c->peer_count; i++) {
         reached += cluster_node_alive(c, c->peers[i].id) ? 1 : 0;
     }
-    if (2 * reached <= c->peer_count) {
+    if (readiness_awaits_bootstrap(c, peers, sizeof peers)) {
+        problem_add(list, PROBLEM_NO_CONTROLLER, "this node is empty and waits for its peers: %s", peers);
+    } else if (2 * reached <= c->peer_count) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is not in reach");
+    } else if (!group_joined(c->group0.group) && group_catching_up(c->group0.group)) {
+        problem_add(list, PROBLEM_NO_CONTROLLER,
+                    "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {
         problem_add(list, PROBLEM_NO_CONTROLLER, "no controller, although %u of %u nodes are reachable",
                     reached, c->peer_count);
@@ -222,7 +265,9 @@ void readiness_check(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the node is starting or shutting down");
         return;
     }
-    check_failures(c, list);
+    if (!check_contradictions(c, list)) {
+        check_failures(c, list);
+    }
     if (!c->group0.has_failed && check_metadata(c, list)) {
         check_replicas(c, list);
         c->readiness.was_ready = list->count == 0;

@@ -151,6 +151,22 @@ static void report_over_limit(struct cluster *c)
     r->logged_over_limit = waiting > 0;
 }
 
+bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t group_id)
+{
+    struct journal_group state;
+    journal_get(c->options.journal, group_id, &state);
+    return state.mark == JOURNAL_MARK_CONTRADICTED;
+}
+
+/* Files are erased only for a deletion that the metadata records. A partition that is merely missing from it
+ * may be the last copy of what a rolled-back majority has forgotten, and so may a contradicted replica. */
+static bool may_erase(const struct cluster *c, uint64_t group_id)
+{
+    return metadata_group_was_deleted(c->group0.metadata, group_id) &&
+           !cluster_replica_is_contradicted(c, group_id) &&
+           !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
+}
+
 /* ---- stopping ---- */
 
 static void leave(struct reconciler *r, struct replica *replica, bool erase)
@@ -273,6 +289,15 @@ static void start(struct cluster *c, struct replica *replica)
         metadata_topic_by_group(c->group0.metadata, replica->group_id, &partition);
     if (topic == NULL) { /* deleted while it waited: the next reconciliation sees to it */
         (void)fail(c, replica, retry_pause_ns);
+        return;
+    }
+    if (cluster_replica_is_contradicted(c, replica->group_id)) {
+        char name[REPLICA_NAME_SIZE];
+        LOG(c->logger, LOG_ERROR,
+            "a contradicted replica stays stopped; see 'A lost majority' in docs/operations.md", "group=%s",
+            replica_name(c, replica->group_id, name));
+        replica->state = REPLICA_FAILED;
+        replica->retry_ns = UINT64_MAX;
         return;
     }
     replica->state = REPLICA_STARTING;
@@ -439,7 +464,7 @@ static void leave_deleted(struct cluster *c)
         bool is_on_its_way = replica->state == REPLICA_MAKING || replica->state == REPLICA_STARTING ||
                              replica->state == REPLICA_STOPPING || replica->state == REPLICA_LEAVING;
         if (!is_on_its_way && metadata_topic_by_group(m, replica->group_id, NULL) == NULL) {
-            leave(&c->reconciler, replica, true);
+            leave(&c->reconciler, replica, may_erase(c, replica->group_id));
         }
     }
     consensus_forget_deleted(c->options.consensus, was_deleted, m);
@@ -468,7 +493,7 @@ static void compare(struct cluster *c)
 static void check_orphan(void *data, uint64_t group_id)
 {
     struct cluster *c = data;
-    if (!metadata_group_was_deleted(c->group0.metadata, group_id) || find(&c->reconciler, group_id) != NULL) {
+    if (!may_erase(c, group_id) || find(&c->reconciler, group_id) != NULL) {
         return;
     }
     char name[REPLICA_NAME_SIZE];

@@ -5,7 +5,7 @@ enum { BEAT_APPEND = 0, BEAT_RESULT = 1 };
 
 bool beat_is(const struct message *message)
 {
-    return message->incarnation == 0 &&
+    return message->incarnation == 0 && message->prev_digest == 0 &&
            ((message->m.type == RAFT_IO_APPEND_ENTRIES && message->m.append_entries.n_entries == 0) ||
             message->m.type == RAFT_IO_APPEND_ENTRIES_RESULT);
 }

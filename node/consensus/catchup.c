@@ -288,6 +288,12 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
 {
     struct group *g = u->group;
     unsigned skip = 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (contradiction_rejects_fetched(g, u->from, &entries[i])) {
+            catchup_abort(g, "the leader's entries contradict committed ones");
+            return;
+        }
+    }
     while (skip < n && entries[skip].index <= raft_last_index(&g->raft)) {
         if (group_term_of(g, entries[skip].index) != entries[skip].term) {
             roll_back(u, entries[skip].index);

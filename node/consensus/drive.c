@@ -83,6 +83,10 @@ static void group_deliver(struct group *g, struct message *message)
         message_clear(message);
         return;
     }
+    if (contradiction_rejects(g, message)) {
+        message_clear(message);
+        return;
+    }
     guard_window(g, message);
     guard_log_start(g, message);
     uint64_t rollback = guard_configuration_rollback(g, message);
@@ -121,6 +125,8 @@ void group_receive(struct group *g, struct message *message)
     }
     if (message->m.type == MESSAGE_READ_INDEX || message->m.type == MESSAGE_READ_INDEX_RESULT)
         read_index_receive(g, message);
+    else if (message->m.type == MESSAGE_SURVEY || message->m.type == MESSAGE_SURVEY_RESULT)
+        survey_receive(g, message);
     else if (guard_term_hold(g, message))
         hold_message(g, &g->held, message);
     else
@@ -128,14 +134,27 @@ void group_receive(struct group *g, struct message *message)
     group_after(g);
 }
 
+/* A replica that may not campaign gets no libraft ticks. Without them libraft would keep a silent leader for
+ * ever, and reject every vote request. */
+static void forget_silent_leader(struct group *g)
+{
+    struct raft *r = &g->raft;
+    if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id != 0 &&
+        env_now_ms(group_env(g)) >= r->election_timer_start + r->follower_state.randomized_election_timeout)
+        r->follower_state.current_leader.id = 0;
+}
+
 void group_tick(struct group *g)
 {
     if (!g->running)
         return;
+    survey_tick(g);
     election_tick(g);
     repair_tick(g);
     in_sync_check(g);
-    if (!guard_tick_gate(g) && (!g->damaged || g->raft.state == RAFT_LEADER))
+    if (g->raft.state != RAFT_LEADER && (g->damaged || survey_blocks_campaign(g)))
+        forget_silent_leader(g);
+    else if (!guard_tick_gate(g))
         g->tick(&g->io);
     group_after(g);
 }
@@ -365,6 +384,7 @@ void group_after(struct group *g)
         transfer_advance(g);
         newcomer_advance(g);
         repair_advance(g);
+        contradiction_advance(g);
         tell_role(g);
         if (g->told_commits != NULL)
             tell_commits(g);

@@ -31,6 +31,10 @@ struct group_callbacks {
     void (*failed)(void *data, int status, const char *message);
 };
 
+/* The status of a replica whose committed entries a leader has contradicted. It keeps its files, and
+ * group_open fails with this status for as long as the journal has JOURNAL_MARK_CONTRADICTED. */
+enum { GROUP_CONTRADICTED = ERR_REPLICA_FAILED };
+
 /* Whether it helps to open a replica again that failed so. Damaged files are repaired by it, and what a full
  * disk did not sync is written once more. After any other failed write or sync nobody knows what is on the
  * disk, and that is for a person to look at. */
@@ -52,7 +56,7 @@ struct group_options {
     /* A replica that knows nothing yet might stand on a disk that has been replaced, and must not help to
      * elect a leader that lacks what the old disk had acknowledged: it votes for nobody whose log goes beyond
      * the first configuration until a leader has brought it up to date, whatever happens to it meanwhile. New
-     * groups form all the same. */
+     * groups form once all replicas report that they are empty. */
     bool abstains_when_new;
     /* For groups whose followers act on what is committed: they hear of it at once, not with the next
      * heartbeat. It costs a message per follower and commit. */
@@ -109,6 +113,9 @@ int group_failure(const struct group *g, const char **message);
 /* With abstains_when_new: false while this replica knows nothing, or stands on a replaced disk and has not
  * applied all that there was before. */
 bool group_joined(const struct group *g);
+/* With abstains_when_new: returns true while this replica is empty and may not bootstrap a cluster. `reason`
+ * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
+bool group_awaits_bootstrap(struct group *g, char *reason, size_t reason_size);
 
 /* A proposal is one record batch. The group stamps base offset and leader epoch into it in place. */
 struct proposal {

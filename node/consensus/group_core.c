@@ -72,6 +72,7 @@ int group_start_core(struct group *g, char *message, size_t message_size)
     rv = raft_start(&g->raft);
     g->start_empty = false;
     if (rv == 0) {
+        contradiction_load_commit(g);
         repair_note_started(g);
         entry_memory_note_started(g);
         return 0;

@@ -53,6 +53,7 @@ void group_free(struct group *g)
     free(g->lags);
     free(g->told_commits);
     free(g->strangers);
+    free(g->survey.responses);
     free(g->name);
     free(g->directory);
     free(g);
@@ -76,6 +77,7 @@ void group_close_now(struct group *g)
 {
     g->close_asked = false;
     catchup_abort(g, "closing");
+    contradiction_save_commit(g);
     group_stop_core(g);
     group_after(g);
     env_task_cancel(group_env(g), &g->propose_task);

@@ -12,7 +12,8 @@
  *   admission.c   checks messages from the network against the replica's state
  *   drive.c       every entry into the core, and what must be looked at after it
  *   guards.c      one function per guard
- *   propose.c, read_index.c, transfer.c, election.c, newcomer.c, repair.c, only_replica.c, catchup.c */
+ *   propose.c, read_index.c, transfer.c, election.c, newcomer.c, survey.c, contradiction.c, repair.c,
+ * only_replica.c, catchup.c */
 #ifndef CONSENSUS_GROUP_INTERNAL_H
 #define CONSENSUS_GROUP_INTERNAL_H
 
@@ -75,6 +76,17 @@ struct streak {
     unsigned count;
     uint64_t first_ms;
     uint64_t last_ms;
+};
+
+/* The last report of each replica: survey.c. */
+struct survey {
+    struct survey_response {
+        struct replica_report report;
+        uint64_t expires_ms;
+    } * responses;
+    bool is_unanimous; /* at the last tick, or at the election if this replica leads */
+    uint64_t began_ms; /* when the replica was opened */
+    uint64_t log_ms;   /* no log line about waiting before then */
 };
 
 enum transfer_state { TRANSFER_NONE, TRANSFER_DRAINING, TRANSFER_SENT, TRANSFER_OVER };
@@ -227,6 +239,13 @@ struct group {
     struct env_task transfer_task;
     void (*transfer_cb)(void *data, int status);
     void *transfer_data;
+
+    /* ---- a lost majority ---- */
+    enum journal_mark mark;
+    struct survey survey;
+    struct streak contradictions;
+    uint64_t saved_commit; /* the commit index in the journal, if this log has that entry */
+    uint64_t saved_commit_ms;
 
     /* ---- repair ---- */
     bool damaged;
@@ -408,6 +427,8 @@ void transfer_cancel(struct group *g, int status);
 
 /* ---- newcomer.c ---- */
 
+/* Returns true if the node's journal knows another Raft group than this one. */
+bool newcomer_has_other_groups(const struct group *g);
 void newcomer_note_opened(struct group *g, bool has_snapshot);
 /* It does not vote for who knows more than it does, and stores nothing before it is on record what it is. */
 bool newcomer_refuses(struct group *g, const struct message *message);
@@ -425,6 +446,31 @@ uint64_t newcomer_incarnation(const struct group *g, const struct raft_message *
 void newcomer_cap(struct group *g, struct message *message);
 /* The leader's word is good: it has proven that it leads still. */
 bool newcomer_is_told(const struct group *g, const struct message *message);
+
+/* ---- survey.c ---- */
+
+/* Returns true if the replica needs reports from its peers, and therefore every tick. */
+bool survey_is_active(const struct group *g);
+void survey_tick(struct group *g);
+void survey_receive(struct group *g, const struct message *message);
+/* Returns true if the replica is uninitialized and may not bootstrap a cluster yet. */
+bool survey_blocks_campaign(const struct group *g);
+/* Returns true if the replica campaigns or leads in a forced recovery. */
+bool survey_forces(const struct group *g);
+
+/* ---- contradiction.c ---- */
+
+/* Reads the commit index of the previous run. Call it when libraft has loaded the log. */
+void contradiction_load_commit(struct group *g);
+/* Saves the commit index in the journal, lazily: now, or at a limited rate. */
+void contradiction_save_commit(struct group *g);
+void contradiction_advance(struct group *g);
+/* Returns a nonzero number that identifies the entry's content; 0 if `entry` is NULL. */
+uint64_t contradiction_digest(const struct raft_entry *entry);
+/* Return true if the message, or the entry of a catch-up, contradicts this replica's log and must be dropped.
+ * If that persists, they stop the replica with GROUP_CONTRADICTED. */
+bool contradiction_rejects(struct group *g, const struct message *message);
+bool contradiction_rejects_fetched(struct group *g, uint32_t leader, const struct log_entry *entry);
 
 /* ---- only_replica.c ---- */
 

@@ -235,6 +235,7 @@ static struct group *group_create(struct consensus *c, const struct group_option
     g->probes = memory_zalloc(o->replica_count * sizeof *g->probes);
     g->lags = memory_zalloc(o->replica_count * sizeof *g->lags);
     g->strangers = memory_zalloc(o->replica_count * sizeof *g->strangers);
+    g->survey.responses = memory_zalloc(o->replica_count * sizeof *g->survey.responses);
     if (o->tells_commits)
         g->told_commits = memory_zalloc(o->replica_count * sizeof *g->told_commits);
     g->callbacks = o->callbacks;
@@ -258,7 +259,13 @@ int group_open(struct consensus *c, const struct group_options *o, struct group 
         return ERR_EXISTS;
     if (o->replica_count == 0 || o->replica_count > CONFIGURATION_MAX_SERVERS)
         return ERR_INVALID_ARGUMENT;
+    struct journal_group state;
+    journal_get(c->options.journal, o->group_id, &state);
+    if (state.mark == JOURNAL_MARK_CONTRADICTED)
+        return GROUP_CONTRADICTED;
     struct group *g = group_create(c, o);
+    g->mark = state.mark;
+    g->survey.began_ms = env_now_ms(c->options.env);
     g->opened = cb;
     g->campaign_at_once = o->campaign_at_once;
     g->is_blank = o->is_blank;

@@ -128,7 +128,8 @@ static void on_announce(struct env_task *task)
     while (!queue_empty(&c->changed)) {
         struct leadership *l = QUEUE_ENTRY(queue_first(&c->changed), struct leadership, changed);
         queue_remove(&l->changed);
-        frame_add(c, f, l, NULL);
+        if (l->node_id == 0 || l->node_id == c->options.node_id) /* a successor announces itself */
+            frame_add(c, f, l, NULL);
     }
     if (f->message.n_leaders > 0)
         frame_send(c, f, NULL);

@@ -22,19 +22,34 @@ enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 /* How far one message may raise a replica's term, so that it cannot use up the terms that are left. */
 enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
 
-/* Beside the core's own types (RAFT_IO_*): the ReadIndex round (thesis 6.4). */
-enum { MESSAGE_READ_INDEX = 7, MESSAGE_READ_INDEX_RESULT = 8 };
+/* Beside the core's own types (RAFT_IO_*): the ReadIndex round (thesis 6.4), and the survey (survey.c). */
+enum {
+    MESSAGE_READ_INDEX = 7,
+    MESSAGE_READ_INDEX_RESULT = 8,
+    MESSAGE_SURVEY = 9,
+    MESSAGE_SURVEY_RESULT = 10
+};
+
+/* A replica's response to a survey. */
+struct replica_report {
+    uint64_t last_index;
+    uint64_t last_term;
+    bool holds_data;
+};
 
 struct message {
     struct queue node; /* of the queue that holds it */
     uint64_t group_id;
-    uint64_t read_term; /* of the two types above */
+    uint64_t read_term; /* of the types above */
     uint64_t read_round;
     uint64_t commit; /* AppendEntries: the sender's commit index; the core's own field is capped by what it
                         proves */
     bool founding;   /* AppendEntries, InstallSnapshot: newcomer.c */
-    uint64_t incarnation;  /* AppendEntries, and its result: likewise */
-    struct raft_message m; /* m.server_id is the sender or destination; m.server_address is unset */
+    uint64_t incarnation; /* AppendEntries, and its result: likewise */
+    uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry; 0: not given */
+    bool forced;          /* RequestVote: survey.c */
+    struct replica_report report; /* MESSAGE_SURVEY_RESULT */
+    struct raft_message m;        /* m.server_id is the sender or destination; m.server_address is unset */
 };
 
 uint64_t message_term(const struct message *message);

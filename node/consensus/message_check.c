@@ -68,6 +68,8 @@ const char *message_check(const struct message *message)
     case RAFT_IO_TIMEOUT_NOW:
         return check_position(m->timeout_now.last_log_index, m->timeout_now.last_log_term,
                               m->timeout_now.term);
+    case MESSAGE_SURVEY_RESULT:
+        return check_position(message->report.last_index, message->report.last_term, message->read_term);
     default:
         return NULL;
     }

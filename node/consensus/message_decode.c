@@ -247,11 +247,12 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     message->m.type = (unsigned short)h->type;
     message->m.server_id = from;
     *reason = "malformed message";
-    if (h->type > MESSAGE_READ_INDEX_RESULT || h->term == 0)
+    if (h->type > MESSAGE_SURVEY_RESULT || h->term == 0)
         return ERR_PROTOCOL;
     switch (h->type) {
     case RAFT_IO_APPEND_ENTRIES:
         message->commit = h->last_log_index;
+        message->prev_digest = h->prev_log_digest;
         message->incarnation = h->incarnation;
         message->founding = h->founding;
         return decode_append(h, payload, max_batch_bytes, &message->m.append_entries, reason);
@@ -260,6 +261,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         decode_append_result(h, &message->m.append_entries_result);
         return 0;
     case RAFT_IO_REQUEST_VOTE:
+        message->forced = h->forced;
         return decode_vote(h, &message->m.request_vote);
     case RAFT_IO_REQUEST_VOTE_RESULT:
         return decode_vote_result(h, &message->m.request_vote_result);
@@ -273,6 +275,11 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     case MESSAGE_READ_INDEX_RESULT:
         message->read_term = h->term;
         message->read_round = h->last_log_index;
+        return 0;
+    case MESSAGE_SURVEY:
+    case MESSAGE_SURVEY_RESULT:
+        message->read_term = h->term;
+        message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data};
         return 0;
     default:
         return ERR_PROTOCOL;

@@ -50,6 +50,7 @@ static void encode_append(struct message_encoder *e, const struct message *messa
     h->prev_log_term = a->prev_log_term;
     h->leader_commit = a->leader_commit;
     h->last_log_index = message->commit;
+    h->prev_log_digest = message->prev_digest;
     h->founding = message->founding;
     h->incarnation = message->incarnation;
     encoder_reserve(e, a->n_entries);
@@ -125,6 +126,14 @@ static void encode_read_index(Flotilla__RaftMessage *h, const struct message *me
     h->last_log_index = message->read_round;
 }
 
+static void encode_survey(Flotilla__RaftMessage *h, const struct message *message)
+{
+    h->term = message->read_term;
+    h->last_log_index = message->report.last_index;
+    h->last_log_term = message->report.last_term;
+    h->holds_data = message->report.holds_data;
+}
+
 void message_encode(struct message_encoder *e, const struct message *message)
 {
     configuration_drop(e);
@@ -142,6 +151,7 @@ void message_encode(struct message_encoder *e, const struct message *message)
         break;
     case RAFT_IO_REQUEST_VOTE:
         encode_vote(&e->header, &message->m.request_vote);
+        e->header.forced = message->forced;
         break;
     case RAFT_IO_REQUEST_VOTE_RESULT:
         encode_vote_result(&e->header, &message->m.request_vote_result);
@@ -151,6 +161,10 @@ void message_encode(struct message_encoder *e, const struct message *message)
         break;
     case RAFT_IO_TIMEOUT_NOW:
         encode_timeout_now(&e->header, &message->m.timeout_now);
+        break;
+    case MESSAGE_SURVEY:
+    case MESSAGE_SURVEY_RESULT:
+        encode_survey(&e->header, message);
         break;
     default:
         encode_read_index(&e->header, message);

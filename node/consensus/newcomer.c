@@ -2,13 +2,13 @@
  * or its disk has been replaced, and then it has forgotten what the old one had acknowledged and voted. It
  * cannot tell by itself; who leads can.
  *
- * A leader that knew nothing itself when it was elected founds the cluster: a majority knew nothing, so that
- * nothing had been committed. Whoever has not acknowledged anything to it yet is a founder, and has lost
- * nothing. It says so with what it sends, for as long as it leads. Anybody else whom the first entries reach
- * stands on a replaced disk: it is marked as damaged (decision 13) before it stores any of them, and stays so
- * until it has been brought up to date, however often it is killed on the way. Nobody is marked before there
- * is a majority of founders, so that replicas that die together while they form do not wait for each other
- * (decision 15).
+ * A leader that knew nothing itself when it was elected founds the cluster: all nodes knew nothing
+ * (survey.c), so nothing had been committed. Whoever has not acknowledged anything to it yet is a founder,
+ * and has lost nothing. It says so with what it sends, for as long as it leads. Anybody else whom the first
+ * entries reach stands on a replaced disk: it is marked as damaged (decision 13) before it stores any of
+ * them, and stays so until it has been brought up to date, however often it is killed on the way. Nobody is
+ * marked before there is a majority of founders, so that replicas that die together while they form do not
+ * wait for each other (decision 15).
  *
  * Nor does it know which leader its old disk had helped to depose. So a leader takes what it acknowledges for
  * nothing until an entry is committed without it that is younger than its first word: whoever was elected
@@ -34,7 +34,7 @@ static void look_for_other(void *data, uint64_t group_id)
 }
 
 /* A node starts no other replica before it has joined. */
-static bool has_other_groups(const struct group *g)
+bool newcomer_has_other_groups(const struct group *g)
 {
     struct group_search search = {.other_than = g->id};
     journal_each(g->consensus->options.journal, look_for_other, &search);
@@ -58,7 +58,7 @@ void newcomer_note_opened(struct group *g, bool has_snapshot)
     if (!g->abstains_when_new || g->replica_count == 1 ||
         env_sabotaged(group_env(g), SABOTAGE_NEWCOMER_VOTES))
         return;
-    bool is_blank = !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !has_other_groups(g);
+    bool is_blank = !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !newcomer_has_other_groups(g);
     g->newcomer = is_blank || g->emptied;
     if (is_blank && g->damaged && !g->emptied)
         mark_emptied(g);
@@ -92,7 +92,10 @@ bool newcomer_refuses(struct group *g, const struct message *message)
 {
     bool knows_nothing = g->newcomer && !g->damaged;
     if (knows_nothing && message->m.type == RAFT_IO_REQUEST_VOTE)
-        return g->replica_count > 2 && message->m.request_vote.last_log_index > FIRST_INDEX;
+        return g->replica_count > 2 && message->m.request_vote.last_log_index > FIRST_INDEX &&
+               !message->forced;
+    if (message->m.type == RAFT_IO_TIMEOUT_NOW)
+        return survey_blocks_campaign(g);
     if (message->m.type == MESSAGE_READ_INDEX)
         return needs_proof(g) && (g->newcomer || g->emptied);
     if (!brings_entries(message) || message_term(message) < g->raft.current_term)
@@ -147,7 +150,7 @@ bool newcomer_is_founder(const struct group *g, uint64_t node_id)
 static bool is_proven(const struct group *g, int position)
 {
     uint64_t index = g->strangers[position].proof_index;
-    return index != 0 && g->raft.commit_index >= index;
+    return survey_forces(g) || (index != 0 && g->raft.commit_index >= index);
 }
 
 void newcomer_cap(struct group *g, struct message *message)

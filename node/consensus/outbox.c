@@ -163,10 +163,12 @@ static bool is_probe_due(struct group *g, uint64_t node_id, uint64_t first)
     return true;
 }
 
-static int send_append(struct group *g, const struct message *message)
+static int send_append(struct group *g, struct message *message)
 {
     const struct raft_append_entries *a = &message->m.append_entries;
     bool probes = is_probing(g, message->m.server_id);
+    if (probes)
+        message->prev_digest = contradiction_digest(group_entry(g, a->prev_log_index));
     if (probes && a->n_entries > 0 && !is_probe_due(g, message->m.server_id, a->prev_log_index + 1))
         return send_piece(g, message, 0, 0);
     size_t most =
@@ -246,6 +248,7 @@ int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft
                               .m = *m,
                               .commit = g->ready ? g->raft.commit_index : 0,
                               .founding = newcomer_is_founder(g, m->server_id),
+                              .forced = survey_forces(g),
                               .incarnation = newcomer_incarnation(g, m)};
     int status = send_message(g, &message);
     note_completion(g, req, cb, status == 0 ? 0 : RAFT_NOCONNECTION);

@@ -27,12 +27,17 @@ void repair_note_end(struct group *g, uint64_t term, uint64_t index)
     g->repair_term = 0;
 }
 
-/* Without the first entry the core knows no group, and would refuse its vote. */
+/* Without the first entry libraft has no configuration, and would not vote. */
+static void enable_voting(struct group *g)
+{
+    if (g->raft.configuration.n == 0)
+        configuration_of_voters(&g->raft.configuration, g->replicas, g->replica_count);
+}
+
 void repair_note_started(struct group *g)
 {
-    bool votes = g->replica_count == 2 || g->known_end_index != 0;
-    if (g->damaged && votes && g->raft.configuration.n == 0)
-        configuration_of_voters(&g->raft.configuration, g->replicas, g->replica_count);
+    if (g->damaged && (g->replica_count == 2 || g->known_end_index != 0))
+        enable_voting(g);
 }
 
 /* The first of its own entries that the candidate cannot have, or 0. */
@@ -76,6 +81,10 @@ bool repair_refuses(struct group *g, const struct message *message)
 {
     if (!g->damaged || env_sabotaged(group_env(g), SABOTAGE_DAMAGED_VOTES))
         return false;
+    if (message->m.type == RAFT_IO_REQUEST_VOTE && message->forced) {
+        enable_voting(g);
+        return false;
+    }
     if (message->m.type == RAFT_IO_REQUEST_VOTE)
         return !has_all_of_it(g, &message->m.request_vote) &&
                !votes_for_the_other(g, &message->m.request_vote);
@@ -115,16 +124,6 @@ void repair_note(struct group *g, const struct message *message)
     g->repair_commit = message->commit;
 }
 
-/* A damaged replica has no ticks, with which the core would stop to believe in a leader that is silent, and
- * refuses its vote as long as it does. */
-static void forget_silent_leader(struct group *g)
-{
-    struct raft *r = &g->raft;
-    if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id != 0 &&
-        env_now_ms(group_env(g)) >= r->election_timer_start + r->follower_state.randomized_election_timeout)
-        r->follower_state.current_leader.id = 0;
-}
-
 /* Without a leader it waits for ever. That may be a majority in the same state, where only a person can help:
  * to go on with what is left would lose records that were acknowledged, without a word.
  */
@@ -132,8 +131,6 @@ void repair_tick(struct group *g)
 {
     enum { PATIENCE_MS = 5000, REPEAT_MS = 60000 };
     uint64_t now_ms = env_now_ms(group_env(g));
-    if (g->damaged)
-        forget_silent_leader(g);
     if (!g->damaged || group_leader(g) != 0) {
         g->repair_alarm_ms = 0;
     } else if (g->repair_alarm_ms == 0) {

@@ -71,7 +71,8 @@ static uint64_t idle_leader_due(struct group *g, uint64_t now_ms)
 static uint64_t idle_follower_due(const struct group *g)
 {
     const struct raft *r = &g->raft;
-    if (g->damaged || g->campaign_until_ms != 0 || r->transfer || g->transfer != TRANSFER_NONE)
+    if (g->damaged || survey_is_active(g) || g->campaign_until_ms != 0 || r->transfer ||
+        g->transfer != TRANSFER_NONE)
         return 0;
     return r->election_timer_start + r->follower_state.randomized_election_timeout;
 }

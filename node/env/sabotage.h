@@ -19,6 +19,9 @@
     X(DAMAGED_VOTES, "a damaged replica votes")                                                              \
     X(NEWCOMER_VOTES, "a node with an emptied disk votes")                                                   \
     X(NEWCOMER_FORGETS, "a node with an emptied disk forgets at a start that it has not joined")             \
+    X(MAJORITY_BOOTSTRAPS, "a majority of empty nodes bootstraps a new cluster")                             \
+    X(CONTRADICTION_IGNORED, "a replica follows a leader that contradicts its committed entries")            \
+    X(COMMIT_INDEX_FORGOTTEN, "a replica forgets its commit index at a restart")                             \
     X(STALE_LEADER_READS, "a leader answers where the end is without asking whether it still leads")         \
     X(UNCOMMITTED_SERVED, "records served before they are committed")                                        \
     X(RETRY_ACCEPTED, "a producer's retry accepted twice")                                                   \

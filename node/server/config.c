@@ -53,8 +53,21 @@ static int take_flag(struct arguments *a, char *name, size_t name_size, const ch
     return 0;
 }
 
+static enum repair_command repair_command_named(const char *name)
+{
+    return strcmp(name, "force-bootstrap") == 0            ? REPAIR_FORCE_BOOTSTRAP
+           : strcmp(name, "force-recover") == 0            ? REPAIR_FORCE_RECOVER
+           : strcmp(name, "discard-stopped-replicas") == 0 ? REPAIR_DISCARD_STOPPED
+                                                           : REPAIR_NONE;
+}
+
 static bool take_switch(struct node_config *config, const char *name, const char *value)
 {
+    enum repair_command repair = repair_command_named(name);
+    if (repair != REPAIR_NONE && value == NULL) {
+        config->repair = repair;
+        return true;
+    }
     bool *field = strcmp(name, "help") == 0             ? &config->help
                   : strcmp(name, "version") == 0        ? &config->version
                   : strcmp(name, "print-defaults") == 0 ? &config->print_defaults

@@ -18,6 +18,9 @@ struct config_peer {
     uint16_t port;
 };
 
+/* What flotillad does to the data directory instead of running the node: repair_command.h. */
+enum repair_command { REPAIR_NONE, REPAIR_FORCE_BOOTSTRAP, REPAIR_FORCE_RECOVER, REPAIR_DISCARD_STOPPED };
+
 struct node_config {
     uint32_t node_id;
     char data_dir[1024];
@@ -71,6 +74,7 @@ struct node_config {
     uint64_t shutdown_timeout_ms;
     uint32_t flush_threads;
     bool help, version, print_defaults, man; /* what the command line asked for instead of running */
+    enum repair_command repair;              /* likewise; never read from a file or the environment */
 
     uint64_t file_limit; /* not a setting: RLIMIT_NOFILE of the process; 0: unlimited */
 

@@ -33,6 +33,11 @@ static const char help_head[] =
     "  --version, -V      version\n"
     "  --help, -h         this text\n"
     "\n"
+    "On a stopped node, these change the data directory and exit (see flotillad(8)):\n"
+    "  --force-bootstrap           start a new cluster although some peers are down\n"
+    "  --force-recover             recover from this node after most disks were lost\n"
+    "  --discard-stopped-replicas  move replicas aside that a leader contradicts\n"
+    "\n"
     "Settings:\n";
 
 static const char help_tail[] =

@@ -24,6 +24,15 @@ static const char head[] =
     ".TP\n\\fB\\-\\-print\\-defaults\\fR\nPrint a configuration file with every setting at its default.\n"
     ".TP\n\\fB\\-\\-version\\fR, \\fB\\-V\\fR\nPrint the version.\n"
     ".TP\n\\fB\\-\\-help\\fR, \\fB\\-h\\fR\nPrint the settings.\n"
+    ".SH REPAIR COMMANDS\n"
+    "Each changes the data directory of a stopped node and exits. Give it the node's usual settings, and run "
+    "it as the node's user.\n"
+    ".TP\n\\fB\\-\\-force\\-bootstrap\\fR\nLet this empty node bootstrap a new cluster with a majority of "
+    "empty nodes, although other peers do not respond.\n"
+    ".TP\n\\fB\\-\\-force\\-recover\\fR\nLet this node's replicas lead after a majority of disks was lost. "
+    "Records that only the lost disks had are given up.\n"
+    ".TP\n\\fB\\-\\-discard\\-stopped\\-replicas\\fR\nMove the replicas aside that stopped because a leader "
+    "contradicts their committed records. Their leaders then refill them.\n"
     ".SH SETTINGS\n";
 
 static const char tail[] =

@@ -62,6 +62,8 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_DAMAGED = 4,
     INSPECT_JOURNAL_FORGET = 5,
     INSPECT_JOURNAL_FETCHED = 6,
+    INSPECT_JOURNAL_COMMIT = 7,
+    INSPECT_JOURNAL_MARK = 8,
 };
 
 struct inspect_journal_record {
@@ -70,15 +72,17 @@ struct inspect_journal_record {
     uint64_t round;
     enum inspect_journal_type type;
     uint64_t group_id;
-    uint64_t term, vote;           /* HARD_STATE */
-    uint64_t floor_index;          /* FLOOR */
-    bool damaged;                  /* DAMAGED */
-    bool emptied;                  /* DAMAGED: the disk was replaced */
-    uint64_t known_end_term;       /* DAMAGED */
-    uint64_t known_end_index;      /* DAMAGED; 0: not known */
-    bool at_rest;                  /* DAMAGED: nothing has been appended since */
-    uint64_t fetched_from;         /* FETCHED; 0: nothing any more */
-    const unsigned char *snapshot; /* SNAPSHOT: a packed SnapshotRecord */
+    uint64_t term, vote;                /* HARD_STATE */
+    uint64_t floor_index;               /* FLOOR */
+    bool damaged;                       /* DAMAGED */
+    bool emptied;                       /* DAMAGED: the disk was replaced */
+    uint64_t known_end_term;            /* DAMAGED */
+    uint64_t known_end_index;           /* DAMAGED; 0: not known */
+    bool at_rest;                       /* DAMAGED: nothing has been appended since */
+    uint64_t fetched_from;              /* FETCHED; 0: nothing any more */
+    uint64_t commit_index, commit_term; /* COMMIT */
+    const char *mark;                   /* MARK: its name */
+    const unsigned char *snapshot;      /* SNAPSHOT: a packed SnapshotRecord */
     size_t snapshot_size;
 };
 

@@ -21,8 +21,22 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "forget";
     case INSPECT_JOURNAL_FETCHED:
         return "fetched";
+    case INSPECT_JOURNAL_COMMIT:
+        return "commit";
+    case INSPECT_JOURNAL_MARK:
+        return "mark";
     }
     return "unknown";
+}
+
+static const char *mark_name(uint64_t mark)
+{
+    static const char *const names[] = {[JOURNAL_MARK_NONE] = "none",
+                                        [JOURNAL_MARK_CONTRADICTED] = "contradicted",
+                                        [JOURNAL_MARK_BOOTSTRAP] = "force_bootstrap",
+                                        [JOURNAL_MARK_RECOVER] = "force_recover"};
+
+    return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
 }
 
 /* ---- floors ---- */
@@ -73,6 +87,9 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     shown.known_end_index = r->type == JOURNAL_DAMAGED ? r->numbers[2] : 0;
     shown.at_rest = r->type == JOURNAL_DAMAGED && (r->numbers[0] & JOURNAL_IS_AT_REST) != 0;
     shown.fetched_from = r->type == JOURNAL_FETCHED ? r->numbers[0] : 0;
+    shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
+    shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
+    shown.mark = r->type == JOURNAL_MARK ? mark_name(r->numbers[0]) : NULL;
     if (r->type == JOURNAL_SNAPSHOT) {
         shown.snapshot = r->payload;
         shown.snapshot_size = r->payload_size;

@@ -479,6 +479,16 @@ uint64_t journal_put_fetched(struct journal *j, uint64_t group_id, uint64_t from
     return journal_put_numbers(j, JOURNAL_FETCHED, group_id, from, after_term, 16, false);
 }
 
+void journal_put_commit_lazy(struct journal *j, uint64_t group_id, uint64_t index, uint64_t term)
+{
+    (void)journal_put_numbers(j, JOURNAL_COMMIT, group_id, index, term, 16, true);
+}
+
+uint64_t journal_put_mark(struct journal *j, uint64_t group_id, enum journal_mark mark)
+{
+    return journal_put_numbers(j, JOURNAL_MARK, group_id, mark, 0, 8, false);
+}
+
 uint64_t journal_forget(struct journal *j, uint64_t group_id)
 {
     struct journal_record record = {JOURNAL_FORGET, group_id, NULL, 0, {0}};

@@ -38,6 +38,15 @@ size_t journal_read_max(struct env *env);
 /* Waits for a running sync, then calls `closed`. */
 void journal_close(struct journal *j, void (*closed)(void *data), void *data);
 
+/* A condition that only the operator can end, or the operator's decision (decision 28). The values are on
+ * disk. */
+enum journal_mark {
+    JOURNAL_MARK_NONE = 0,
+    JOURNAL_MARK_CONTRADICTED = 1, /* a leader contradicted committed entries: the replica is not opened */
+    JOURNAL_MARK_BOOTSTRAP = 2,    /* may bootstrap a cluster although some peers do not respond */
+    JOURNAL_MARK_RECOVER = 3,      /* may be elected by wiped and corrupt replicas */
+};
+
 /* What is known of a group; zeros and an empty snapshot for an unknown one. */
 struct journal_group {
     uint64_t term;
@@ -60,6 +69,10 @@ struct journal_group {
      * acknowledged, and not to be loaded. 0: all are its own. And the term of the entry before. */
     uint64_t fetched_from;
     uint64_t fetched_after_term;
+    /* An entry that is committed and was durable in this replica's log. Written lazily, so it lags. */
+    uint64_t commit_index;
+    uint64_t commit_term;
+    enum journal_mark mark;
     struct slice
         snapshot; /* SnapshotRecord, packed; a view owned by the journal until the next put for the group */
 };
@@ -87,6 +100,8 @@ uint64_t journal_put_damaged_before(struct journal *j, uint64_t group_id, uint64
 uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t group_id, uint64_t end_term,
                                      uint64_t end_index);
 uint64_t journal_put_fetched(struct journal *j, uint64_t group_id, uint64_t from, uint64_t after_term);
+void journal_put_commit_lazy(struct journal *j, uint64_t group_id, uint64_t index, uint64_t term);
+uint64_t journal_put_mark(struct journal *j, uint64_t group_id, enum journal_mark mark);
 uint64_t journal_forget(struct journal *j, uint64_t group_id); /* a deleted group */
 uint64_t journal_durable(const struct journal *j);
 /* The disk is full: what has been put becomes durable when there is room again. */

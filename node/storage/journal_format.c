@@ -58,12 +58,14 @@ static int journal_record_numbers(struct journal_record *record)
     switch (record->type) {
     case JOURNAL_HARD_STATE:
     case JOURNAL_FETCHED:
+    case JOURNAL_COMMIT:
         if (record->payload_size != 16)
             return ERR_CORRUPT;
         record->numbers[0] = load_be64(p);
         record->numbers[1] = load_be64(p + 8);
         return 1;
     case JOURNAL_FLOOR:
+    case JOURNAL_MARK:
         if (record->payload_size != 8)
             return ERR_CORRUPT;
         record->numbers[0] = load_be64(p);

@@ -6,7 +6,8 @@
 #include "proto/bytes.h"
 
 enum {
-    JOURNAL_VERSION = 4,
+    JOURNAL_VERSION = 5,
+    JOURNAL_VERSION_WITH_COPY = 4,
     JOURNAL_VERSION_LEAST = 1, /* that is read: it lacks what is marked below */
     JOURNAL_HEADER_SIZE = 32,
     JOURNAL_FRAME_HEADER_SIZE = 20,
@@ -29,6 +30,8 @@ enum journal_record_type {
                                and since version 3 it may be at rest */
     JOURNAL_FORGET = 5,     /* nothing */
     JOURNAL_FETCHED = 6,    /* index, term of the entry before; since version 2 */
+    JOURNAL_COMMIT = 7,     /* index, term; since version 5 */
+    JOURNAL_MARK = 8,       /* enum journal_mark as u64; since version 5 */
 };
 
 struct journal_record {

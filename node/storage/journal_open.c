@@ -352,7 +352,7 @@ static int journal_even_out(struct journal *j, struct found *best, const struct 
 
 static int journal_go_on(struct journal *j, struct found *best, const struct found *other)
 {
-    bool had_one_only = other->status == ERR_NOT_FOUND && best->header.version < JOURNAL_VERSION;
+    bool had_one_only = other->status == ERR_NOT_FOUND && best->header.version < JOURNAL_VERSION_WITH_COPY;
     int status = found_replay(best, j);
 
     j->position = best->end;

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 /* What a group needs at most in a rewritten file, besides its snapshot: hard state, snapshot, floor, damaged,
- * fetched. */
-enum { GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 5 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 };
+ * fetched, commit, mark. */
+enum { GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 7 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 };
 
 static struct journal_entry *journal_find(const struct journal *j, uint64_t group_id)
 {
@@ -72,6 +72,13 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         e->state.fetched_from = record->numbers[0];
         e->state.fetched_after_term = record->numbers[1];
         break;
+    case JOURNAL_COMMIT:
+        e->state.commit_index = record->numbers[0];
+        e->state.commit_term = record->numbers[1];
+        break;
+    case JOURNAL_MARK:
+        e->state.mark = (enum journal_mark)record->numbers[0];
+        break;
     case JOURNAL_FORGET:
         journal_drop(j, e);
         break;
@@ -111,6 +118,13 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)
         journal_record_encode(out, JOURNAL_FETCHED, e->group_id, numbers, 16);
+    store_be64(numbers, e->state.commit_index);
+    store_be64(numbers + 8, e->state.commit_term);
+    if (e->state.commit_index != 0)
+        journal_record_encode(out, JOURNAL_COMMIT, e->group_id, numbers, 16);
+    store_be64(numbers, e->state.mark);
+    if (e->state.mark != JOURNAL_MARK_NONE)
+        journal_record_encode(out, JOURNAL_MARK, e->group_id, numbers, 8);
 }
 
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,

@@ -127,5 +127,7 @@ static inline int sim_disk_flip(struct sim_host *host, const char *path, uint64_
 /* An empty disk in its place; and the disks of two hosts in each other's. Nothing may run there. */
 void sim_disk_wipe(struct sim_host *host);
 void sim_disk_swap(struct sim_host *a, struct sim_host *b);
+/* Replaces the disk of `to`, where nothing may run, with a durable copy of what processes see on `from`. */
+void sim_disk_copy(struct sim_host *to, const struct sim_host *from);
 
 #endif

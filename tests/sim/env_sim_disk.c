@@ -479,6 +479,27 @@ void sim_disk_wipe(struct sim_host *host)
     host->disk = sim_disk_create(host->sim);
 }
 
+static void copy_directory(struct sim_inode *to, const struct sim_inode *from)
+{
+    for (size_t i = 0; i < from->live_entries.count; i++) {
+        const struct sim_entry *entry = &from->live_entries.items[i];
+        struct sim_inode *copy = sim_inode_create(to->disk, entry->inode->directory);
+        content_copy(&copy->live, &entry->inode->live);
+        content_copy(&copy->durable, &entry->inode->live);
+        to->disk->used += copy->live.size;
+        copy_directory(copy, entry->inode);
+        entries_set(&to->live_entries, entry->name, copy);
+        entries_set(&to->durable_entries, entry->name, copy);
+        sim_inode_unref(copy);
+    }
+}
+
+void sim_disk_copy(struct sim_host *to, const struct sim_host *from)
+{
+    sim_disk_wipe(to);
+    copy_directory(to->disk->root, from->disk->root);
+}
+
 void sim_disk_swap(struct sim_host *a, struct sim_host *b)
 {
     ASSERT(a->process == NULL && b->process == NULL);

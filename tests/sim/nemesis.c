@@ -184,7 +184,7 @@ void nemesis_heal(struct nemesis *n)
     n->rolling = 0;
     n->profile = &profiles[0];
     n->ambush.node = NULL;
-    n->plot = (struct plot){.kind = NO_PLOT};
+    n->plot.next_ns = 0;
     nemesis_end_swap(n);
     nemesis_mend(n);
     workload_calm_clients(n->workload);

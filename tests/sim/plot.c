@@ -1,5 +1,6 @@
 #include "tests/sim/plot.h"
 #include "node/broker/internal.h"
+#include "tests/sim/lost_majority.h"
 #include "tests/sim/nemesis.h"
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +16,7 @@ static const struct {
     [PLOT_DEPOSED] = {"deposed", 1u << FAULT_ISOLATE},
     [PLOT_AMNESIA] = {"amnesia", 1u << FAULT_CUT | 1u << FAULT_KILL},
     [PLOT_BETRAYED] = {"betrayed", 1u << FAULT_CRASH | 1u << FAULT_SPLIT},
+    [PLOT_LOST] = {"lost", 1u << FAULT_WIPE},
 };
 
 const char *plot_name(enum plot_kind kind)
@@ -417,6 +419,11 @@ bool plot_step(struct nemesis *n)
         break;
     case PLOT_BETRAYED:
         step_betrayed(n);
+        break;
+    case PLOT_LOST:
+        count(n);
+        lost_majority_back_up(n);
+        p->next_ns = 0;
         break;
     default:
         break;

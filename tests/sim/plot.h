@@ -5,7 +5,8 @@
  *   deposed    a leader that does not know that it leads no more, with clients that reach nobody else
  *   amnesia    acknowledgements that don't arrive, and all nodes start again from snapshots before the retry
  *   betrayed   a voter that loses power as soon as somebody is elected, between candidates that don't see
- *              each other */
+ *              each other
+ *   lost       a majority of the disks is wiped or rolled back, at the end of the run: lost_majority.h */
 #ifndef SIM_PLOT_H
 #define SIM_PLOT_H
 
@@ -14,7 +15,7 @@
 
 struct nemesis;
 
-enum plot_kind { PLOT_OF_SEED, NO_PLOT, PLOT_DEPOSED, PLOT_AMNESIA, PLOT_BETRAYED, PLOTS };
+enum plot_kind { PLOT_OF_SEED, NO_PLOT, PLOT_DEPOSED, PLOT_AMNESIA, PLOT_BETRAYED, PLOT_LOST, PLOTS };
 
 struct plot {
     enum plot_kind kind;
@@ -27,6 +28,7 @@ struct plot {
     unsigned elections;    /* of all groups together, when it began: a sum of terms */
     /* Deposed: where what it led ended, -1: others led. Amnesia: the last index of the machine's topic. */
     int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
+    struct sim_host *backups[CLUSTER_MAX_NODES]; /* lost: hold the older disks; NULL: none were taken */
 };
 
 const char *plot_name(enum plot_kind kind);

@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/env/bounds.h"
 #include "tests/sim/checks.h"
+#include "tests/sim/lost_majority.h"
 #include "tests/sim/members.h"
 #include "tests/sim/nemesis.h"
 #include "tests/sim/votes.h"
@@ -134,8 +135,27 @@ static void set_up(struct run *r, struct run_result *result)
     members_init(&r->members, &r->workload, member_count(r->options));
 }
 
+/* In every fourth run, nodes lose power while they bootstrap the cluster. */
+static void crash_bootstrap(struct run *r)
+{
+    enum { CRASHES = 3, GAP_MS = 200 };
+    if (r->options->seed % 4 != 0 || (r->options->faults >> FAULT_CRASH & 1) == 0)
+        return;
+    for (unsigned i = 0; i < CRASHES; i++) {
+        for (uint64_t end_ms = now_ms(r) + sim_random(r->sim, GAP_MS); now_ms(r) < end_ms;)
+            step(r);
+        struct sim_node *n = &r->cluster.nodes[sim_random(r->sim, r->cluster.count)];
+        if (sim_random(r->sim, 3) == 0)
+            cluster_crash_all(&r->cluster, GAP_MS * (uint64_t)MS);
+        else if (n->node != NULL)
+            cluster_crash(n, sim_random(r->sim, GAP_MS) * MS);
+        counters_add(r->counters, "bootstrap_crashes", 1);
+    }
+}
+
 static void start(struct run *r)
 {
+    crash_bootstrap(r);
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the first topics are not there after %d s", START_MS / 1000);
 }
@@ -246,9 +266,15 @@ static void audit(struct run *r)
     await_members(r);
 }
 
+static void lose_majority(struct run *r)
+{
+    if (r->plot == PLOT_LOST)
+        lost_majority_run(&r->nemesis, &r->checks);
+}
+
 void run_seed(const struct run_options *options, struct run_result *result)
 {
-    static void (*const phases[])(struct run * r) = {start, run_faults, calm, converge, audit};
+    static void (*const phases[])(struct run * r) = {start, run_faults, calm, converge, audit, lose_majority};
     struct run *r = memory_zalloc(sizeof(*r));
     r->options = options;
     set_up(r, result);

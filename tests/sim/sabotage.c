@@ -75,7 +75,7 @@ bool sabotages_parse(const char *text, uint64_t *mask)
 
 #define F(name) (1u << FAULT_##name)
 
-enum { CALM = 1, SLOW_DISKS = 2, SLOW_NETWORK = 3, LONG_MS = 8000 };
+enum { CALM = 1, SLOW_DISKS = 2, SLOW_NETWORK = 3, SHORT_MS = 1000, LONG_MS = 8000 };
 
 static const unsigned power = F(CRASH) | F(CRASH_ALL) | F(CRASH_SOME);
 static const unsigned cuts = F(ISOLATE) | F(CUT) | F(SPLIT);
@@ -153,6 +153,9 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_DAMAGED_VOTES, F(SHORTEN), 0, NO_PLOT, LONG_MS},
         {SABOTAGE_NEWCOMER_VOTES, F(WIPE), 0, NO_PLOT, 0},
         {SABOTAGE_NEWCOMER_FORGETS, F(WIPE), 0, NO_PLOT, 0},
+        {SABOTAGE_MAJORITY_BOOTSTRAPS, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
+        {SABOTAGE_CONTRADICTION_IGNORED, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
+        {SABOTAGE_COMMIT_INDEX_FORGOTTEN, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
         {SABOTAGE_STALE_LEADER_READS, F(ISOLATE), CALM, PLOT_DEPOSED, 0},
         {SABOTAGE_PRODUCERS_FORGOTTEN, F(CUT) | F(KILL), CALM, PLOT_AMNESIA, 0},
         {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_PLOT, 0},

@@ -409,6 +409,12 @@ bool group_joined(const struct group *g)
     return g->world->newcomer_node != g->node_id;
 }
 
+bool group_awaits_bootstrap(struct group *g, char *reason, size_t reason_size)
+{
+    (void)g, (void)reason, (void)reason_size;
+    return false;
+}
+
 bool group_caught_up(const struct group *g)
 {
     if (g->world->electing_node == g->node_id) {

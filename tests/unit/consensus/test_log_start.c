@@ -108,9 +108,9 @@ static void test_in_small_pieces(void **state)
     follower_survives_from(1);
 }
 
-/* Something else where this replica's entries are committed: never said yes to, and the core's way out of it
- * leaves its memory whole. */
-static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
+/* Something else where this replica's entries are committed: the replica stops once the leader has
+ * repeated it. */
+static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
 {
     struct test_group *follower = a_follower();
     struct message message = {.group_id = follower->group->id, .m = {.type = RAFT_IO_APPEND_ENTRIES}};
@@ -126,7 +126,16 @@ static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
     for (unsigned i = 0; i < n; i++)
         a->entries[i] = (struct raft_entry){.term = a->term + 1, .type = RAFT_COMMAND, .batch = batch};
     group_receive(follower->group, &message);
-    sim_run_for(simulated.sim, MS);
+    sim_run_for(simulated.sim, 100ull * MS);
+}
+
+static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
+{
+    struct test_group *follower = a_follower();
+    contradict_once(prev, prev_term, n);
+    assert_false(follower->failed);
+    contradict_once(prev, prev_term, n);
+    contradict_once(prev, prev_term, n);
     assert_true(follower->failed);
 }
 

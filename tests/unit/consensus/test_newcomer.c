@@ -309,6 +309,9 @@ static void test_a_founder_may_come_late(void **state)
     enum { LATE = 2 };
     init(state);
     simulated_start_all_but(&simulated, LATE);
+    stays_without_leader();
+    journal_put_mark(cluster->nodes[0].journal, GROUP_ID, JOURNAL_MARK_BOOTSTRAP);
+    node_reopen_group(&cluster->nodes[0], 0);
     simulated_propose(&simulated, 50, 100);
     simulated_start(&simulated, LATE);
     await_joined(LATE);
