@@ -78,7 +78,7 @@ wait_for() {
         sleep 0.05
     done
 }
-all_up() { client cluster status --timeout 5s --json 2>/dev/null | grep -q '"leaderless":0' && [ "$(client cluster status | grep -c ' up ')" -eq 3 ]; }
+all_up() { grep -q '"leaderless":0' <(client cluster status --timeout 5s --json 2>/dev/null) && [ "$(client cluster status | grep -cE '^ *[0-9]+ +up ')" -eq 3 ]; }
 in_sync() { [ "$(client topic describe orders 2>/dev/null | awk '$1 ~ /^[0-9]+$/ { print split($5, ids, ",") }' | sort -u)" = 3 ]; }
 leads() { local now; now=$(leader) && [[ $now =~ ^[1-3]$ ]]; }
 other_leads() { leads && [ "$(leader)" != "$1" ]; }
