@@ -35,6 +35,11 @@ static void blocks_free(struct arena_block *block)
     }
 }
 
+void arena_set_limit(struct arena *a, size_t limit_bytes)
+{
+    a->limit_bytes = limit_bytes;
+}
+
 void arena_close(struct arena *a)
 {
     blocks_free(a->blocks);

@@ -31,6 +31,8 @@ struct arena {
 
 /* Allocates nothing yet. All blocks together stay below `limit_bytes`. */
 void arena_init(struct arena *a, size_t limit_bytes);
+/* Changes the limit for later allocations. Must not be below `allocated_bytes`. */
+void arena_set_limit(struct arena *a, size_t limit_bytes);
 /* Frees everything. */
 void arena_close(struct arena *a);
 /* Forgets all allocations; keeps one block, so that a steady flow of small requests never reaches malloc. */

@@ -10,6 +10,9 @@
 
 enum { BROKER_SETTINGS_MAX = 32, VALUE_SIZE = 1100, SYNONYMS_MAX = 2 };
 
+/* Admin tools describe all topics in one request, and each topic takes about 4 KiB. */
+enum { DESCRIBE_ARENA_BYTES = 64 * 1024 * 1024 };
+
 /* One resource being described. */
 struct description {
     struct kafka_request *request;
@@ -176,6 +179,7 @@ void kafka_describe_configs(struct kafka_request *r)
     const struct kafka_describe_configs_request *m = r->message;
     struct kafka_describe_configs_response response = kafka_describe_configs_response_default;
     struct description d = {.request = r, .message = m};
+    arena_set_limit(&r->arena, DESCRIBE_ARENA_BYTES);
     response.results.items =
         KAFKA_NEW(&r->arena, describe_configs_response_result, (size_t)m->resources.count);
     response.results.count = m->resources.count;

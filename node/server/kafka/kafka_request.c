@@ -59,6 +59,7 @@ static void recycle(struct kafka_request *r)
         return;
     }
     arena_reset(&r->arena);
+    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* a handler may have raised it */
     memset(r, 0, offsetof(struct kafka_request, arena));
     queue_push(&k->spare_requests, &r->node);
     k->spare_count++;

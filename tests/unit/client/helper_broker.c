@@ -286,7 +286,11 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
     int verdict = 0;
 
     b->produce_requests++;
+    struct batch_timestamps timestamps;
     int rc = batch_validate(payload, size, &h, reason, sizeof(reason));
+    if (rc == 0 && batch_codec_of(&h) == BATCH_NONE)
+        rc = batch_validate_records(&h, (const unsigned char *)payload + BATCH_HEADER_SIZE,
+                                    size - BATCH_HEADER_SIZE, &timestamps, reason, sizeof(reason));
     if (rc == 0 && b->on_produce != NULL)
         verdict = b->on_produce(b, request->partition, &h);
     if (verdict == BROKER_LOSE_REQUEST) {

@@ -1,4 +1,5 @@
 /* Batches built by a Kafka client (tests/golden/README.md). */
+#include "proto/codec.h"
 #include "tests/unit/proto/helper_batch.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
@@ -79,6 +80,19 @@ static void assert_record(const struct record *r, int i)
     }
 }
 
+/* A broker must not have to recompress what a real client wrote. */
+static void assert_portable(const struct bytes *batch, enum batch_codec codec)
+{
+    struct bytes records = {0};
+    bool portable = false;
+
+    assert_int_equal(codec_decompress(codec, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE,
+                                      BATCH_TEST_MAX, &records, &portable),
+                     0);
+    assert_true(portable);
+    bytes_close(&records);
+}
+
 static void assert_golden(const char *name, enum batch_codec codec, int count)
 {
     struct bytes batch;
@@ -90,6 +104,8 @@ static void assert_golden(const char *name, enum batch_codec codec, int count)
     golden_read(name, &batch);
     assert_int_equal(batch_validate(batch.data, batch.size, &h, NULL, 0), 0);
     assert_int_equal(batch_codec_of(&h), codec);
+    if (codec != BATCH_NONE)
+        assert_portable(&batch, codec);
     assert_int_equal(h.record_count, count);
     assert_int_equal(h.base_timestamp_ms, base_timestamp_ms);
     assert_int_equal(h.max_timestamp_ms, base_timestamp_ms + (count - 1) * 1000);

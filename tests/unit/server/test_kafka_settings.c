@@ -122,6 +122,28 @@ static void test_list_settings_append_and_subtract_items(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
 }
 
+static void test_describe_many_topics_in_one_request_succeeds(void **state)
+{
+    enum { COUNT = 15000 };
+    static struct kafka_describe_configs_request_resource resources[COUNT];
+    struct kafka_node *n = *state;
+    struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
+    struct kafka_describe_configs_response response;
+    kafka_client_create_topic(&n->client, "many", 1, 1);
+    for (size_t i = 0; i < COUNT; i++) {
+        resources[i] = kafka_describe_configs_request_resource_default;
+        resources[i].resource_type = 2;
+        resources[i].resource_name = kafka_string_of("many");
+        resources[i].configuration_keys.count = KAFKA_NULL;
+    }
+    SET_ITEMS(request.resources, resources, COUNT);
+    arena_set_limit(&n->client.arena, SIZE_MAX);
+    kafka_client_call(&n->client, KAFKA_API_DESCRIBE_CONFIGS, 4, &request, &response);
+    assert_int_equal(response.results.count, COUNT);
+    assert_true(response.results.items[COUNT - 1].configs.count > 30);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "many"), 0);
+}
+
 /* AlterConfigs says all that is to be set; the rest goes back to its default. */
 static void settings_are_replaced(void **state)
 {
@@ -168,6 +190,7 @@ int main(void)
         cmocka_unit_test(settings_change_one_by_one),
         cmocka_unit_test(test_settings_without_effect_are_validated_and_read_back),
         cmocka_unit_test(test_list_settings_append_and_subtract_items),
+        cmocka_unit_test(test_describe_many_topics_in_one_request_succeeds),
         cmocka_unit_test(settings_are_replaced),
         cmocka_unit_test(settings_of_nodes_are_described_too),
     };
