@@ -30,6 +30,7 @@
     X(REJECTION_FORGOTTEN, "a batch that follows a rejected one is reported as out of order")                \
     X(COMMIT_IN_MEMORY, "a group's offset acknowledged while it is in memory only")                          \
     X(OWNER_IGNORED, "a commit is taken from a member that owns nothing any more")                           \
+    X(GENERATION_IGNORED, "a Kafka commit is accepted from a member of an earlier generation")               \
     X(IDENTITY_IGNORED, "another node's disk is accepted")                                                   \
     X(NO_BACK_PRESSURE, "more is taken in than the bounds allow")                                            \
     X(RETENTION_TOO_EARLY, "records deleted before their time")                                              \

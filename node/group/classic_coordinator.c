@@ -1,5 +1,6 @@
 #include "node/group/classic_coordinator.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/group/coordinator_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -214,6 +215,8 @@ int16_t classic_coordinator_leave(struct classic_coordinator *c, const char *gro
 int16_t classic_coordinator_check_commit(struct classic_coordinator *c, const char *group,
                                          const char *member_id, const char *instance_id, int32_t generation)
 {
+    if (env_sabotaged(c->env, SABOTAGE_GENERATION_IGNORED))
+        return KAFKA_ERR_NONE;
     return classic_check_commit(c->classic, group, member_id, instance_id, generation, now_ms(c->env));
 }
 

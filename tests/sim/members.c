@@ -195,7 +195,9 @@ static void slot_end(struct members *m, struct member_slot *slot, uint64_t down_
 
 static void slot_kill(struct members *m, struct member_slot *slot)
 {
-    if (slot->member != NULL)
+    if (slot->kafka != NULL)
+        model_member_start_zombie(slot->kafka, m->ghost_client->host);
+    else
         ghost_keep(m, slot->member);
     slot_end(m, slot, sim_random(m->sim, 1500));
     count(m, "member_kills");

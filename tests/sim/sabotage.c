@@ -112,10 +112,12 @@ static unsigned members_for(enum sabotage sabotage)
     return sabotage == SABOTAGE_OWNER_IGNORED ? MEMBERS_MAX : 0;
 }
 
-/* Only Kafka clients react to a sequence error with an epoch bump. */
+/* Only the promises of the Kafka port need Kafka clients. */
 static enum run_kafka kafka_for(enum sabotage sabotage)
 {
-    return sabotage == SABOTAGE_REJECTION_FORGOTTEN ? RUN_KAFKA_ON : RUN_KAFKA_OFF;
+    return sabotage == SABOTAGE_REJECTION_FORGOTTEN || sabotage == SABOTAGE_GENERATION_IGNORED
+               ? RUN_KAFKA_ON
+               : RUN_KAFKA_OFF;
 }
 
 /* On average; 0: once or more it was not. */
@@ -165,6 +167,7 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
          LONG_MS},
         {SABOTAGE_COMMIT_IN_MEMORY, F(ISOLATE) | F(CLIENT), CALM, PLOT_DEPOSED, 0},
         {SABOTAGE_OWNER_IGNORED, F(KILL), 0, NO_PLOT, 0},
+        {SABOTAGE_GENERATION_IGNORED, F(KILL), CALM, NO_PLOT, LONG_MS},
         {SABOTAGE_IDENTITY_IGNORED, F(SWAP), 0, NO_PLOT, 0},
         {SABOTAGE_NO_BACK_PRESSURE, F(DISK) | F(ISOLATE), SLOW_DISKS, NO_PLOT, 0},
         {SABOTAGE_RETENTION_TOO_EARLY, F(CLIENT), 0, NO_PLOT, 0},

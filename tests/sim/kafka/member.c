@@ -532,6 +532,26 @@ static bool knows_topics(const struct model_member *m)
     return true;
 }
 
+static bool is_superseded(const struct model_member *m)
+{
+    for (unsigned t = 0; t < GROUP_TOPICS; t++)
+        for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
+            if (m->partitions[t][p].processed > 0 &&
+                group_history_is_superseded(m->group, t, p, m->partitions[t][p].tenure))
+                return true;
+    return false;
+}
+
+static void on_zombie_poll(void *data)
+{
+    struct model_member *m = data;
+    if (m->state != MEMBER_STABLE || m->in_flight || model_now_ms(&m->client) < m->retry_ms ||
+        !is_superseded(m) || !ensure_coordinator(m))
+        return;
+    model_count(&m->client, "model_zombie_commits");
+    commit_offsets(m);
+}
+
 static void on_poll(void *data)
 {
     struct model_member *m = data;
@@ -566,6 +586,23 @@ struct model_member *model_member_create(const struct model_options *options,
     m->instance_id = kafka_string_of(is_static ? sim_host_name(options->host) : NULL);
     m->generation = -1;
     return m;
+}
+
+void model_member_start_zombie(const struct model_member *dead, struct sim_host *host)
+{
+    struct model_options options = dead->client.options;
+    if (dead->state != MEMBER_STABLE)
+        return;
+    struct model_member *m = memory_alloc(sizeof(*m));
+    *m = *dead;
+    options.host = host;
+    model_client_init(&m->client, &options, dead->client.profile, on_zombie_poll, m);
+    m->coordinator = COORDINATOR_UNKNOWN;
+    m->in_flight = false;
+    m->retry_ms = 0;
+    for (unsigned t = 0; t < GROUP_TOPICS; t++)
+        for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
+            m->partitions[t][p].committed = 0;
 }
 
 void model_member_hang(struct model_member *m, uint64_t duration_ns)
