@@ -76,10 +76,12 @@ static void random_bytes(struct env *env, void *out, size_t size)
 
 /* ---- timers ---- */
 
-static void timer_fd_arm(struct env_uv *e, uint64_t deadline_ns)
+/* The timer is relative, because tools that shift a process's wall clock (libfaketime) also shift absolute
+ * deadlines on the monotonic clock. `delay_ns` must not be 0, which would disarm it. */
+static void timer_fd_arm(struct env_uv *e, uint64_t deadline_ns, uint64_t delay_ns)
 {
-    struct itimerspec when = {.it_value = {(time_t)(deadline_ns / NS_PER_S), (long)(deadline_ns % NS_PER_S)}};
-    int rv = timerfd_settime(e->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
+    struct itimerspec when = {.it_value = {(time_t)(delay_ns / NS_PER_S), (long)(delay_ns % NS_PER_S)}};
+    int rv = timerfd_settime(e->timer_fd, 0, &when, NULL);
     ASSERT(rv == 0);
     e->armed_ns = deadline_ns;
 }
@@ -102,10 +104,11 @@ static bool timers_prepare(struct env_uv *e)
     uint64_t next_ns = timer_heap_next(&e->base.timers);
     if (next_ns == UINT64_MAX)
         return true;
-    if (next_ns <= posix_clock_ns())
+    uint64_t current_ns = posix_clock_ns();
+    if (next_ns <= current_ns)
         return false;
     if (e->armed_ns == 0 || next_ns < e->armed_ns)
-        timer_fd_arm(e, next_ns);
+        timer_fd_arm(e, next_ns, next_ns - current_ns);
     return true;
 }
 
