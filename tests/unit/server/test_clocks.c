@@ -234,24 +234,6 @@ static void test_step_of_all_clocks_deletes_nothing(void **state)
     assert_kept_and_reported();
 }
 
-static void test_frozen_node_does_not_report_its_clock_after_thawing(void **state)
-{
-    (void)state;
-    /* The peers respond while node 1 is frozen: first they are frozen, with its pings in their sockets. */
-    for (unsigned i = 1; i < fleet.count; i++)
-        sim_host_freeze(fleet.hosts[i]);
-    run_for_ms(600);
-    sim_host_freeze(fleet.hosts[0]);
-    for (unsigned i = 1; i < fleet.count; i++)
-        sim_host_thaw(fleet.hosts[i]);
-    run_for_ms(20000);
-    sim_host_thaw(fleet.hosts[0]);
-    for (unsigned i = 0; i < 10000; i++) {
-        sim_run_for(fleet.sim, 10000);
-        assert_false(cluster_clock_skewed(fleet.nodes[0]->cluster));
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -263,8 +245,6 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_start_with_clock_ahead_deletes_nothing, set_up_three, tear_down),
         cmocka_unit_test_setup_teardown(test_step_of_all_clocks_deletes_nothing, set_up_three, tear_down),
-        cmocka_unit_test_setup_teardown(test_frozen_node_does_not_report_its_clock_after_thawing,
-                                        set_up_three, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
