@@ -57,7 +57,7 @@ static bool is_created(const struct admin_item *item)
 static const char *asked_value(struct kafka_request *r, const struct kafka_create_topics_request_topic *asked,
                                const struct topic_config_key *key, bool *is_own)
 {
-    for (int32_t i = 0; i < asked->configs.count; i++)
+    for (int32_t i = asked->configs.count - 1; i >= 0; i--) /* the last value of a repeated setting applies */
         if (kafka_string_is(asked->configs.items[i].name, key->name)) {
             *is_own = true;
             return kafka_request_text(r, asked->configs.items[i].value);

@@ -21,7 +21,7 @@ static struct kafka_bytes copy_bytes(struct kafka_request *r, struct classic_byt
 static bool describe_classic(struct kafka_request *r, const struct classic_view *view,
                              struct kafka_describe_groups_response_group *g)
 {
-    /* During a rebalance the protocol and the assignments are those of a generation that has ended. */
+    /* During a rebalance the protocol, and with it each member's metadata, is not agreed yet. */
     bool is_stable = view->state == CLASSIC_STABLE;
     g->group_state = kafka_string_of(classic_state_name(view->state));
     g->protocol_type = copy(r, view->protocol_type);
@@ -37,9 +37,8 @@ static bool describe_classic(struct kafka_request *r, const struct classic_view 
         m->group_instance_id = from->instance_id != NULL ? copy(r, from->instance_id) : kafka_string_null();
         m->client_id = copy(r, from->client_id);
         m->client_host = copy(r, from->client_host);
-        if (!is_stable)
-            continue;
-        m->member_metadata = copy_bytes(r, from->subscription);
+        if (is_stable)
+            m->member_metadata = copy_bytes(r, from->subscription);
         m->member_assignment = copy_bytes(r, from->assignment);
     }
     return true;

@@ -119,12 +119,14 @@ static bool fill_topic(const struct listing *l, size_t from, size_t to,
 static bool fill(struct listing *l, struct kafka_describe_log_dirs_response_result *result)
 {
     const struct server *s = l->request->server;
-    uint64_t free_bytes;
+    struct env_disk_usage disk;
     if (!collect(l))
         return false;
     result->log_dir = kafka_string_of(s->config->data_dir);
-    if (env_free_space(s->env, s->config->data_dir, &free_bytes) == 0)
-        result->usable_bytes = (int64_t)free_bytes;
+    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0) {
+        result->total_bytes = (int64_t)disk.size_bytes;
+        result->usable_bytes = (int64_t)disk.free_bytes;
+    }
     result->topics.items = KAFKA_NEW(&l->request->arena, describe_log_dirs_response_topic, count_topics(l));
     bool fits = result->topics.items != NULL;
     for (size_t from = 0, to; from < l->count && fits; from = to) {

@@ -60,8 +60,8 @@ static void begin_partition(struct election *e, struct kafka_string topic,
     const struct server *s = e->request->server;
     const struct kafka_elect_leaders_request *m = e->request->message;
     const struct partition_meta *meta = find(s, topic, p->partition_id);
-    if (m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN)
-        set(p, KAFKA_ERR_INVALID_REQUEST, "unknown election type");
+    if (e->response.error_code != KAFKA_ERR_NONE)
+        set(p, e->response.error_code, "unknown election type");
     else if (meta == NULL)
         set(p, kafka_unknown_topic(s), "there is no such partition");
     else if (m->election_type == ELECT_UNCLEAN)
@@ -171,6 +171,8 @@ static bool add_topics(struct election *e, const struct kafka_elect_leaders_requ
     size_t count = e->all ? metadata_topic_count(tables) : (size_t)m->topic_partitions.count;
     struct all_topics all = {e, true};
     e->response = kafka_elect_leaders_response_default;
+    if (m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN)
+        e->response.error_code = KAFKA_ERR_INVALID_REQUEST;
     e->response.replica_election_results.items =
         KAFKA_NEW(&e->request->arena, elect_leaders_response_topic, count);
     if (e->response.replica_election_results.items == NULL)

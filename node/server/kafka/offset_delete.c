@@ -58,8 +58,10 @@ static void answer(struct delete_call *call, int16_t error)
 {
     struct kafka_offset_delete_response response = kafka_offset_delete_response_default;
     response.error_code = error;
-    response.topics.items = call->results.topics;
-    response.topics.count = call->results.count;
+    if (error == KAFKA_ERR_NONE) {
+        response.topics.items = call->results.topics;
+        response.topics.count = call->results.count;
+    }
     kafka_respond(call->request, &response);
 }
 
