@@ -210,6 +210,12 @@ if(TARGET flotilla AND TARGET flotillad)
   set_tests_properties(compat/fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endif()
 
+# The same requests to Flotilla and to a real Kafka, which Maven fetches on the first run.
+if(TARGET flotillad)
+  add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
+  set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+endif()
+
 # What compilers do not check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)

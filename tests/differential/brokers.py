@@ -1,0 +1,97 @@
+"""Starts one Kafka node and one Flotilla node with equivalent settings, on free loopback ports."""
+import contextlib
+import re
+import socket
+import subprocess
+import time
+
+HOST = "127.0.0.1"
+START_TIMEOUT_S = 180
+
+KAFKA_SETTINGS = {
+    "process.roles": "broker,controller",
+    "node.id": 1,
+    "controller.listener.names": "CONTROLLER",
+    "offsets.topic.num.partitions": 1,
+    "offsets.topic.replication.factor": 1,
+    "transaction.state.log.num.partitions": 1,
+    "transaction.state.log.replication.factor": 1,
+    "transaction.state.log.min.isr": 1,
+    "group.initial.rebalance.delay.ms": 0,
+    # Retention must not delete records with old timestamps while a scenario reads them.
+    "log.initial.task.delay.ms": 24 * 3600 * 1000,
+    # The remaining settings only save time and memory.
+    "group.coordinator.append.linger.ms": 0,
+    "controller.quorum.append.linger.ms": 0,
+    "log.cleaner.dedupe.buffer.size": 2 << 20,
+}
+JVM_OPTIONS = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+FLOTILLA_SETTINGS = {
+    "default-partitions": 1,
+    "default-replicas": 1,
+    "offsets-partitions": 1,
+    "group-initial-delay": "0ms",
+    "retention-check": "24h",
+}
+
+
+class StartFailed(Exception):
+    pass
+
+
+def _free_ports(count):
+    with contextlib.ExitStack() as stack:
+        listeners = [stack.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
+        return [listener.getsockname()[1] for listener in listeners]
+
+
+def _wait_until_listening(process, port, log):
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while process.poll() is None and time.monotonic() < deadline:
+        with socket.socket() as probe:
+            if probe.connect_ex((HOST, port)) == 0:
+                return
+        time.sleep(0.1)
+    raise StartFailed(f"{process.args[0]} did not start:\n{log.read_text()[-2000:]}")
+
+
+@contextlib.contextmanager
+def _running(command, port, log):
+    with log.open("a") as output:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    try:
+        _wait_until_listening(process, port, log)
+        yield HOST, port
+    finally:
+        process.kill()  # The data is disposable.
+        process.wait()
+
+
+def kafka_version(jars):
+    return re.fullmatch(r"kafka-clients-(.*)\.jar", next(jars.glob("kafka-clients-*.jar")).name).group(1)
+
+
+def kafka(jars, directory):
+    """Returns a context manager that runs Kafka and yields its (host, port)."""
+    port, controller_port = _free_ports(2)
+    settings = KAFKA_SETTINGS | {
+        "listeners": f"PLAINTEXT://{HOST}:{port},CONTROLLER://{HOST}:{controller_port}",
+        "controller.quorum.voters": f"1@{HOST}:{controller_port}",
+        "log.dirs": directory / "kafka",
+    }
+    properties = directory / "kafka.properties"
+    properties.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+    java = ["java", *JVM_OPTIONS, "-cp", f"{jars}/*"]
+    formatted = subprocess.run([*java, "kafka.tools.StorageTool", "format", "--config", properties,
+                                "--cluster-id", "differential-test-0000"], capture_output=True, text=True)
+    if formatted.returncode != 0:
+        raise StartFailed(f"cannot format Kafka's data directory:\n{formatted.stdout}{formatted.stderr}")
+    return _running([*java, "kafka.Kafka", properties], port, directory / "kafka.log")
+
+
+def flotilla(program, directory):
+    """Returns a context manager that runs flotillad and yields the (host, port) of its Kafka listener."""
+    ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port"), _free_ports(4)))
+    settings = FLOTILLA_SETTINGS | ports | {"listen-host": HOST, "data-dir": directory / "flotilla"}
+    command = [program, *(f"--{name}={value}" for name, value in settings.items())]
+    return _running(command, ports["kafka-port"], directory / "flotilla.log")
