@@ -235,7 +235,7 @@ void env_stream_close(struct env_stream *stream, void (*cb)(void *data), void *d
 struct env *env_uv_create(uint64_t seed);
 /* Runs until env_stop, or until nothing is left to wait for. */
 void env_run(struct env *env);
-/* One turn; blocks for events only when `wait`. For tests. */
+/* One turn; blocks for events only when `wait`. For tests, and for work outside of env_run. */
 void env_run_once(struct env *env, bool wait);
 void env_stop(struct env *env);
 /* Calls `cb` on the loop when the process gets the signal. */

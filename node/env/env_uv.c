@@ -163,7 +163,8 @@ static void turn(struct env_uv *e, bool wait)
 {
     e->turning = true;
     bool was_brief = run_put_off(e);
-    wait = wait && !was_brief && timers_prepare(e) && !env_has_deferred(&e->base) &&
+    /* The deferred tasks may have closed the last thing that could end a wait. */
+    wait = wait && !was_brief && alive(e) && timers_prepare(e) && !env_has_deferred(&e->base) &&
            !work_pool_brief_waits(e->pool);
     e->now_ns = 0;
     uv_ref((uv_handle_t *)&e->timer_poll); /* uv_run does not even look at a loop without references */
@@ -186,8 +187,7 @@ static void run(struct env *env)
 
 static void run_once(struct env *env, bool wait)
 {
-    struct env_uv *e = env_uv_of(env);
-    turn(e, wait && alive(e));
+    turn(env_uv_of(env), wait);
 }
 
 static void stop(struct env *env)

@@ -414,6 +414,20 @@ static void test_partition_directory_missing_on_two_nodes_waits(void **state)
     assert_records("kept", topic_id, 0, "kept");
 }
 
+/* On the real event loop, where nothing else is running that would end a wait. */
+static void test_commands_on_an_idle_loop_return(void **state)
+{
+    struct fleet *f = *state;
+    char message[1024];
+    fleet_stop_node(f, 0, true);
+    struct env *env = env_uv_create(0);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, message, sizeof message),
+                     ERR_EXISTS);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
+                     0);
+    env_destroy(env);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
@@ -431,6 +445,8 @@ int main(void)
         TEST(test_rollback_that_reuses_terms_stops_the_replica),
         TEST(test_rolled_back_metadata_erases_no_single_replica),
         TEST(test_partition_directory_missing_on_two_nodes_waits),
+        cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, fleet_set_up_one,
+                                        fleet_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
