@@ -55,6 +55,8 @@ struct partition {
     int64_t retention_logged_offset; /* the deletion of records below it has been logged */
     int64_t found_offset; /* the log's end when it was opened: below is what an earlier life has stored */
     int64_t high_watermark;
+    int64_t leader_start_offset; /* the high watermark when this replica last became the ready leader */
+    uint64_t leader_start_term;
     int64_t announced_high_watermark; /* what waiters and watchers have seen */
     uint64_t applied_bytes;           /* of all batches since the replica was opened */
     uint64_t refused_answer; /* the last for want of room or of a leader, by its place among the answers */

@@ -100,8 +100,10 @@ static void on_role_changed(void *data, enum group_role role, uint64_t term, boo
 {
     struct partition *p = data;
     (void)role;
-    (void)term;
-    (void)ready;
+    if (ready && term != p->leader_start_term) {
+        p->leader_start_term = term;
+        p->leader_start_offset = p->high_watermark;
+    }
     wake_later(p);
 }
 

@@ -89,7 +89,8 @@ enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
  * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
  * were rejected with a retriable error. */
 struct unacked_sequences {
-    bool any; /* false: there are none */
+    bool first_attempt; /* the new batch is not a retry of one of them; false if the frontend cannot tell */
+    bool any;           /* false: there are none */
     int32_t first;
     int32_t last;
 };
@@ -120,9 +121,9 @@ struct produce_req {
  * The batches of one partition are proposed or rejected in the order of the calls.
  *
  * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
- * `earlier` explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a producer may fail
- * with ERR_TOO_MANY_PRODUCERS (retriable). A repeat of a committed batch whose offset is no longer known
- * fails with ERR_DUPLICATE_SEQUENCE. */
+ * `earlier` or a change of leader explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a
+ * producer may fail with ERR_TOO_MANY_PRODUCERS (retriable). A repeat of a committed batch whose offset is no
+ * longer known fails with ERR_DUPLICATE_SEQUENCE. */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 

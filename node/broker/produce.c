@@ -278,6 +278,18 @@ static bool overtakes_earlier(const struct unacked_sequences *earlier, int32_t s
            !sequence_is_before(earlier->last, found->expected_sequence);
 }
 
+/* Returns true if the batch may have overtaken one that the previous leader rejected: it leaves a gap, its
+ * producer has stored nothing under this leader, and it is not a retry. A client retries in order, so a gap
+ * that is still there at the retry is real. */
+static bool overtakes_at_failover(const struct partition *p, const struct unacked_sequences *earlier,
+                                  int32_t sequence, int verdict, const struct producer_check *found)
+{
+    if (!earlier->first_attempt)
+        return false;
+    return verdict == ERR_OUT_OF_ORDER_SEQUENCE && sequence_is_before(found->expected_sequence, sequence) &&
+           p->leader_start_offset > 0 && found->last_offset < p->leader_start_offset;
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
@@ -285,7 +297,8 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return propose(p, req, batch, header);
     struct producer_check found;
     int verdict = producer_table_check(p->producers, header, &found);
-    if (overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) &&
+    if ((overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) ||
+         overtakes_at_failover(p, &req->earlier, header->base_sequence, verdict, &found)) &&
         !env_sabotaged(p->broker->env, SABOTAGE_REJECTION_FORGOTTEN))
         verdict = ERR_EARLIER_BATCH_MISSING;
     switch (verdict) {

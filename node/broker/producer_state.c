@@ -40,6 +40,11 @@ static int32_t last_sequence_of(const struct batch_header *header)
     return (int32_t)(last & INT32_MAX);
 }
 
+static int64_t last_offset_of(const struct producer *producer)
+{
+    return producer->batches[producer->count - 1].base_offset;
+}
+
 struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count)
 {
     struct producer_table *t = memory_zalloc(sizeof *t);
@@ -159,7 +164,7 @@ static bool may_have_unknown_batches(const struct producer_table *t, int64_t id)
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found)
 {
-    memset(found, 0, sizeof *found);
+    *found = (struct producer_check){.last_offset = -1};
     if (header->producer_epoch < 0 || header->base_sequence < 0)
         return ERR_INVALID_ARGUMENT;
     struct producer *producer = producer_find(t, header->producer_id);
@@ -168,6 +173,8 @@ int producer_table_check(struct producer_table *t, const struct batch_header *he
                    ? PRODUCER_FIRST
                    : ERR_OUT_OF_ORDER_SEQUENCE;
 
+    if (producer->count > 0)
+        found->last_offset = last_offset_of(producer);
     int32_t last_sequence;
     producer_position(producer, &found->epoch, &last_sequence);
     if (header->producer_epoch < found->epoch)
@@ -247,11 +254,6 @@ void producer_table_apply(struct producer_table *t, const struct batch_header *h
 }
 
 /* ---- expiry ---- */
-
-static int64_t last_offset_of(const struct producer *producer)
-{
-    return producer->batches[producer->count - 1].base_offset;
-}
 
 int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns)
 {

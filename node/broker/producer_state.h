@@ -67,6 +67,7 @@ struct producer_check {
     /* After an error: the expected values. */
     int16_t epoch;
     int32_t expected_sequence;
+    int64_t last_offset; /* base offset of the producer's last committed batch; -1: none */
 };
 
 /* Judges a batch with producer_id >= 0 that a client sent to the leader. Returns a verdict,

@@ -98,9 +98,11 @@ static bool first_is_abandoned(const struct unacked_entry *e, int32_t sequence, 
 static struct unacked_sequences add_sequence(struct unacked_entry *e, int32_t sequence, uint64_t now_ns)
 {
     struct unacked_sequences *s = &e->sequences;
+    bool first_attempt = !s->any || sequence_is_before(s->last, sequence);
     if (s->any && first_is_abandoned(e, sequence, now_ns))
         s->any = false;
     struct unacked_sequences earlier = *s;
+    earlier.first_attempt = first_attempt;
     if (!s->any || !sequence_is_before(s->first, sequence)) {
         s->first = sequence;
         e->first_ns = now_ns;

@@ -156,9 +156,10 @@ static void test_gap_after_a_new_epoch_is_out_of_order(void **state)
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned leader = reject_then_lead(&p);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
     p.epoch++;
-    assert_rejected(leader, &p, 2, OUT_OF_ORDER);
     assert_stored(leader, &p, 0, 1);
+    assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
 static void test_gap_after_a_permanent_rejection_is_out_of_order(void **state)
@@ -167,9 +168,11 @@ static void test_gap_after_a_permanent_rejection_is_out_of_order(void **state)
     start(NODES, NULL);
     struct producer p = new_producer("t"), large = p;
     unsigned leader = reject_then_lead(&p);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_stored(leader, &p, 1, 1);
     large.value_size = 2 << 20;
-    assert_rejected(leader, &large, 1, KAFKA_ERR_MESSAGE_TOO_LARGE);
-    assert_rejected(leader, &p, 2, OUT_OF_ORDER);
+    assert_rejected(leader, &large, 2, KAFKA_ERR_MESSAGE_TOO_LARGE);
+    assert_rejected(leader, &p, 3, OUT_OF_ORDER);
 }
 
 static void test_gap_that_is_never_retried_becomes_out_of_order(void **state)
@@ -196,6 +199,25 @@ static void test_rejected_batch_stored_by_another_leader_lets_the_next_pass(void
     unsigned leader = leader_seen_by(follower);
     assert_stored(leader, &p, 1, 1);
     assert_rejected(leader, &p, 3, OUT_OF_ORDER);
+}
+
+static void test_batch_that_overtakes_at_a_failover_is_retriable_once(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t"), gap = new_producer("t");
+    unsigned old = leader_seen_by(0);
+    assert_stored(old, &p, 0, 0);
+    assert_stored(old, &gap, 0, 1);
+    stop_node(old);
+    unsigned leader = leader_seen_by((old + 1) % NODES);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_rejected(leader, &p, 3, RETRY_LATER);
+    for (int32_t sequence = 1; sequence <= 3; sequence++)
+        assert_stored(leader, &p, sequence, sequence + 1);
+    assert_rejected(leader, &p, 5, OUT_OF_ORDER);
+    assert_rejected(leader, &gap, 2, RETRY_LATER);
+    assert_rejected(leader, &gap, 2, OUT_OF_ORDER);
 }
 
 /* ---- the first batch ---- */
@@ -364,6 +386,7 @@ int main(void)
         cmocka_unit_test_teardown(test_gap_after_a_permanent_rejection_is_out_of_order, stop),
         cmocka_unit_test_teardown(test_gap_that_is_never_retried_becomes_out_of_order, stop),
         cmocka_unit_test_teardown(test_rejected_batch_stored_by_another_leader_lets_the_next_pass, stop),
+        cmocka_unit_test_teardown(test_batch_that_overtakes_at_a_failover_is_retriable_once, stop),
         cmocka_unit_test_teardown(test_first_batch_cannot_be_overtaken, stop),
         cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
         cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
