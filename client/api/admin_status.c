@@ -203,7 +203,10 @@ __attribute__((format(printf, 5, 6))) static void derive(struct survey *s, uint3
 static void check_silent_node(struct survey *s, const struct flotilla_node_info *node)
 {
     bool is_ipv6 = strchr(node->host, ':') != NULL;
-    if (node->alive)
+    if (node->alive && node->port == 0)
+        derive(s, node->id, "no_response", "Ask that node itself: pass its address with --bootstrap.",
+               "up, but its client address is not registered yet, so its state is unknown");
+    else if (node->alive)
         derive(s, node->id, "no_response",
                "If this lasts, open the port to clients, or set the node's advertise-host.",
                "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "",

@@ -86,10 +86,10 @@ static bool check_contradictions(const struct cluster *c, struct problem_list *l
 {
     unsigned contradicted = readiness_contradicted(c);
     if (cluster_replica_is_contradicted(c, METADATA_GROUP_ID)) {
-        problem_add(list, PROBLEM_REPLICA_STOPPED,
+        problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
                     "the metadata replica is stopped: a leader contradicts its committed entries");
     } else if (contradicted > 0) {
-        problem_add(list, PROBLEM_REPLICA_STOPPED,
+        problem_add(list, PROBLEM_REPLICA_CONTRADICTED,
                     "%u replicas are stopped: a leader contradicts their committed records", contradicted);
     }
     return contradicted > 0;
@@ -160,7 +160,7 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     }
     unsigned closed = reconciler_over_limit(c);
     if (closed > 0) {
-        problem_add(list, PROBLEM_REPLICA_STOPPED,
+        problem_add(list, PROBLEM_TOO_MANY_REPLICAS,
                     "%u of %u replicas stay closed: the limit of open files is too low", closed, tally.total);
     } else if (tally.not_running > 0) {
         problem_add(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running, tally.total);
@@ -226,7 +226,8 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
         reached += cluster_node_alive(c, c->peers[i].id) ? 1 : 0;
     }
     if (readiness_awaits_bootstrap(c, peers, sizeof peers)) {
-        problem_add(list, PROBLEM_NO_CONTROLLER, "this node is empty and waits for its peers: %s", peers);
+        problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
+                    peers);
     } else if (2 * reached <= c->peer_count) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is not in reach");
     } else if (!group_joined(c->group0.group) && group_catching_up(c->group0.group)) {
