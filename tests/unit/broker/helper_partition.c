@@ -134,7 +134,7 @@ static void on_produced(struct produce_req *req, int status)
 void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec, int acks)
 {
     p->answers = 0;
-    p->req.data = f;
+    p->req = (struct produce_req){.data = f};
     struct slice batch = make_batch(spec);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);
