@@ -130,5 +130,7 @@ void nemesis_heal(struct nemesis *n);
 bool nemesis_all_work(const struct nemesis *n);
 /* All that is wrong with links, disks, clocks and frozen processes ends; what is down stays down. */
 void nemesis_mend(struct nemesis *n);
+/* Returns true if no running node has a replica that is corrupt or wiped and not repaired yet. */
+bool nemesis_all_whole(struct sim_cluster *cluster);
 
 #endif

@@ -78,11 +78,11 @@ static void look_for_recent_repair(void *data, struct sim_node *node, struct gro
 /* As the journals on the disks say, also of replicas that are not open yet.
  * A replica counts as damaged while it starts over, because retention has overtaken it, too: with a second
  * one harmed only the third has everything, and an ambush leaves that behind. */
-static bool all_whole(const struct nemesis *n)
+bool nemesis_all_whole(struct sim_cluster *cluster)
 {
     bool damaged = false;
-    for (unsigned i = 0; i < n->cluster->count && !damaged; i++) {
-        struct sim_node *node = &n->cluster->nodes[i];
+    for (unsigned i = 0; i < cluster->count && !damaged; i++) {
+        struct sim_node *node = &cluster->nodes[i];
         if (!cluster_node_works(node))
             continue;
         struct damage_search search = {.journal = node->node->journal};
@@ -95,7 +95,7 @@ static bool all_whole(const struct nemesis *n)
 
 static bool begin_ambush(struct nemesis *n, struct sim_node *victim, enum ambush_kind kind)
 {
-    if (n->swapped[0] != NULL || n->rolling > 0 || !nemesis_all_work(n) || !all_whole(n))
+    if (n->swapped[0] != NULL || n->rolling > 0 || !nemesis_all_work(n) || !nemesis_all_whole(n->cluster))
         return false;
     nemesis_mend(n);
     n->faulty_disk = victim;
@@ -209,7 +209,7 @@ void nemesis_step_ambush(struct nemesis *n)
     } else if (a->wiped) {
         spring_ambush(n);
         a->due_ns = now_ns + WHOLE_AGAIN_MS * (uint64_t)MS;
-    } else if (!cluster_node_works(a->node) || !all_whole(n)) {
+    } else if (!cluster_node_works(a->node) || !nemesis_all_whole(n->cluster)) {
         nemesis_mend(n);
         *a = (struct ambush){0};
     } else if ((a->kind != AMBUSH_WIPES && lagging_lead(n)) ||
@@ -238,11 +238,12 @@ void nemesis_wipe(struct nemesis *n, struct sim_node *v)
 void nemesis_damage_old_bytes(struct nemesis *n)
 {
     bool ends = n->old.damage == SIM_CUT_FILE;
-    if (n->pair_harmed && (!nemesis_all_work(n) || !all_whole(n)))
+    if (n->pair_harmed && (!nemesis_all_work(n) || !nemesis_all_whole(n->cluster)))
         return;
     n->pair_harmed = false;
     if (n->old.in_pair && sim_now_ns(n->sim) < n->old.since_ns + PAIR_PATIENCE_MS * (uint64_t)MS) {
-        n->pair_harmed = n->swapped[0] == NULL && all_whole(n) && nemesis_harm_pair(n->cluster, n->old.node);
+        n->pair_harmed = n->swapped[0] == NULL && nemesis_all_whole(n->cluster) &&
+                         nemesis_harm_pair(n->cluster, n->old.node);
         if (n->pair_harmed)
             n->old.node = NULL;
         return;

@@ -130,6 +130,7 @@ static void set_up(struct run *r, struct run_result *result)
     workload_init(&r->workload, r->sim, &r->history, options.count);
     if (r->options->clients != 0)
         r->workload.machine_count = r->options->clients;
+    r->workload.recompresses = true;
     r->workload.kafka = has_kafka_clients(r->options);
     r->workload.verbose = r->options->verbose;
     members_init(&r->members, &r->workload, member_count(r->options));
@@ -153,11 +154,36 @@ static void crash_bootstrap(struct run *r)
     }
 }
 
+static void check_joined(void *data, struct sim_node *n, struct group *g, struct partition *p)
+{
+    (void)n;
+    if (p == NULL)
+        *(unsigned *)data += group_joined(g);
+}
+
+/* A node that has missed the bootstrap is as empty as a wiped one until it is repaired. The nemesis could
+ * destroy a second disk, which is a lost majority. */
+static void await_all_joined(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);) {
+        unsigned joined = 0;
+        for (unsigned i = 0; i < r->cluster.count; i++)
+            if (cluster_node_works(&r->cluster.nodes[i]))
+                cluster_each_group(&r->cluster.nodes[i], check_joined, &joined);
+        if (joined == r->cluster.count && nemesis_all_whole(&r->cluster))
+            return;
+    }
+    history_fail(&r->history, "no progress: not all nodes have joined the cluster after %d s",
+                 START_MS / 1000);
+}
+
 static void start(struct run *r)
 {
     crash_bootstrap(r);
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the first topics are not there after %d s", START_MS / 1000);
+    else
+        await_all_joined(r);
 }
 
 /* The worst moment for a voter to lose power: somebody leads by its vote, and it may not be on its disk. A

@@ -63,7 +63,8 @@ static void make_topic(struct workload *w)
     bool small = w->topics_made == HISTORY_RETAINED || sim_random(w->sim, 2) == 0;
     segment.value = (char *)(uintptr_t)(small ? "65536" : "1048576");
     compression.name = (char *)(uintptr_t) "compression.type";
-    compression.value = (char *)(uintptr_t)(sim_random(w->sim, 4) == 0 ? "snappy" : "producer");
+    compression.value =
+        (char *)(uintptr_t)(w->recompresses && sim_random(w->sim, 4) == 0 ? "snappy" : "producer");
     snprintf(retention_bytes, sizeof(retention_bytes), "%d", HISTORY_RETENTION_BYTES);
     retention.name = (char *)(uintptr_t) "retention.bytes";
     retention.value = retention_bytes;

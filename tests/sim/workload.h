@@ -30,6 +30,7 @@ struct workload {
     unsigned replicas;
     /* A topic of two replicas that nobody has led yet does not outlive an emptied disk: decision 15. */
     bool no_pairs;
+    bool recompresses;  /* some topics get a compression.type */
     bool kafka;         /* the machines also run Kafka clients */
     bool verbose;       /* those trace what they do */
     size_t value_bytes; /* of most records, at most */
