@@ -519,14 +519,23 @@ static void check_orphans(struct cluster *c)
 /* ---- a replaced disk ---- */
 
 /* A partition of which this node has nothing was there before it came: it must not vote in it before a leader
- * has brought it up to date, nor lead. */
+ * has brought it up to date, nor lead. A single replica has no leader to wait for (decision 15). */
 static void distrust(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->group_id, &state);
-    if (partition->replica_count > 1 && state.term == 0 && !state.damaged) {
-        journal_put_emptied(c->options.journal, partition->group_id);
+    if (state.term != 0 || state.damaged) {
+        return;
     }
+    if (partition->replica_count > 1) {
+        journal_put_emptied(c->options.journal, partition->group_id);
+        return;
+    }
+    char name[REPLICA_NAME_SIZE];
+    LOG(c->logger, LOG_ERROR,
+        "the only replica of this partition was on the lost disk: its records are lost, and it restarts "
+        "empty",
+        "group=%s", replica_name(c, partition->group_id, name));
 }
 
 static void distrust_topic(void *data, const struct topic_meta *topic)

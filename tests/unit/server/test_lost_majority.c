@@ -414,6 +414,36 @@ static void test_partition_directory_missing_on_two_nodes_waits(void **state)
     assert_records("kept", topic_id, 0, "kept");
 }
 
+static bool has_logged(unsigned node, const char *text)
+{
+    char line[2048];
+    bool found = false;
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    logger_dump_recent(node_logger(fleet.nodes[node]), fileno(file));
+    rewind(file);
+    while (!found && fgets(line, sizeof line, file) != NULL)
+        found = strstr(line, text) != NULL;
+    fclose(file);
+    return found;
+}
+
+static void test_single_replica_on_a_wiped_disk_logs_the_loss(void **state)
+{
+    const char *loss = "the only replica of this partition was on the lost disk";
+    uint8_t single[16];
+    (void)state;
+    create(0, "single", NODES, 1, single);
+    restart(0);
+    await_all_ready();
+    assert_false(has_logged(0, loss));
+    fleet_kill_node(&fleet, 0);
+    wipe(0);
+    start(0);
+    await_all_ready();
+    assert_true(has_logged(0, loss));
+}
+
 /* On the real event loop, where nothing else is running that would end a wait. */
 static void test_commands_on_an_idle_loop_return(void **state)
 {
@@ -445,6 +475,7 @@ int main(void)
         TEST(test_rollback_that_reuses_terms_stops_the_replica),
         TEST(test_rolled_back_metadata_erases_no_single_replica),
         TEST(test_partition_directory_missing_on_two_nodes_waits),
+        TEST(test_single_replica_on_a_wiped_disk_logs_the_loss),
         cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, fleet_set_up_one,
                                         fleet_tear_down),
     };
