@@ -266,6 +266,12 @@ fi
 expect 0 '0 damaged places' flotilla log verify "$data"
 expect 0 'barrier' flotilla log dump "$data"
 expect 0 '"kind":"summary"' flotilla log dump --json --records "$data"
+# The repair commands exit by themselves; `timeout` would give 124.
+cp -a "$data" "$directory/copy"
+repair() { node --node-id=1 --data-dir="$directory/copy" --cluster-id="$id" "$@"; }
+expect 0 'is stopped by a contradiction' repair --discard-stopped-replicas
+expect 0 'may now lead' repair --force-recover
+expect '[12]' 'already belongs to a cluster' repair --force-bootstrap
 flotilla local start --dir "$directory/c" >/dev/null
 expect 1 'in use' env P1="$(echo "$FLOTILLA_BOOTSTRAP" | sed 's/,.*//; s/.*://')" bash -c "
   timeout 20 flotillad --listen-host=127.0.0.1 --client-port=\$P1 --peer-port=0 --http-port=0 --kafka-port=0 --node-id=1 --data-dir='$directory/y'"
