@@ -1,5 +1,6 @@
 #include "node/server/http/http.h"
 #include "node/base/memory.h"
+#include "node/base/queue.h"
 #include <errno.h>
 #include <microhttpd.h>
 #include <netdb.h>
@@ -7,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 enum {
@@ -23,11 +25,20 @@ struct http {
     uint16_t port;
     void (*stopped)(void *data);
     void *stopped_data;
+    struct queue clients; /* longest in its current state first; belongs to libmicrohttpd's thread */
 
     pthread_mutex_t lock; /* guards what follows */
     unsigned posted;      /* requests that the loop has not answered yet */
     bool stopping;
     size_t held_bytes; /* by answers */
+};
+
+/* One connection. */
+struct http_client {
+    struct queue node; /* in `clients`, until it is evicted */
+    int fd;
+    bool busy; /* its request is complete and its response is not */
+    bool evicted;
 };
 
 /* Belongs to libmicrohttpd's thread, except between env_post and MHD_resume_connection: then to the loop. */
@@ -106,6 +117,56 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 
 /* ---- on libmicrohttpd's thread ---- */
 
+/* Keeps one connection free, so that idle or slow clients cannot block a health check. Evicts the oldest idle
+ * connection, or the oldest busy one if at least half are busy: neither kind can displace the other. */
+static void evict_if_full(struct http *h)
+{
+    struct http_client *oldest_idle = NULL, *oldest_busy = NULL;
+    unsigned idle = 0, busy = 0;
+    QUEUE_FOREACH (node, &h->clients) {
+        struct http_client *client = QUEUE_ENTRY(node, struct http_client, node);
+        if (client->busy && busy++ == 0)
+            oldest_busy = client;
+        if (!client->busy && idle++ == 0)
+            oldest_idle = client;
+    }
+    struct http_client *victim = idle > busy ? oldest_idle : oldest_busy;
+    if (victim == NULL || idle + busy < h->options.connections_max)
+        return;
+    victim->evicted = true;
+    queue_remove(&victim->node);
+    (void)shutdown(victim->fd, SHUT_RDWR); /* libmicrohttpd sees the hangup and closes the descriptor */
+}
+
+static void on_connection(void *data, struct MHD_Connection *connection, void **context,
+                          enum MHD_ConnectionNotificationCode code)
+{
+    struct http *h = data;
+    struct http_client *client = *context;
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        *context = client = memory_zalloc(sizeof(*client));
+        client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        queue_push(&h->clients, &client->node);
+        evict_if_full(h);
+    } else if (client != NULL) {
+        if (!client->evicted)
+            queue_remove(&client->node);
+        free(client);
+        *context = NULL;
+    }
+}
+
+static void set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
+{
+    struct http_client *client =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    if (client == NULL || client->evicted)
+        return;
+    client->busy = busy;
+    queue_remove(&client->node);
+    queue_push(&h->clients, &client->node);
+}
+
 /* Hands the body over. */
 static enum MHD_Result queue_answer(struct MHD_Connection *connection, struct http_answer *answer)
 {
@@ -174,6 +235,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return queue_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are served here\n");
     if (!begin_post(h))
         return queue_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
+    set_busy(h, connection, true);
     MHD_suspend_connection(connection);
     env_post(h->options.env, &call->post, on_post);
     return MHD_YES;
@@ -183,11 +245,10 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
                          enum MHD_RequestTerminationCode code)
 {
     struct http_call *call = *state;
-    (void)data;
-    (void)connection;
     (void)code;
     if (call == NULL)
         return;
+    set_busy(data, connection, false);
     (void)hold(call, 0);
     bytes_close(&call->answer.body);
     free(call);
@@ -199,16 +260,13 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
 static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *address)
 {
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME;
-    /* Idle connections from one host must not block the health checks of another. */
-    unsigned per_address = h->options.connections_max / 2;
     if (address->sa_family == AF_INET6)
         flags |= MHD_USE_DUAL_STACK;
-    return MHD_start_daemon(flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
-                            MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max,
-                            MHD_OPTION_PER_IP_CONNECTION_LIMIT, per_address, MHD_OPTION_CONNECTION_TIMEOUT,
-                            (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-                            (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h,
-                            MHD_OPTION_END);
+    return MHD_start_daemon(
+        flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
+        MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
+        h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+        (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_END);
 }
 
 static int resolve(const struct http_options *options, struct addrinfo **addresses)
@@ -227,6 +285,7 @@ int http_start(const struct http_options *options, struct http **http)
         return rv;
     struct http *h = memory_zalloc(sizeof(*h));
     h->options = *options;
+    queue_init(&h->clients);
     pthread_mutex_init(&h->lock, NULL);
     errno = 0;
     h->daemon = start_daemon(h, addresses->ai_addr);

@@ -26,7 +26,7 @@ struct http_options {
     /* On the loop. False: there is more to say, call again, in a later turn if this one has been long. */
     bool (*answer)(void *data, const char *path, struct http_answer *answer);
     void *data;
-    unsigned connections_max; /* at least 2; one address may have half of them */
+    unsigned connections_max; /* at least 2; taking the last one closes an older connection */
 };
 
 /* ERR_ADDRESS_IN_USE, ERR_PERMISSION, ERR_UNREACHABLE (no such address here), ... */

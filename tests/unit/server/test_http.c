@@ -1,6 +1,7 @@
 /* The HTTP port by itself: answers come from the loop, errors are plain text, and it stops with requests
  * under way. */
 #include "node/server/http/endpoints.h"
+#include <errno.h>
 #include <netinet/in.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -39,13 +40,18 @@ static bool answer(void *data, const char *path, struct http_answer *out)
     return true;
 }
 
-static void start(struct fixture *f)
+static void start_with_limit(struct fixture *f, unsigned connections_max)
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
-    const struct http_options options = {f->env, "127.0.0.1", 0, answer, f, 128};
+    const struct http_options options = {f->env, "127.0.0.1", 0, answer, f, connections_max};
     assert_int_equal(http_start(&options, &f->http), 0);
     assert_int_not_equal(http_port(f->http), 0);
+}
+
+static void start(struct fixture *f)
+{
+    start_with_limit(f, 128);
 }
 
 static void on_stopped(void *data)
@@ -163,28 +169,63 @@ static struct sockaddr_in address_of(const struct fixture *f)
                                 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 }
 
-/* A host that takes all the connections it gets, and says nothing, is in nobody else's way. */
-static void test_silent_connections(void **state)
+/* Opens more connections than the limit, from the address of the health check. Each sends `text`. */
+static void assert_health_check_passes_after(const char *text, bool is_request)
 {
-    (void)state;
     enum { COUNT = 200 };
     struct fixture f;
     struct client c;
     int sockets[COUNT];
+    char byte;
     start(&f);
-    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1)};
     struct sockaddr_in to = address_of(&f);
     for (unsigned i = 0; i < COUNT; i++) {
         sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        assert_int_equal(bind(sockets[i], (struct sockaddr *)&from, sizeof(from)), 0);
-        (void)connect(sockets[i], (struct sockaddr *)&to, sizeof(to));
+        assert_int_equal(connect(sockets[i], (struct sockaddr *)&to, sizeof(to)), 0);
+        assert_int_equal(send(sockets[i], text, strlen(text), MSG_NOSIGNAL), strlen(text));
+        while (is_request && f.asked <= i)
+            env_run_once(f.env, true);
     }
-    uint64_t began_ms = env_now_ms(f.env);
-    exchange(&c, &f, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
     assert_non_null(strstr(c.got, "hello"));
-    assert_true(env_now_ms(f.env) - began_ms < 20000); /* not when the silent ones are given up */
+    /* This connection is among the first 128 and still open, so the check did not wait for their timeout. */
+    ssize_t received;
+    while ((received = recv(sockets[120], &byte, 1, MSG_DONTWAIT)) > 0)
+        continue;
+    assert_true(received < 0 && errno == EAGAIN);
     for (unsigned i = 0; i < COUNT; i++)
         close(sockets[i]);
+    stop(&f);
+}
+
+static void test_health_check_with_idle_connections_passes(void **state)
+{
+    (void)state;
+    assert_health_check_passes_after("", false);
+    assert_health_check_passes_after("GET / HTTP/1.1\r\nHo", false);
+    assert_health_check_passes_after("GET / HTTP/1.1\r\nHost: x\r\n\r\n", true);
+}
+
+static void test_health_check_with_unread_responses_passes(void **state)
+{
+    static const char request[] = "GET /large HTTP/1.1\r\n" CLOSE;
+    struct fixture f;
+    struct client c;
+    int sockets[2];
+    (void)state;
+    start_with_limit(&f, 2);
+    struct sockaddr_in to = address_of(&f);
+    for (unsigned i = 0; i < 2; i++) {
+        sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        assert_int_equal(connect(sockets[i], (struct sockaddr *)&to, sizeof(to)), 0);
+        assert_int_equal(send(sockets[i], request, strlen(request), MSG_NOSIGNAL), strlen(request));
+        while (f.asked <= i)
+            env_run_once(f.env, true);
+    }
+    exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
+    assert_non_null(strstr(c.got, "hello"));
+    close(sockets[0]);
+    close(sockets[1]);
     stop(&f);
 }
 
@@ -285,7 +326,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_answers),
         cmocka_unit_test(test_wrong_requests),
-        cmocka_unit_test(test_silent_connections),
+        cmocka_unit_test(test_health_check_with_idle_connections_passes),
+        cmocka_unit_test(test_health_check_with_unread_responses_passes),
         cmocka_unit_test(test_answer_in_steps),
         cmocka_unit_test(test_unread_answers_leave_less_room),
         cmocka_unit_test(test_metrics_without_room),
