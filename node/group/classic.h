@@ -23,6 +23,7 @@
 
 struct classic;
 struct classic_step;
+struct engine_topics;
 
 struct classic_settings {
     uint32_t initial_delay_ms; /* that an empty group waits for more members */
@@ -80,6 +81,8 @@ struct classic_effects {
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);
     /* Returns the wall-clock time in milliseconds since the epoch. */
     int64_t (*wall_ms)(void *data);
+    /* Returns the cluster's topics, valid until the next call, or NULL while they are not known. */
+    const struct engine_topics *(*topics)(void *data);
 };
 
 /* This node has just become the coordinator of what is in the table; every member has its session timeout

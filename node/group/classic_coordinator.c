@@ -139,12 +139,20 @@ static int64_t wall_ms(void *data)
     return partition_time_ms(c->state->partition);
 }
 
+static const struct engine_topics *topics(void *data)
+{
+    const struct groups_options *o = &((struct classic_coordinator *)data)->service->options;
+    uint64_t version;
+    return o->topics(o->data, &version);
+}
+
 static const struct classic_effects effects = {.replicate = replicate,
                                                .joined = joined,
                                                .synced = synced,
                                                .note = note,
                                                .new_id = new_id,
-                                               .wall_ms = wall_ms};
+                                               .wall_ms = wall_ms,
+                                               .topics = topics};
 
 /* ---- begin and end ---- */
 

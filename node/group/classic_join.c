@@ -144,7 +144,7 @@ static void replace(const struct joining *j, struct classic_member *m)
     park(j, m);
     if (!stands || strcmp(classic_group_vote(g), g->protocol) != 0) {
         free(old_leader);
-        classic_rebalance(g, "a static member is back with another subscription", j->now_ms);
+        classic_rebalance(g, "a static member restarted and the assignment is out of date", j->now_ms);
         return;
     }
     struct classic_step *step = classic_step_create(g);

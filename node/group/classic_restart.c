@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/cluster/metadata.h"
 #include "node/group/classic_internal.h"
+#include "node/group/engine.h"
 #include "node/group/subscriptions.h"
 #include "proto/kafka/consumer_protocol.h"
 #include <stdlib.h>
@@ -28,7 +29,7 @@ static bool same_topics(struct classic_bytes a, struct classic_bytes b)
     return same;
 }
 
-/* ---- a cooperative rebalance that is half done ---- */
+/* ---- partitions without an owner ---- */
 
 /* Limits the time of one comparison. Partitions beyond it count as not assigned. */
 enum { ASSIGNED_MAX = 100000 };
@@ -37,9 +38,8 @@ struct assigned {
     struct named_partition {
         struct kafka_string topic;
         uint32_t partition;
-    } * items; /* room for all that the assignment can hold, up to ASSIGNED_MAX */
+    } * items; /* sized for all that the assignments can hold, up to ASSIGNED_MAX */
     size_t count;
-    bool lacks_owned;
 };
 
 static int compare_partitions(const void *left, const void *right)
@@ -62,28 +62,55 @@ static bool add_assigned(void *data, const struct consumer_topic *topic)
     return true;
 }
 
-static bool find_owned(void *data, const struct consumer_topic *topic)
+/* Collects the partitions of all members, sorted. The caller frees `items`. */
+static struct assigned collect_assigned(const struct classic_group *g)
 {
-    struct assigned *a = data;
-    for (uint32_t i = 0; i < topic->partition_count && !a->lacks_owned; i++) {
-        const struct named_partition key = {topic->name, consumer_topic_partition(topic, i)};
-        a->lacks_owned = bsearch(&key, a->items, a->count, sizeof(key), compare_partitions) == NULL;
-    }
-    return !a->lacks_owned;
-}
-
-/* Returns true if the assignment takes away a partition that the member owned. That partition has no owner
- * until the member joins again (KIP-429), which its successor would never do. */
-static bool revokes_partitions(struct classic_bytes subscription, struct classic_bytes assignment)
-{
-    size_t capacity = assignment.size / sizeof(uint32_t) + 1;
+    size_t capacity = classic_group_size(g) / sizeof(uint32_t) + 1;
     struct assigned a = {0};
     a.items = memory_alloc((capacity < ASSIGNED_MAX ? capacity : ASSIGNED_MAX) * sizeof(a.items[0]));
-    (void)consumer_assignment_read(assignment.data, assignment.size, add_assigned, &a);
+    QUEUE_FOREACH (node, &g->members) {
+        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+        (void)consumer_assignment_read(m->assignment.data, m->assignment.size, add_assigned, &a);
+    }
     qsort(a.items, a.count, sizeof(a.items[0]), compare_partitions);
-    (void)consumer_subscription_read_owned(subscription.data, subscription.size, find_owned, &a);
+    return a;
+}
+
+static bool covers_topic(const struct assigned *a, const struct engine_topic *topic)
+{
+    struct named_partition key = {kafka_string_of(topic->name), 0};
+    for (; key.partition < topic->partition_count; key.partition++)
+        if (bsearch(&key, a->items, a->count, sizeof(key), compare_partitions) == NULL)
+            return false;
+    return true;
+}
+
+/* Returns true if a partition of a subscribed topic may have no owner: it was created after the last
+ * rebalance, or revoked in the first half of a cooperative one (KIP-429). The old process would have asked
+ * for a rebalance, but the new one has no earlier state to compare with.
+ *
+ * An assignor that omits partitions on purpose causes one rebalance per restart. It cannot cause a loop,
+ * because only the first join of a process is checked. */
+static bool has_unassigned_partitions(const struct classic_group *g)
+{
+    const struct engine_topics *topics = g->classic->effects->topics(g->classic->data);
+    if (topics == NULL)
+        return true;
+    struct subscriptions subscribed = {0};
+    QUEUE_FOREACH (node, &g->members) {
+        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+        const struct owned_bytes *metadata = classic_member_metadata(m, g->protocol);
+        if (metadata != NULL)
+            subscriptions_add_classic(&subscribed, metadata->data, metadata->size);
+    }
+    struct assigned a = collect_assigned(g);
+    bool found = false;
+    for (size_t i = 0; i < topics->count && !subscribed.unknown && !found; i++)
+        found =
+            subscriptions_include(&subscribed, topics->items[i].name) && !covers_topic(&a, &topics->items[i]);
     free(a.items);
-    return a.lacks_owned;
+    subscriptions_close(&subscribed);
+    return found;
 }
 
 /* ---- the decision ---- */
@@ -106,6 +133,5 @@ bool classic_restart_keeps_assignment(const struct classic_group *g, const struc
     struct classic_bytes before = owned_bytes_view(stored);
     if (strcmp(g->protocol_type, CONSUMER_PROTOCOL_TYPE) != 0)
         return same_bytes(before, *after);
-    return (same_bytes(before, *after) || same_topics(before, *after)) &&
-           !revokes_partitions(before, owned_bytes_view(&m->assignment));
+    return (same_bytes(before, *after) || same_topics(before, *after)) && !has_unassigned_partitions(g);
 }

@@ -26,38 +26,30 @@ static bool read_topics(struct reader *r, bool has_partitions, consumer_topic_cb
     return !r->failed;
 }
 
-/* Reads the fields of version 0. Returns the version, or a negative number on failure. */
-static int16_t read_prefix(struct reader *r, bool has_partitions, consumer_topic_cb each, void *data)
+/* Reads the fields of version 0. */
+static bool read_prefix(struct reader *r, bool has_partitions, consumer_topic_cb each, void *data)
 {
     int16_t version = (int16_t)reader_u16(r);
     if (version < 0 || !read_topics(r, has_partitions, each, data))
-        return -1;
+        return false;
     int32_t user_data_size = (int32_t)reader_u32(r);
     if (user_data_size > 0)
         (void)reader_bytes(r, (size_t)user_data_size);
-    return r->failed ? -1 : version;
+    return !r->failed;
 }
 
 bool consumer_subscription_read(const void *bytes, size_t size, consumer_topic_cb each, void *data)
 {
     struct reader r;
     reader_init(&r, bytes, size);
-    return read_prefix(&r, false, each, data) >= 0;
-}
-
-bool consumer_subscription_read_owned(const void *bytes, size_t size, consumer_topic_cb each, void *data)
-{
-    struct reader r;
-    reader_init(&r, bytes, size);
-    int16_t version = read_prefix(&r, false, NULL, NULL);
-    return version == 0 || (version > 0 && read_topics(&r, true, each, data));
+    return read_prefix(&r, false, each, data);
 }
 
 bool consumer_assignment_read(const void *bytes, size_t size, consumer_topic_cb each, void *data)
 {
     struct reader r;
     reader_init(&r, bytes, size);
-    return read_prefix(&r, true, each, data) >= 0;
+    return read_prefix(&r, true, each, data);
 }
 
 /* ---- writing ---- */

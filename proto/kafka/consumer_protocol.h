@@ -34,8 +34,6 @@ typedef bool (*consumer_topic_cb)(void *data, const struct consumer_topic *topic
 /* Call `each` for every topic in turn. They return false if the bytes are malformed or `each` stopped them;
  * earlier topics have been reported by then. */
 bool consumer_subscription_read(const void *bytes, size_t size, consumer_topic_cb each, void *data);
-/* The partitions that the member owned when it joined; none in version 0. */
-bool consumer_subscription_read_owned(const void *bytes, size_t size, consumer_topic_cb each, void *data);
 bool consumer_assignment_read(const void *bytes, size_t size, consumer_topic_cb each, void *data);
 
 struct consumer_partition {

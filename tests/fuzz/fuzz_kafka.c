@@ -62,7 +62,6 @@ static void check_consumer_protocol(const uint8_t *data, size_t size)
 {
     void *end = (void *)((uintptr_t)data + size);
     (void)consumer_subscription_read(data, size, check_topic, end);
-    (void)consumer_subscription_read_owned(data, size, check_topic, end);
     (void)consumer_assignment_read(data, size, check_topic, end);
 }
 

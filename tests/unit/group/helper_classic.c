@@ -1,5 +1,6 @@
 #include "tests/unit/group/helper_classic.h"
 #include "node/base/memory.h"
+#include "node/group/engine.h"
 #include "proto/kafka/errors.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -62,7 +63,14 @@ static int64_t wall_ms(void *data)
     return 1600000000000 + (int64_t)w->now_ms;
 }
 
-static const struct classic_effects effects = {replicate, joined, synced, note, new_id, wall_ms};
+static const struct engine_topics *topics(void *data)
+{
+    static const struct engine_topics none = {0};
+    (void)data;
+    return &none;
+}
+
+static const struct classic_effects effects = {replicate, joined, synced, note, new_id, wall_ms, topics};
 
 /* ---- the world ---- */
 

@@ -41,18 +41,6 @@ static void test_subscription_of_any_version_yields_its_topics(void **state)
     assert_subscription(LITERAL("\0\77" TOPICS NO_USER_DATA "fields of the future"));
 }
 
-static void test_subscription_from_version_1_yields_owned_partitions(void **state)
-{
-    char text[TEXT_SIZE] = "";
-    (void)state;
-    assert_true(
-        consumer_subscription_read_owned(LITERAL("\0\0" TOPICS NO_USER_DATA PARTITIONS), print_topic, text));
-    assert_string_equal(text, "");
-    assert_true(
-        consumer_subscription_read_owned(LITERAL("\0\1" TOPICS "\0\0\0\2uu" PARTITIONS), print_topic, text));
-    assert_string_equal(text, " x/0/7 yz/3");
-}
-
 static void test_assignment_yields_its_partitions(void **state)
 {
     char text[TEXT_SIZE] = "";
@@ -105,7 +93,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_subscription_of_any_version_yields_its_topics),
-        cmocka_unit_test(test_subscription_from_version_1_yields_owned_partitions),
         cmocka_unit_test(test_assignment_yields_its_partitions),
         cmocka_unit_test(test_truncated_or_malformed_bytes_are_rejected),
         cmocka_unit_test(test_writers_produce_version_0),
