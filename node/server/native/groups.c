@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/base/units.h"
 #include "node/server/group_front.h"
+#include "node/server/kafka/groups.h"
 #include "node/server/kafka/lookup.h"
 #include "node/server/native/dispatch.h"
 #include "node/server/native/lookup.h"
@@ -32,6 +33,8 @@ static void fill_info(struct request *r, const struct group_info *from, Flotilla
 
 struct list_call {
     struct request *request;
+    const struct coordinator *coordinator; /* the current one */
+    const struct classic *classic;         /* its classic groups */
     Flotilla__GroupInfo **found;
     size_t count, capacity;
 };
@@ -60,6 +63,11 @@ static Flotilla__GroupInfo *add_info(struct list_call *call)
 static void list_group(void *data, const struct group_info *info)
 {
     struct list_call *call = data;
+    struct classic_view view;
+    if (info->members == 0 && classic_look(call->classic, info->name, &view)) {
+        classic_view_close(&view);
+        return; /* list_classic reports this name */
+    }
     Flotilla__GroupInfo *to = add_info(call);
     if (to != NULL)
         fill_info(call->request, info, to);
@@ -90,6 +98,8 @@ static void fill_classic(struct request *r, const struct classic_view *from, Flo
 static void list_classic(void *data, const struct classic_view *view)
 {
     struct list_call *call = data;
+    if (kafka_group_is_native(call->coordinator, view->group))
+        return;
     Flotilla__GroupInfo *to = add_info(call);
     if (to != NULL)
         fill_classic(call->request, view, to);
@@ -105,8 +115,10 @@ static void list_partition(struct list_call *call, uint64_t group_id)
     struct coordinator *c = coordinator_of(p);
     if (c == NULL)
         return;
+    call->coordinator = c;
+    call->classic = classic_coordinator_groups(coordinator_classic(c));
     coordinator_each_group(c, list_group, call);
-    classic_each(classic_coordinator_groups(coordinator_classic(c)), list_classic, call);
+    classic_each(call->classic, list_classic, call);
 }
 
 void native_list_groups(struct request *r, const ProtobufCMessage *message)

@@ -6,13 +6,15 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
-#define BYTES(text)  ((struct kafka_bytes){(const unsigned char *)(text), sizeof(text) - 1})
-#define NO_USER_DATA "\xff\xff\xff\xff"
-#define ONLY_X       "\0\0\0\0\0\1\0\1x" NO_USER_DATA
-#define X_ASSIGNED   "\0\0\0\0\0\1\0\1x\0\0\0\1\0\0\0\0" NO_USER_DATA
+#define BYTES(text)   ((struct kafka_bytes){(const unsigned char *)(text), sizeof(text) - 1})
+#define NO_USER_DATA  "\xff\xff\xff\xff"
+#define ONLY_X        "\0\0\0\0\0\1\0\1x" NO_USER_DATA
+#define X_ASSIGNED    "\0\0\0\0\0\1\0\1x\0\0\0\1\0\0\0\0" NO_USER_DATA
+#define BOTH_ASSIGNED "\0\0\0\0\0\2\0\1x\0\0\0\1\0\0\0\0\0\1y\0\0\0\1\0\0\0\0" NO_USER_DATA
 
 enum { RETENTION_MS = 2000, SESSION_MS = 60000, OFFSET = 7 };
 
@@ -21,6 +23,7 @@ static const char *const topic_names[] = {"x", "y"};
 static struct fleet fleet;
 static struct kafka_client client;
 static struct client native;
+static struct kafka_bytes next_assignment; /* that start_member sends */
 
 static void adjust(struct node_config *config)
 {
@@ -39,6 +42,7 @@ static int set_up(void **state)
     struct kafka_offset_commit_request request = kafka_offset_commit_request_default;
     struct kafka_offset_commit_response response;
     *state = &fleet;
+    next_assignment = BYTES(BOTH_ASSIGNED);
     fleet_open_simulated(&fleet, 1, 1, adjust);
     kafka_client_open(&client, fleet.env, node_kafka_port(fleet.nodes[0]));
     fleet_connect(&fleet, 0, &native);
@@ -90,7 +94,7 @@ static struct joined start_member(const char *type, const char *first, struct ka
     struct joined joined = {response.generation_id, response.members.count, response.skip_assignment};
 
     snprintf(id, sizeof(id), "%.*s", response.member_id.size, response.member_id.data);
-    struct kafka_sync_group_request_assignment assignment = {kafka_string_of(id), BYTES(X_ASSIGNED)};
+    struct kafka_sync_group_request_assignment assignment = {kafka_string_of(id), next_assignment};
     sync.member_id = assignment.member_id;
     sync.generation_id = joined.generation;
     SET_ITEMS(sync.assignments, &assignment, 1);
@@ -214,10 +218,34 @@ static void test_static_member_with_other_topics_or_assignor_rebalances(void **s
 static void test_static_member_restart_during_cooperative_rebalance_rebalances(void **state)
 {
     (void)state;
+    next_assignment = BYTES(X_ASSIGNED);
     struct joined first =
         start_consumer(BYTES("\0\1\0\0\0\2\0\1x\0\1y" NO_USER_DATA "\0\0\0\1\0\1y\0\0\0\1\0\0\0\0"));
     struct joined again = start_consumer(BYTES("\0\1\0\0\0\2\0\1x\0\1y" NO_USER_DATA "\0\0\0\0"));
     assert_int_equal(again.generation, first.generation + 1);
+}
+
+static void test_static_member_restart_after_new_partition_rebalances_once(void **state)
+{
+    struct kafka_create_partitions_request_topic topic = kafka_create_partitions_request_topic_default;
+    struct kafka_create_partitions_request request = kafka_create_partitions_request_default;
+    struct kafka_create_partitions_response response;
+    (void)state;
+    next_assignment = BYTES(X_ASSIGNED);
+    int32_t generation = start_consumer(BYTES(ONLY_X)).generation;
+    assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation); /* y has no subscriber */
+
+    topic.name = kafka_string_of("x");
+    topic.count = 2;
+    topic.assignments.count = KAFKA_NULL;
+    request.timeout_ms = SESSION_MS;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&client, KAFKA_API_CREATE_PARTITIONS, 2, &request, &response);
+    assert_int_equal(response.results.items[0].error_code, KAFKA_ERR_NONE);
+
+    next_assignment = BYTES("\0\0\0\0\0\1\0\1x\0\0\0\2\0\0\0\1\0\0\0\0" NO_USER_DATA);
+    assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation + 1);
+    assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation + 1);
 }
 
 static void test_offset_delete_with_consumer_keeps_subscribed_topic(void **state)
@@ -300,6 +328,26 @@ static void test_native_group_after_classic_one_is_shown_as_consumer_group(void 
     assert_bytes(g->members.items[0].member_assignment, BYTES(X_ASSIGNED));
 }
 
+static void assert_native_list_has_one_group(bool classic)
+{
+    Flotilla__ListGroupsRequest request = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
+    Flotilla__ListGroupsResponse *response = client_call(&native, FRAME_LIST_GROUPS, &request.base, NULL, 0,
+                                                         &flotilla__list_groups_response__descriptor);
+    assert_int_equal(response->n_groups, 1);
+    assert_int_equal(strcmp(response->groups[0]->protocol, "classic") == 0, classic);
+    flotilla__list_groups_response__free_unpacked(response, NULL);
+}
+
+static void test_native_list_of_name_used_by_both_protocols_has_one_entry(void **state)
+{
+    (void)state;
+    start_consumer(BYTES(ONLY_X));
+    assert_native_list_has_one_group(true);
+    stop_consumer();
+    start_native_member(false);
+    assert_native_list_has_one_group(false);
+}
+
 static void test_native_describe_of_consumer_shows_topics(void **state)
 {
     Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
@@ -323,6 +371,7 @@ int main(void)
         TEST(test_static_member_with_same_topics_keeps_generation),
         TEST(test_static_member_with_other_topics_or_assignor_rebalances),
         TEST(test_static_member_restart_during_cooperative_rebalance_rebalances),
+        TEST(test_static_member_restart_after_new_partition_rebalances_once),
         TEST(test_offset_delete_with_consumer_keeps_subscribed_topic),
         TEST(test_offset_delete_with_native_member_keeps_subscribed_topic),
         TEST(test_offsets_with_malformed_subscription_are_kept),
@@ -330,6 +379,7 @@ int main(void)
         TEST(test_expiry_with_consumer_keeps_subscribed_topic),
         TEST(test_expiry_with_native_pattern_keeps_matching_topic),
         TEST(test_native_group_after_classic_one_is_shown_as_consumer_group),
+        TEST(test_native_list_of_name_used_by_both_protocols_has_one_entry),
         TEST(test_native_describe_of_consumer_shows_topics),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
