@@ -15,12 +15,11 @@ static bool read_topic(struct reader *r, bool has_partitions, struct consumer_to
     return !r->failed && name_size <= INT16_MAX;
 }
 
-/* `each` may be NULL. */
 static bool read_topics(struct reader *r, bool has_partitions, consumer_topic_cb each, void *data)
 {
     for (uint32_t left = reader_u32(r); left > 0; left--) {
         struct consumer_topic topic;
-        if (!read_topic(r, has_partitions, &topic) || (each != NULL && !each(data, &topic)))
+        if (!read_topic(r, has_partitions, &topic) || !each(data, &topic))
             return false;
     }
     return !r->failed;
