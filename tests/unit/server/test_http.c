@@ -222,6 +222,10 @@ static void test_health_check_with_unread_responses_passes(void **state)
         while (f.asked <= i)
             env_run_once(f.env, true);
     }
+    size_t total = 0;
+    for (ssize_t n; (n = read(sockets[0], c.got, sizeof(c.got))) > 0;)
+        total += (size_t)n;
+    assert_true(total < LARGE); /* the second connection evicted the first */
     exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
     assert_non_null(strstr(c.got, "hello"));
     close(sockets[0]);
