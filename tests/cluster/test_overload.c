@@ -200,7 +200,9 @@ static void half_open(void **state)
     struct crowd living, idle, sending;
     unsigned char beginning[FRAME_HEAD_SIZE + 1000] = {0};
     size_t each = affordable(10000) / 2 - 10;
-    frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, MIB);
+    /* All frames together must fit into clients-bytes, or the node closes their connections for that reason.
+     */
+    frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, 2 * sizeof(beginning));
     before(s);
     crowd_open(&living, s->innocent.port, 20);
     assert_true(crowd_hello(&living));

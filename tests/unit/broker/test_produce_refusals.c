@@ -16,6 +16,7 @@ static void on_sent(struct produce_req *req, int status)
 static void send(struct fixture *f, struct produce *p, const struct slice *batch, int acks)
 {
     p->answers = 0;
+    p->req = (struct produce_req){.data = f};
     partition_produce(f->partition, &p->req, batch, acks, on_sent);
     assert_int_equal(p->answers, 0);
     fixture_turn(f);
