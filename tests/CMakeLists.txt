@@ -122,6 +122,7 @@ if(TARGET flotilla AND TARGET flotillad)
     set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
   endforeach()
   set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600) # a bench waits up to a minute for a calm disk
+  set_tests_properties(cluster/instructions cluster/overload PROPERTIES LABELS long) # minutes each, and alone
 endif()
 
 # ./run torture; left out where librdkafka is not installed.
