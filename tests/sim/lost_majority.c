@@ -154,7 +154,7 @@ static void check_nodes(struct disaster *d)
 void lost_majority_back_up(struct nemesis *n)
 {
     for (unsigned i = 0; i < n->cluster->count; i++) {
-        char name[16];
+        char name[24];
         snprintf(name, sizeof(name), "backup%u", i + 1);
         n->plot.backups[i] = sim_host_create(n->sim, name);
         sim_host_kill(n->plot.backups[i]);
