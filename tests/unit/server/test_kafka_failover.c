@@ -119,6 +119,33 @@ static void nobody_is_sent_to_a_coordinator_that_has_just_died(void **state)
     }
 }
 
+/* The heartbeat reaches the new coordinator while the first entry of its term waits for the disks. */
+static void test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready(void **state)
+{
+    (void)state;
+    enum { SYNC_NS = 20 * 1000000 };
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct kafka_client c, member;
+        struct kafka_heartbeat_request request = kafka_heartbeat_request_default;
+        struct kafka_heartbeat_response response;
+        uint32_t dead = begin_beside(&c, seed, ask_coordinator);
+        kafka_client_close(&c);
+        open_node(&c, (dead + (uint32_t)seed % 2) % NODES +
+                          1); /* the loser of the election names the winner first */
+        sim_run_for(fleet.sim, 1000000000);
+        for (unsigned i = 0; i < NODES; i++)
+            sim_disk_latency(fleet.hosts[i], SYNC_NS, SYNC_NS);
+        fleet_kill_node(&fleet, dead - 1);
+        open_node(&member, ask_coordinator(&c));
+        request.group_id = kafka_string_of("members");
+        request.member_id = kafka_string_of("unknown");
+        kafka_client_call(&member, KAFKA_API_HEARTBEAT, 3, &request, &response);
+        assert_int_equal(response.error_code, KAFKA_ERR_UNKNOWN_MEMBER_ID);
+        kafka_client_close(&member);
+        end(&c);
+    }
+}
+
 static int16_t commit_offset(struct kafka_client *c, const char *name)
 {
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
@@ -199,6 +226,7 @@ int main(void)
         cmocka_unit_test(a_coordinator_that_does_not_know_a_topic_says_so),
         cmocka_unit_test(nobody_is_sent_to_a_leader_that_has_just_died),
         cmocka_unit_test(nobody_is_sent_to_a_coordinator_that_has_just_died),
+        cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(a_lost_node_is_named_for_a_while),
         cmocka_unit_test(a_silent_node_is_not_waited_for_long),
     };
