@@ -161,8 +161,9 @@ static void check_joined(void *data, struct sim_node *n, struct group *g, struct
         *(unsigned *)data += group_joined(g);
 }
 
-/* A node that has missed the bootstrap is as empty as a wiped one until it is repaired. The nemesis could
- * destroy a second disk, which is a lost majority. */
+/* A node that has missed the bootstrap counts as wiped until it is repaired (docs/decisions/0015). With a
+ * second such node among a topic's replicas, or a second disk that the nemesis destroys, a majority would be
+ * lost. */
 static void await_all_joined(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);) {
@@ -179,11 +180,12 @@ static void await_all_joined(struct run *r)
 
 static void start(struct run *r)
 {
+    r->workload.holds_topics = true;
     crash_bootstrap(r);
+    await_all_joined(r);
+    r->workload.holds_topics = false;
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the first topics are not there after %d s", START_MS / 1000);
-    else
-        await_all_joined(r);
 }
 
 /* The worst moment for a voter to lose power: somebody leads by its vote, and it may not be on its disk. A

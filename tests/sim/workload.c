@@ -135,7 +135,7 @@ static void on_ask_timer(struct env_timer *timer)
     if (workload_has_topics(w)) {
         unsigned topic = (unsigned)sim_random(w->sim, w->topics);
         ask_end(w, w->admin, topic, (unsigned)sim_random(w->sim, w->partitions[topic]));
-    } else if (!w->making_topic) {
+    } else if (!w->making_topic && !w->holds_topics) {
         make_topic(w);
     }
     env_timer_start(w->admin->env, timer, (1 + sim_random(w->sim, 100)) * MS, on_ask_timer);

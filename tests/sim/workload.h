@@ -30,6 +30,7 @@ struct workload {
     unsigned replicas;
     /* A topic of two replicas that nobody has led yet does not outlive an emptied disk: decision 15. */
     bool no_pairs;
+    bool holds_topics;  /* the first topics are not created yet */
     bool recompresses;  /* some topics get a compression.type */
     bool kafka;         /* the machines also run Kafka clients */
     bool verbose;       /* those trace what they do */
