@@ -81,10 +81,12 @@ static void register_peers(struct cluster *c)
     }
 }
 
-static bool all_alive(const struct cluster *c)
+/* Being reachable is not enough: a node that has stored nothing counts as wiped after a crash of the first
+ * controller, and a partition with a majority of such replicas would wait for the operator. */
+static bool all_in_sync(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        if (!cluster_node_alive(c, c->peers[i].id)) {
+        if (!group_replica_in_sync(c->group0.group, c->peers[i].id)) {
             return false;
         }
     }
@@ -98,7 +100,7 @@ static void create_offsets_topic(struct cluster *c)
         metadata_topic(c->group0.metadata, OFFSETS_TOPIC) != NULL) {
         return;
     }
-    if (!all_alive(c) && env_now_ns(c->env) - controller->since_ns < gather_ns) {
+    if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < gather_ns) {
         return;
     }
     struct plan plan = {0};
