@@ -22,7 +22,7 @@ function(unit_tests room)
     add_test(NAME unit/${room}/${name} COMMAND ${target})
     set_tests_properties(unit/${room}/${name} PROPERTIES TIMEOUT 300) # on a slow disk, and beside others
     # What a process held when the simulator killed it is gone with it, and nobody frees it.
-    file(STRINGS ${program} simulated REGEX "tests/sim/env_sim.h|helper_simulated.h")
+    file(STRINGS ${program} simulated REGEX "tests/sim/env_sim.h|helper_simulated.h|fleet_kill_node|sim_host_(kill|crash)")
     if(simulated)
       set_tests_properties(unit/${room}/${name} PROPERTIES ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
     endif()

@@ -111,6 +111,7 @@ static void test_partition_deleted_during_validation_waits_for_worker(void **sta
     produce(f, &p[1], &cheap, ACKS_ALL);
     broker_replica_callbacks.stop(f->broker, f->meta.group_id, true);
     env_run_deferred(&f->env.env);
+    f->group = NULL; /* closed and freed */
     assert_int_equal(f->env.job_count, 1);
     assert_int_equal(f->cluster.stopped, 0);
     fixture_turn(f);
