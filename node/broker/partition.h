@@ -89,7 +89,8 @@ enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
  * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
  * were rejected with a retriable error. */
 struct unacked_sequences {
-    bool first_attempt; /* the new batch is not a retry of one of them; false if the frontend cannot tell */
+    bool tracked;       /* false: the frontend does not track them, and all fields are zero */
+    bool first_attempt; /* the new batch is not a retry of one of them */
     bool any;           /* false: there are none */
     int32_t first;
     int32_t last;

@@ -290,6 +290,39 @@ static bool overtakes_at_failover(const struct partition *p, const struct unacke
            p->leader_start_offset > 0 && found->last_offset < p->leader_start_offset;
 }
 
+struct gap_check {
+    struct read_index_req read_index;
+    struct partition *partition;
+    struct produce_req *req;
+};
+
+static void on_gap_checked(struct read_index_req *read_index, int status)
+{
+    struct gap_check *check = container_of(read_index, struct gap_check, read_index);
+    if (status != 0)
+        check->req->message[0] = '\0';
+    complete(check->partition->broker, check->req, status == 0 ? ERR_OUT_OF_ORDER_SEQUENCE : ERR_NOT_LEADER);
+    partition_unref(check->partition);
+    free(check);
+}
+
+/* A deposed leader sees a gap where its successor has stored batches, and ERR_OUT_OF_ORDER_SEQUENCE can be
+ * fatal to a Kafka client. So a majority must confirm the leadership first (ReadIndex). */
+static int report_gap_if_leader(struct partition *p, struct produce_req *req)
+{
+    struct gap_check *check = memory_zalloc(sizeof *check);
+    check->partition = p;
+    check->req = req;
+    int status = group_read_index(p->group, &check->read_index, on_gap_checked);
+    if (status != 0) {
+        req->message[0] = '\0';
+        free(check);
+        return status;
+    }
+    partition_ref(p);
+    return 0;
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
@@ -316,10 +349,12 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         await_durability(container_of(found.pending, struct in_flight, sequence), req);
         return 0;
     default:
-        return (verdict == ERR_OUT_OF_ORDER_SEQUENCE || verdict == ERR_EARLIER_BATCH_MISSING) &&
-                       follows_refused(p)
-                   ? refuse_as_well(p, req)
-                   : refuse_sequence(req, verdict, header, &found);
+        if ((verdict == ERR_OUT_OF_ORDER_SEQUENCE || verdict == ERR_EARLIER_BATCH_MISSING) &&
+            follows_refused(p))
+            return refuse_as_well(p, req);
+        refuse_sequence(req, verdict, header, &found);
+        return verdict == ERR_OUT_OF_ORDER_SEQUENCE && req->earlier.tracked ? report_gap_if_leader(p, req)
+                                                                            : verdict;
     }
 }
 

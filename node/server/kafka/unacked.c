@@ -102,6 +102,7 @@ static struct unacked_sequences add_sequence(struct unacked_entry *e, int32_t se
     if (s->any && first_is_abandoned(e, sequence, now_ns))
         s->any = false;
     struct unacked_sequences earlier = *s;
+    earlier.tracked = true;
     earlier.first_attempt = first_attempt;
     if (!s->any || !sequence_is_before(s->first, sequence)) {
         s->first = sequence;

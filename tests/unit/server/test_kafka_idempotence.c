@@ -220,6 +220,21 @@ static void test_batch_that_overtakes_at_a_failover_is_retriable_once(void **sta
     assert_rejected(leader, &gap, 2, OUT_OF_ORDER);
 }
 
+/* The other nodes may have elected a leader that has stored sequence 1. */
+static void test_leader_without_a_majority_reports_no_gap(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t");
+    unsigned leader = leader_seen_by(0);
+    assert_stored(leader, &p, 0, 0);
+    for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
+        sim_host_freeze(fleet.hosts[i]);
+    assert_rejected(leader, &p, 2, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
+        sim_host_thaw(fleet.hosts[i]);
+}
+
 /* ---- the first batch ---- */
 
 static void test_first_batch_cannot_be_overtaken(void **state)
@@ -387,6 +402,7 @@ int main(void)
         cmocka_unit_test_teardown(test_gap_that_is_never_retried_becomes_out_of_order, stop),
         cmocka_unit_test_teardown(test_rejected_batch_stored_by_another_leader_lets_the_next_pass, stop),
         cmocka_unit_test_teardown(test_batch_that_overtakes_at_a_failover_is_retriable_once, stop),
+        cmocka_unit_test_teardown(test_leader_without_a_majority_reports_no_gap, stop),
         cmocka_unit_test_teardown(test_first_batch_cannot_be_overtaken, stop),
         cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
         cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
