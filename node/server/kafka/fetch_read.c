@@ -95,11 +95,8 @@ int16_t kafka_fetch_find(struct fetch_item *item, struct partition **partition)
     bool by_id = r->header.api_version >= OLDEST_WITH_IDS;
     const struct topic_meta *topic = by_id ? kafka_topic_by_id(r->server, item->topic->topic_id)
                                            : kafka_topic_by_name(r->server, item->topic->topic);
-    /* Not kafka_unknown_topic: Java's consumer treats LEADER_NOT_AVAILABLE in a fetch as fatal. */
-    if (topic == NULL && !cluster_tables_current(r->server->cluster))
-        return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (topic == NULL && by_id)
-        return KAFKA_ERR_UNKNOWN_TOPIC_ID;
+        return kafka_unknown_topic_id(r->server);
     return kafka_find_leader(r->server, topic, item->asked->partition, item->asked->current_leader_epoch,
                              partition, &item->group_id);
 }
@@ -120,7 +117,9 @@ static void fail_item(struct fetch_item *item, int16_t error)
 {
     if (item->answer->records.size > 0)
         return; /* what has been read is worth more; the error comes again */
-    item->answer->error_code = error;
+    /* Java's consumer treats LEADER_NOT_AVAILABLE in a fetch as fatal. */
+    item->answer->error_code =
+        error == KAFKA_ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_LEADER_OR_FOLLOWER : error;
     item->call->failed = true;
 }
 

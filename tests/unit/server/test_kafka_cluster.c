@@ -222,6 +222,30 @@ static void all_topics_are_listed_without_a_controller(void **state)
     fleet_close(&n.fleet);
 }
 
+/* The topic may have grown without this node. LEADER_NOT_AVAILABLE would be fatal to Java's consumer. */
+static void test_fetch_of_unknown_partition_without_controller_is_retriable(void **state)
+{
+    (void)state;
+    struct kafka_node n;
+    struct kafka_fetch_request_partition partition = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request_topic topic = kafka_fetch_request_topic_default;
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+    struct kafka_fetch_response response;
+    open_with_a_topic(&n, 3);
+    fleet_stop_node(&n.fleet, 1, false);
+    fleet_stop_node(&n.fleet, 2, false);
+    run_until(n.fleet.env, has_no_controller, n.fleet.nodes[0]->cluster, WAIT_MS);
+    partition.partition = 100;
+    topic.topic = kafka_string_of("known");
+    SET_ITEMS(topic.partitions, &partition, 1);
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&n.client, KAFKA_API_FETCH, 11, &request, &response);
+    assert_int_equal(response.responses.items[0].partitions.items[0].error_code,
+                     KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    kafka_client_close(&n.client);
+    fleet_close(&n.fleet);
+}
+
 static void the_only_node_misses_no_topic(void **state)
 {
     (void)state;
@@ -303,6 +327,7 @@ int main(void)
         cmocka_unit_test(every_version_is_answered),
         cmocka_unit_test(a_node_that_hears_of_no_new_topics_does_not_list_all),
         cmocka_unit_test(all_topics_are_listed_without_a_controller),
+        cmocka_unit_test(test_fetch_of_unknown_partition_without_controller_is_retriable),
         cmocka_unit_test(the_only_node_misses_no_topic),
         cmocka_unit_test(no_offset_is_deleted_while_a_topic_may_yet_come),
     };
