@@ -3,10 +3,10 @@
  * cannot tell by itself; who leads can.
  *
  * A leader that knew nothing itself when it was elected founds the cluster: all nodes knew nothing
- * (survey.c), so nothing had been committed. Whoever has not acknowledged anything to it yet is a founder,
+ * (survey.c), so nothing had been committed. A node that has acknowledged nothing to it yet is a founder,
  * and has lost nothing. It says so with what it sends, for as long as it leads. Anybody else whom the first
  * entries reach stands on a replaced disk: it is marked as damaged (decision 13) before it stores any of
- * them, and stays so until it has been brought up to date, however often it is killed on the way. Nobody is
+ * them, and stays so until it has been brought up to date, however often it is killed on the way. No node is
  * marked before there is a majority of founders, so that replicas that die together while they form do not
  * wait for each other (decision 15).
  *
