@@ -1,5 +1,5 @@
 /* The flotilla command: what its sub-commands share. Each sub-command is one file, cmd_*.c, that knows the
- * cluster through flotilla.h only (`log` reads files offline through node/storage/inspect.h). */
+ * cluster through flotilla.h only (`log` reads files offline through node/storage/inspect/inspect.h). */
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 

@@ -1,9 +1,9 @@
 /* The flotilla command: finds the sub-command and runs it. */
-#include "client/cli/commands.h"
-#include "client/cli/interrupt.h"
-#include "client/cli/man.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/util/interrupt.h"
+#include "client/cli/util/man.h"
 
-#include "proto/nearest.h"
+#include "proto/util/nearest.h"
 #include <errno.h>
 #include <signal.h>
 #include <string.h>

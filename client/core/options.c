@@ -1,5 +1,5 @@
 #include "client/core/options.h"
-#include "proto/nearest.h"
+#include "proto/util/nearest.h"
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>

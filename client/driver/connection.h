@@ -5,7 +5,7 @@
 #include "client/core/core.h"
 #include "client/driver/uv.h"
 #include "proto/error.h"
-#include "proto/name_lookup.h"
+#include "proto/util/name_lookup.h"
 #include <pthread.h>
 #include <uv.h>
 

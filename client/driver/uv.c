@@ -1,6 +1,6 @@
 #include "client/driver/uv.h"
 #include "client/driver/connection.h"
-#include "proto/thread.h"
+#include "proto/util/thread.h"
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>

@@ -7,8 +7,8 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
-#include "node/cluster/metadata.h"
-#include "node/consensus/group.h"
+#include "node/cluster/metadata/metadata.h"
+#include "node/consensus/raft_group.h"
 
 struct cluster;
 

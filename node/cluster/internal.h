@@ -1,4 +1,4 @@
-/* What the files behind cluster.h share. Reading order: cluster.c (life and queries), group0.c, reconciler.c,
+/* What the files behind cluster.h share. Reading order: cluster.c (life and queries), metadata_log.c, reconciler.c,
  * leadership.c, then the way of an operation: operations.c, forward.c, controller.c. */
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
@@ -6,10 +6,10 @@
 #include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/group0.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/health.h"
 #include "node/cluster/pace.h"
 #include "node/cluster/retry.h"
@@ -227,7 +227,7 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t group_id)
 /* This node's disk was replaced, and the tables show what it had. */
 void reconciler_distrust_all(struct cluster *c);
 
-/* ---- leadership.c, hand_over.c ---- */
+/* ---- leadership.c, drain.c ---- */
 
 void leadership_start(struct cluster *c);
 void leadership_stop(struct cluster *c);
@@ -252,7 +252,7 @@ void controller_place_next(struct cluster *c);
 /* Answers what waits; what is proposed is answered when group 0 closes. */
 void controller_close(struct cluster *c);
 
-/* ---- duties.c ---- */
+/* ---- background_tasks.c ---- */
 
 void controller_step(struct cluster *c);
 bool controller_knows_all_nodes(const struct cluster *c); /* of the static list */
@@ -277,7 +277,7 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
 void requests_step(struct cluster *c);
 void requests_close(struct cluster *c);
 
-/* ---- operations.c, membership.c, ids.c, cluster_metrics.c ---- */
+/* ---- operations.c, membership.c, producer_ids.c, cluster_metrics.c ---- */
 
 /* A random UUID (RFC 9562, version 4). */
 void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);

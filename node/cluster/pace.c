@@ -1,5 +1,5 @@
 #include "node/cluster/pace.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 
 /* Who has stored a record within this time may store another one. */
 static const uint64_t lately_ns = 200 * NS_PER_MS;

@@ -3,7 +3,7 @@
  * Peers are not authenticated, so this is no defence against an attacker who keeps sending. The goal is that
  * a single message, forged or corrupted, neither crashes the node nor leaves the Raft group unable to
  * elect. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 
 bool streak_is_confirmed(const struct group *g, struct streak *s)
 {

@@ -1,6 +1,6 @@
-#include "node/consensus/beat.h"
+#include "node/consensus/wire/heartbeat.h"
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -14,8 +14,8 @@
 #include "node/base/metrics.h"
 #include "node/env/env.h"
 #include "node/storage/data_dir.h"
-#include "node/storage/journal.h"
-#include "node/storage/log.h"
+#include "node/storage/journal/journal.h"
+#include "node/storage/log/log.h"
 
 struct consensus;
 struct governor;

@@ -1,4 +1,4 @@
-/* What the files of this room share about the consensus object. Groups: group_internal.h; links: peer.h. */
+/* What the files of this room share about the consensus object. Groups: raft_group_internal.h; links: peer.h. */
 #ifndef CONSENSUS_CONSENSUS_INTERNAL_H
 #define CONSENSUS_CONSENSUS_INTERNAL_H
 
@@ -6,13 +6,13 @@
 #include "node/base/hash.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
-#include "node/consensus/catchup_pace.h"
+#include "node/consensus/recovery/catchup_pace.h"
 #include "node/consensus/consensus.h"
-#include "node/consensus/governor.h"
-#include "node/consensus/group.h"
-#include "node/consensus/group_map.h"
-#include "node/consensus/message.h"
-#include "node/consensus/peer.h"
+#include "node/storage/throttle.h"
+#include "node/consensus/raft_group.h"
+#include "node/consensus/raft_group_map.h"
+#include "node/consensus/wire/message.h"
+#include "node/rpc/peer.h"
 #include "node/consensus/ticks.h"
 #include "proto/arena.h"
 
@@ -38,7 +38,7 @@ struct ticket {
     uint64_t correlation;
 };
 
-/* Who of the peers is there (roll_call.c). */
+/* Who of the peers is there (liveness.c). */
 struct roll_call {
     struct consensus *consensus;
     struct queue waiting; /* struct roll_call_req, for the end of this one */
@@ -154,7 +154,7 @@ void forward_receive_answer(struct consensus *c, uint32_t from, const struct fra
 void forward_fail(struct consensus *c, uint32_t node_id, int status);
 void forward_close(struct consensus *c);
 
-/* ---- roll_call.c ---- */
+/* ---- liveness.c ---- */
 
 void roll_call_init(struct consensus *c);
 /* Nobody may be waiting. */

@@ -8,8 +8,8 @@
  * into each other's way split the vote. Where a disk was slower than that, each stands again after a time of
  * its own, twice as long each time, and not after a whole time-out. A false alarm costs an election, never
  * safety. */
-#include "node/base/units.h"
-#include "node/consensus/group_internal.h"
+#include "proto/util/units.h"
+#include "node/consensus/raft_group_internal.h"
 
 enum {
     STAGGER_MS = 30,

@@ -4,7 +4,7 @@
  * A follower is a member while it is responsive (group_replica_in_sync) and keeps reaching its target, which
  * is the leader's commit index at an earlier time. Comparing with the current commit index instead would
  * exclude the slower follower of every busy partition. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 
 enum {
     LAG_MAX_MS = 5000, /* to reach a target; Kafka's replica.lag.time.max.ms */

@@ -1,7 +1,7 @@
 /* The leader and the in-sync replicas of every Raft group in the cluster. A ready leader announces both to
  * every peer, on connect and on change. An announcement does not replace one of a newer term until that has
  * expired. Leaders repeat theirs before then, so only a false one, which no leader repeats, is replaced. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 #include <string.h>
 

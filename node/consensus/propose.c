@@ -1,5 +1,5 @@
 /* Proposals: what a loop turn proposes becomes one append and one message per follower. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 

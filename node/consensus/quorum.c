@@ -1,7 +1,7 @@
 /* Who has an entry on disk. A leader's own disk is one of several: what a majority has without it is
  * committed (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1), so that a leader whose disk is slow
  * for a moment delays nobody. docs/decisions/0024 tells what had to be looked at for that. */
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 
 /* Committed, and not yet on this node's disk: so much memory of all groups together. */
 enum { AHEAD_MAX_BYTES = 16 << 20 };

@@ -1,8 +1,8 @@
 /* ReadIndex (thesis 6.4): a leader confirms that nobody has taken its place with one round of messages. A
  * node answers while the asker's term is its own term: a majority that has not moved on means that no newer
  * leader can exist yet. */
-#include "node/base/units.h"
-#include "node/consensus/group_internal.h"
+#include "proto/util/units.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 

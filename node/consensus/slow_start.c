@@ -1,5 +1,5 @@
 #include "node/consensus/slow_start.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 
 static const uint64_t doubled_after_ns = 60 * NS_PER_S;
 static const uint64_t pause_ns = 10 * NS_PER_S;

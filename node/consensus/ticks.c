@@ -1,5 +1,5 @@
 #include "node/consensus/ticks.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 
 void ticks_close(struct ticks *t)

@@ -1,8 +1,8 @@
 /* Handing leadership over: proposals pause until the target has everything and everything is applied, then
  * the core sends TimeoutNow. Bounded by an election timeout in each phase; if it fails, this node goes on
  * leading. */
-#include "node/base/units.h"
-#include "node/consensus/group_internal.h"
+#include "proto/util/units.h"
+#include "node/consensus/raft_group_internal.h"
 
 static void finish(struct group *g, int status)
 {

@@ -1,5 +1,5 @@
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "node/env/env_ops.h"
 #include "node/env/env_posix.h"
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* The resources that this process uses, from /proc. */
-#include "node/base/slack.h"
+#include "node/base/heap_trim.h"
 #include "node/env/env_posix.h"
 #include <sys/resource.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
-#include "proto/name_lookup.h"
+#include "proto/util/name_lookup.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  * would either spin or throw waiting connections away. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "node/env/env_uv.h"
 #include <errno.h>
 #include <netdb.h>

@@ -2,7 +2,7 @@
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/identity.h"
-#include "node/storage/journal_format.h"
+#include "node/storage/journal/journal_format.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

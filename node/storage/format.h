@@ -2,7 +2,7 @@
 #ifndef STORAGE_FORMAT_H
 #define STORAGE_FORMAT_H
 
-#include "node/storage/place.h"
+#include "node/storage/segment/position.h"
 #include "proto/bytes.h"
 
 enum {

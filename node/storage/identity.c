@@ -1,5 +1,5 @@
 #include "node/storage/identity.h"
-#include "node/storage/segment.h"
+#include "node/storage/segment/segment.h"
 #include "proto/crc32c.h"
 #include <inttypes.h>
 #include <stdio.h>

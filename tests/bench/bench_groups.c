@@ -4,7 +4,7 @@
 #include "node/base/metrics.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "tests/unit/server/helper_fleet.h"
+#include "tests/unit/support/local_nodes.h"
 #include <dirent.h>
 #include <setjmp.h>
 #include <stdarg.h>

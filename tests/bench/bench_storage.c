@@ -9,7 +9,7 @@
  *     bench_storage [seconds per line, default 2] [directory, default $TMPDIR or /tmp] */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/storage/log.h"
+#include "node/storage/log/log.h"
 #include "proto/batch.h"
 #include <fcntl.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #include "proto/error.h"
 #include "proto/kafka/codec.h"
 #include "proto/kafka/errors.h"
-#include "tests/cluster/raw.h"
+#include "tests/cluster/support/raw.h"
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

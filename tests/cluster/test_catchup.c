@@ -1,7 +1,7 @@
 /* Followers that were away for so long that entries in memory don't reach back to them: they are sent files.
  */
-#include "tests/cluster/damage.h"
-#include "tests/cluster/harness.h"
+#include "tests/cluster/support/corruption.h"
+#include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -5,7 +5,7 @@
 #include "flotilla.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
-#include "tests/cluster/raw.h"
+#include "tests/cluster/support/raw.h"
 
 #include <setjmp.h>
 #include <signal.h>

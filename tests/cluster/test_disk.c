@@ -1,6 +1,6 @@
 /* Damaged, cut, swapped and missing segments and indexes on one node: found, named in its log and repaired
  * from the others. Never wrong data, and nothing acknowledged is lost. */
-#include "tests/cluster/harms.h"
+#include "tests/cluster/support/disk_faults.h"
 
 #include <setjmp.h>
 #include <signal.h>

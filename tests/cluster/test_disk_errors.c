@@ -1,8 +1,8 @@
 /* Disks that are full, that fail, and that a node may not use: clear errors, nothing acknowledged is lost,
  * and it goes on as soon as it can. */
 #include "proto/error.h"
-#include "tests/cluster/harms.h"
-#include "tests/cluster/raw.h"
+#include "tests/cluster/support/disk_faults.h"
+#include "tests/cluster/support/raw.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

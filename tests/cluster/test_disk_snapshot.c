@@ -1,8 +1,8 @@
 /* The snapshot reference, the journal's record of a replica's state and of where in the log that stands, is
  * damaged on one node. The node says so, is repaired, and then serves every record as the leader. */
-#include "tests/cluster/harms.h"
+#include "tests/cluster/support/disk_faults.h"
 
-#include "node/storage/journal_format.h"
+#include "node/storage/journal/journal_format.h"
 #include "proto/storage.pb-c.h"
 #include <setjmp.h>
 #include <stdarg.h>

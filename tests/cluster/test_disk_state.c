@@ -1,6 +1,6 @@
 /* What a node knows of itself is damaged, old or swapped: identity, journal, metadata, whole directories; and
  * damage on a majority. Repaired from the others, or refused with the file's name and what to do. */
-#include "tests/cluster/harms.h"
+#include "tests/cluster/support/disk_faults.h"
 
 #include <setjmp.h>
 #include <signal.h>

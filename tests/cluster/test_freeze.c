@@ -1,7 +1,7 @@
 /* Frozen nodes, cut links and planned stops. */
-#include "tests/cluster/harness.h"
-#include "tests/cluster/raw.h"
-#include "tests/cluster/scrape.h"
+#include "tests/cluster/support/harness.h"
+#include "tests/cluster/support/raw.h"
+#include "tests/cluster/support/scrape.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -1,7 +1,7 @@
 /* Wrong bytes at the client and peer ports of a real node: a clear end of the connection, and the node serves
  * on. */
-#include "tests/cluster/harness.h"
-#include "tests/cluster/raw.h"
+#include "tests/cluster/support/harness.h"
+#include "tests/cluster/support/raw.h"
 
 #include "proto/bytes.h"
 #include <setjmp.h>

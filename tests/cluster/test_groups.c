@@ -1,8 +1,8 @@
 /* Consumer groups with real nodes: whatever happens to members and coordinator, everything acknowledged is
  * processed; and as long as members come and go in order, nothing is processed twice. */
 #include "client/cli/local/local.h"
-#include "client/cli/workload/crew.h"
-#include "tests/cluster/harness.h"
+#include "client/cli/workload/consumer_workload.h"
+#include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
 #include <signal.h>

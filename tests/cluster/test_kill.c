@@ -1,5 +1,5 @@
 /* kill -9 in every form: everything acknowledged is read back exactly once, in order. */
-#include "tests/cluster/harness.h"
+#include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
 #include <signal.h>

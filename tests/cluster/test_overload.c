@@ -1,9 +1,9 @@
 /* What strangers and greedy clients do to a node: its memory stays bounded, and its other clients hardly
  * notice. Figures are printed; the bounds are generous, since the machine may be busy with other things. */
-#include "tests/cluster/crowd.h"
-#include "tests/cluster/harness.h"
-#include "tests/cluster/raw.h"
-#include "tests/cluster/scrape.h"
+#include "tests/cluster/support/crowd.h"
+#include "tests/cluster/support/harness.h"
+#include "tests/cluster/support/raw.h"
+#include "tests/cluster/support/scrape.h"
 
 #include "client/cli/demo/source.h"
 #include "proto/bytes.h"
@@ -298,7 +298,7 @@ static void frames_without_end(void **state)
         crowd_send(&peers, frame, size / 4);
         cli_sleep_ms(20); /* lets the node read; not waited for */
     }
-    /* Buffers that grew have left others behind, which the process keeps for some seconds (base/slack.h). */
+    /* Buffers that grew have left others behind, which the process keeps for some seconds (base/heap_trim.h). */
     during(s, "frames without end", 2 * CLIENTS_BYTES + 80 * MIB);
     crowd_close(&clients);
     crowd_close(&peers);

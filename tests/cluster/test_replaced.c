@@ -1,7 +1,7 @@
 /* A node whose data directory was emptied comes back while another one that lags is up and the one that has
  * everything is down: two of three disks survive, so nothing that was acknowledged may be lost, even if that
  * means to wait. */
-#include "tests/cluster/harness.h"
+#include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
 #include <signal.h>

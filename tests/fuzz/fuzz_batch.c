@@ -1,6 +1,6 @@
 /* Record batches from the network: whatever the bytes, they are refused or consistent. */
 #include "node/base/assert.h"
-#include "node/broker/validation.h"
+#include "node/partition/validation.h"
 #include "proto/batch.h"
 #include "proto/crc32c.h"
 #include <string.h>

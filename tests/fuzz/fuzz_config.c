@@ -1,6 +1,6 @@
 /* A configuration file with anything in it: it is taken, or refused with a reason. */
 #include "node/base/assert.h"
-#include "node/server/config.h"
+#include "node/config/config.h"
 #include "tests/fuzz/scratch.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* The journal of votes and snapshots from a disk that may have done anything to it: it is opened or refused
  * with a reason, and what was opened once opens again. */
 #include "node/base/assert.h"
-#include "node/storage/journal.h"
+#include "node/storage/journal/journal.h"
 #include "tests/fuzz/scratch.h"
 #include <string.h>
 

@@ -3,11 +3,11 @@
  * decode, it must hold nothing for clients that are gone, start again from what it has stored, and have kept
  * a bystander's records. */
 #include "node/base/assert.h"
-#include "node/server/native/dispatch.h"
-#include "node/server/node_internal.h"
+#include "node/frontend/native/dispatch.h"
+#include "node/app/node_internal.h"
 #include "tests/fuzz/invent.h"
-#include "tests/unit/server/helper_fleet.h"
-#include "tests/unit/server/helper_kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/kafka_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 

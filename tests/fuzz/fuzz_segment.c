@@ -3,7 +3,7 @@
  *
  * The input: the size of an index file (2 bytes, big-endian), that file, and a segment. */
 #include "node/base/assert.h"
-#include "node/storage/recovery.h"
+#include "node/storage/recovery/recovery.h"
 #include "proto/batch.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"

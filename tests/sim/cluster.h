@@ -1,4 +1,4 @@
-/* A simulated cluster: whole nodes (node/server/node.h), one per simulated machine, with what an operator and
+/* A simulated cluster: whole nodes (node/app/node.h), one per simulated machine, with what an operator and
  * an init system would do around them: a node that can't go on, or does not start, is started again.
  *
  * The memory of a killed node stays behind until the whole program ends (see env_sim.h): run one seed per
@@ -6,9 +6,9 @@
 #ifndef SIM_CLUSTER_H
 #define SIM_CLUSTER_H
 
-#include "node/server/node_internal.h"
+#include "node/app/node_internal.h"
 #include "tests/sim/counters.h"
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 
 enum {
     CLUSTER_MAX_NODES = 7,

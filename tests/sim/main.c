@@ -1,5 +1,5 @@
 /* The proving ground's command: runs seeds, each in a process of its own, and says what went wrong. */
-#include "tests/sim/members.h"
+#include "tests/sim/clients/members.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"
 #include <inttypes.h>

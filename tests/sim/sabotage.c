@@ -2,7 +2,7 @@
  * about. */
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
-#include "tests/sim/members.h"
+#include "tests/sim/clients/members.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"
 #include <ctype.h>

@@ -8,7 +8,7 @@
 #ifndef SIM_SUITE_H
 #define SIM_SUITE_H
 
-#include "tests/sim/nemesis.h"
+#include "tests/sim/faults/nemesis.h"
 #include "tests/sim/run.h"
 
 enum { SUITE_JOBS_MAX = 64, VIOLATION_SIZE = 400 };

@@ -5,7 +5,7 @@
 #ifndef TESTS_TORTURE_COMMITS_H
 #define TESTS_TORTURE_COMMITS_H
 
-#include "client/cli/workload/ledger.h"
+#include "client/cli/workload/verifier.h"
 
 /* Zero-initialize it. The offset 0 also stands for "nothing committed". */
 struct commits {

@@ -1,7 +1,7 @@
 /* Disks that lose what they had, are full, or fail. */
 #include "tests/torture/torture.h"
 
-#include "tests/cluster/scrape.h"
+#include "tests/cluster/support/scrape.h"
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -149,7 +149,7 @@ static void make_room(struct torture *t)
 static bool break_disk(struct torture *t)
 {
     static const struct failure {
-        const char *how; /* as tests/cluster/disk_fault.c calls it */
+        const char *how; /* as tests/cluster/support/disk_fault.c calls it */
         bool is_fatal;
     } failures[] = {{"fdatasync", true}, {"pwritev", true}, {"pread", true},
                     {"slow", false},     {"full", false},   {"quota", false}};

@@ -4,7 +4,7 @@
 #ifndef TESTS_TORTURE_HOSTS_H
 #define TESTS_TORTURE_HOSTS_H
 
-#include "tests/cluster/harness.h"
+#include "tests/cluster/support/harness.h"
 
 /* Hosts 1 to 3 are the nodes'. */
 enum { CLIENTS_HOST = 4, HOSTS = 4 };

@@ -3,7 +3,7 @@
 #ifndef TESTS_TORTURE_KAFKA_CLIENT_H
 #define TESTS_TORTURE_KAFKA_CLIENT_H
 
-#include "tests/cluster/harness.h"
+#include "tests/cluster/support/harness.h"
 #include "tests/torture/kafka_ledger.h"
 
 enum { KAFKA_PARTITIONS = 24, KAFKA_RATE = 1000 /* records per second */, KAFKA_COMMAND_MAX = 8 };

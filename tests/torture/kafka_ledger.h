@@ -16,7 +16,7 @@
 #ifndef TESTS_TORTURE_KAFKA_LEDGER_H
 #define TESTS_TORTURE_KAFKA_LEDGER_H
 
-#include "client/cli/workload/fleet.h"
+#include "client/cli/workload/workload.h"
 #include "tests/torture/commits.h"
 
 /* One thread enters events. Other threads may read the atomic fields, and `first_error` once `errors` is not

@@ -1,7 +1,7 @@
 /* Links that are cut or slow, and strangers at every port. */
 #include "tests/torture/torture.h"
 
-#include "tests/cluster/raw.h"
+#include "tests/cluster/support/raw.h"
 #include <unistd.h>
 
 enum {

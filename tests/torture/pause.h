@@ -4,7 +4,7 @@
 #ifndef TESTS_TORTURE_PAUSE_H
 #define TESTS_TORTURE_PAUSE_H
 
-#include "client/cli/workload/ledger.h"
+#include "client/cli/workload/verifier.h"
 
 /* docs/testing.md explains the value. */
 enum { PAUSE_LIMIT_MS = 15000 };

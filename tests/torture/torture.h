@@ -3,7 +3,7 @@
 #ifndef TESTS_TORTURE_TORTURE_H
 #define TESTS_TORTURE_TORTURE_H
 
-#include "tests/cluster/harms.h"
+#include "tests/cluster/support/disk_faults.h"
 #include "tests/torture/hosts.h"
 #include "tests/torture/kafka_client.h"
 #include "tests/torture/monitor.h"

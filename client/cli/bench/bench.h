@@ -3,7 +3,7 @@
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
-#include "client/cli/connect.h"
+#include "client/cli/util/connect.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
 

@@ -1,7 +1,7 @@
 /* flotilla bench ... */
 #include "client/cli/bench/groups.h"
 #include "client/cli/bench/measure.h"
-#include "client/cli/commands.h"
+#include "client/cli/commands/commands.h"
 
 #include <stdlib.h>
 #include <string.h>

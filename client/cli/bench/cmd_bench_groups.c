@@ -1,6 +1,6 @@
 /* flotilla bench groups */
 #include "client/cli/bench/groups.h"
-#include "client/cli/commands.h"
+#include "client/cli/commands/commands.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* A group under a producer: members 1 -> 2 -> 3 -> 6 -> 12 -> 3 -> 1 in order, then one is killed, one is
  * frozen, and the coordinator's node is killed. */
 #include "client/cli/bench/groups.h"
-#include "client/cli/workload/crew.h"
+#include "client/cli/workload/consumer_workload.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* flotilla demo: an order fan-out through the death of a node, with an independent check of what came out. */
-#include "client/cli/commands.h"
+#include "client/cli/commands/commands.h"
 #include "client/cli/demo/source.h"
 #include "client/cli/demo/view.h"
 #include "client/cli/local/guard.h"

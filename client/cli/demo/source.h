@@ -2,7 +2,7 @@
 #ifndef CLI_DEMO_SOURCE_H
 #define CLI_DEMO_SOURCE_H
 
-#include "client/cli/workload/fleet.h"
+#include "client/cli/workload/workload.h"
 
 struct demo_file {
     char *text;

@@ -3,7 +3,7 @@
 #ifndef CLI_DEMO_VIEW_H
 #define CLI_DEMO_VIEW_H
 
-#include "client/cli/workload/fleet.h"
+#include "client/cli/workload/workload.h"
 #include <stdio.h>
 
 struct demo_node_view {

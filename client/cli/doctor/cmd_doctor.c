@@ -1,5 +1,5 @@
 /* flotilla doctor: a node's host and settings, before it starts or while it runs. */
-#include "client/cli/commands.h"
+#include "client/cli/commands/commands.h"
 #include "client/cli/doctor/doctor.h"
 
 #include <stdlib.h>

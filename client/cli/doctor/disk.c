@@ -2,7 +2,7 @@
  * which every acknowledgement waits. */
 #include "client/cli/bench/bench.h"
 #include "client/cli/doctor/doctor.h"
-#include "node/server/cluster_id.h"
+#include "node/config/cluster_id.h"
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
 

@@ -4,7 +4,7 @@
 #define CLI_DOCTOR_DOCTOR_H
 
 #include "client/cli/cli.h"
-#include "node/server/config.h"
+#include "node/config/config.h"
 
 enum doctor_state { DOCTOR_FINE, DOCTOR_CONSIDER, DOCTOR_CHANGE }; /* from best to worst */
 

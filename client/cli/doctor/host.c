@@ -1,7 +1,7 @@
 /* Limits, memory and the clock. */
 #include "client/cli/doctor/doctor.h"
 
-#include "node/server/file_budget.h"
+#include "node/frontend/common/file_budget.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* flotilla local ...: a cluster on this machine, and the faults one wants to try on it. */
-#include "client/cli/commands.h"
+#include "client/cli/commands/commands.h"
 #include "client/cli/local/local.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 #include "client/cli/local/guard.h"
 
 #include "client/cli/cli.h"
-#include "client/cli/interrupt.h"
+#include "client/cli/util/interrupt.h"
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 #include "tests/sim/consensus/faults.h"
-#include "node/env/bounds.h"
+#include "node/env/limits.h"
 #include <string.h>
 
 enum { FAULTS_MS = 10000 };

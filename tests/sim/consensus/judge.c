@@ -1,6 +1,6 @@
 #include "tests/sim/consensus/judge.h"
 #include "node/base/memory.h"
-#include "node/storage/log.h"
+#include "node/storage/log/log.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

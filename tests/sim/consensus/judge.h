@@ -12,7 +12,7 @@
 #define SIM_CONSENSUS_JUDGE_H
 
 #include "helper_cluster.h"
-#include "tests/sim/probe.h"
+#include "tests/sim/checkers/probe.h"
 
 struct judge {
     int64_t dropped_before;    /* the offset up to which anybody was asked to drop its log */

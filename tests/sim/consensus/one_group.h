@@ -5,7 +5,7 @@
 
 #include "helper_cluster.h"
 #include "tests/sim/consensus/judge.h"
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 
 enum { MS = 1000000 };
 

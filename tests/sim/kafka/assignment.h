@@ -6,7 +6,7 @@
 
 #include "proto/bytes.h"
 #include "proto/kafka/types.h"
-#include "tests/sim/group_history.h"
+#include "tests/sim/checkers/group_history.h"
 
 struct model_assignment {
     unsigned partitions[GROUP_TOPICS]; /* a bit for each partition of this member */

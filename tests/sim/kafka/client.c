@@ -1,6 +1,6 @@
 #include "tests/sim/kafka/client.h"
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
 

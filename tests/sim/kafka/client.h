@@ -11,7 +11,7 @@
 
 #include "proto/kafka/errors.h"
 #include "tests/sim/cluster.h"
-#include "tests/sim/history.h"
+#include "tests/sim/checkers/history.h"
 #include "tests/sim/kafka/connection.h"
 #include "tests/sim/kafka/profile.h"
 

@@ -1,7 +1,7 @@
 #include "tests/sim/kafka/connection.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "tests/sim/kafka/client.h"
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 #include "tests/sim/kafka/member.h"
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "tests/sim/kafka/assignment.h"
 #include "tests/sim/kafka/fetcher.h"
 

@@ -5,11 +5,11 @@
  *      ^----------------------+---------------------/  rebalance, or the generation is lost
  *
  * An error code that makes the Java consumer throw from poll() is a violation. The functions mirror those of
- * the native member in tests/sim/member.h. */
+ * the native member in tests/sim/clients/member.h. */
 #ifndef SIM_KAFKA_MEMBER_H
 #define SIM_KAFKA_MEMBER_H
 
-#include "tests/sim/group_history.h"
+#include "tests/sim/checkers/group_history.h"
 #include "tests/sim/kafka/client.h"
 
 struct model_member;

@@ -1,7 +1,7 @@
 #include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/base/units.h"
+#include "proto/util/units.h"
 #include "proto/batch.h"
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* Templates of `consume --format`, and records as JSON. */
-#include "client/cli/format.h"
-#include "client/cli/record_json.h"
+#include "client/cli/util/format.h"
+#include "client/cli/util/record_json.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "node/base/prng.h"
-#include "node/cluster/metadata_tables.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/base/memory.h"
-#include "node/cluster/group0.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>

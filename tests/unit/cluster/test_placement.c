@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "node/base/prng.h"
-#include "node/cluster/placement.h"
+#include "node/cluster/controller/placement.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include <stdio.h>

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node/cluster/metadata.h"
+#include "node/cluster/metadata/metadata.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>

@@ -4,7 +4,7 @@
 #ifndef HELPER_CLUSTER_H
 #define HELPER_CLUSTER_H
 
-#include "node/consensus/group.h"
+#include "node/consensus/raft_group.h"
 #include "proto/batch.h"
 
 enum { MAX_NODES = 5, MAX_GROUPS = 1024, ORACLE_SIZE = 1 << 18 };

@@ -2,7 +2,7 @@
 #ifndef HELPER_MESSAGE_H
 #define HELPER_MESSAGE_H
 
-#include "node/consensus/message.h"
+#include "node/consensus/wire/message.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 

@@ -3,7 +3,7 @@
 #define HELPER_SIMULATED_H
 
 #include "helper_cluster.h"
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 
 enum { MS = 1000000 }; /* of virtual time, in nanoseconds */
 

@@ -1,5 +1,5 @@
 /* The rate of bulk work: what lowers it, what raises it, and what it never falls below. */
-#include "node/consensus/bulk_rate.h"
+#include "node/storage/throttle_rate.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* Replicas on disks without room: they wait, say so, and go on by themselves once there is some. On simulated
  * disks. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

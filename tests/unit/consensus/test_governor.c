@@ -1,7 +1,7 @@
 /* Turns of bulk work: at once on an idle node, evenly spread at the rate where something is appended. */
 #include "node/base/memory.h"
-#include "node/consensus/governor.h"
-#include "tests/sim/env_sim.h"
+#include "node/storage/throttle.h"
+#include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* A node that led hundreds of groups dies, and the others are slow to elect: the second in line must not get
  * into the first one's way, or both wait for a whole election time-out. On simulated disks. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

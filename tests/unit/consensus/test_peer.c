@@ -1,9 +1,9 @@
 /* A node's link to another one, which here is played by the test. On simulated hosts. */
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
-#include "node/consensus/frame_reader.h"
+#include "node/net/frame_reader.h"
 #include "proto/peer.pb-c.h"
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

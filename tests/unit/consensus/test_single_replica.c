@@ -1,7 +1,7 @@
 /* The only replica of a group loses a part of its log: what is left must serve again, with what is new. On
  * simulated disks. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* A follower whose disk stands still, or is full. Its leader goes on without it, and what it is sent
  * meanwhile does not pile up in its memory. On simulated disks. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

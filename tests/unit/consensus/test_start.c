@@ -1,7 +1,7 @@
 /* Where the log begins is an entry of it: the same on all replicas, whatever happens to them. On simulated
  * disks. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,6 +1,6 @@
 /* Idle groups cost little, and are there at once when something happens. On simulated hosts. */
 #include "helper_simulated.h"
-#include "node/consensus/group_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

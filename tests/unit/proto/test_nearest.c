@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "proto/nearest.h"
+#include "proto/util/nearest.h"
 #include <string.h>
 
 static const char *const names[] = {"retention.ms", "retention.bytes", "segment.bytes", "segment.ms", "acks"};

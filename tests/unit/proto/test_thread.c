@@ -1,4 +1,4 @@
-#include "proto/thread.h"
+#include "proto/util/thread.h"
 #include <linux/sched.h>
 #include <setjmp.h>
 #include <signal.h>

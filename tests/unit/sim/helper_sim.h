@@ -2,7 +2,7 @@
 #ifndef UNIT_SIM_HELPER_SIM_H
 #define UNIT_SIM_HELPER_SIM_H
 
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

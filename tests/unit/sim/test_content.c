@@ -1,7 +1,7 @@
 /* Contents that share pages behave like two arrays of bytes that share none. */
 #include "node/base/memory.h"
 #include "node/base/prng.h"
-#include "tests/sim/env_sim_content.h"
+#include "tests/sim/env/env_sim_content.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "tests/sim/group_history.h"
+#include "tests/sim/checkers/group_history.h"
 #include <string.h>
 
 struct scene {

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 // clang-format on
 #include "proto/error.h"
-#include "tests/sim/history.h"
+#include "tests/sim/checkers/history.h"
 #include <string.h>
 
 struct record {

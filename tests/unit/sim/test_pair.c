@@ -1,9 +1,9 @@
 /* Two of three replicas lose a part of a log at a moment at which the third has everything: at no other
  * moment, and the cluster repairs it. */
 #include "ground.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/nemesis_pair.h"
-#include "tests/sim/probe.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/sim/faults/nemesis_pair.h"
+#include "tests/sim/checkers/probe.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /* How long a producer waits for its next acknowledgement when the leader's node is stopped as planned. On the
  * simulated clock that is a matter of who waits for whose disk, and how often. */
 #include "ground.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/producer.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/sim/clients/producer.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -4,7 +4,7 @@
 #include "node/cluster/internal.h"
 #include "node/consensus/consensus.h"
 #include "node/env/sabotage.h"
-#include "tests/sim/env_sim.h"
+#include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -4,8 +4,8 @@
 #define UNIT_STORAGE_HELPER_CRASH_H
 
 #include "node/base/prng.h"
-#include "node/storage/log.h"
-#include "tests/sim/env_sim.h"
+#include "node/storage/log/log.h"
+#include "tests/sim/env/env_sim.h"
 
 #define MS UINT64_C(1000000)
 

@@ -1,5 +1,5 @@
 #include "tests/unit/storage/helper_journal.h"
-#include "node/storage/journal_format.h"
+#include "node/storage/journal/journal_format.h"
 #include <stdio.h>
 #include <string.h>
 

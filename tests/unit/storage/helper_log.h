@@ -4,7 +4,7 @@
 #define UNIT_STORAGE_HELPER_LOG_H
 
 #include "node/base/prng.h"
-#include "node/storage/log.h"
+#include "node/storage/log/log.h"
 #include "proto/batch.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/storage/helper_faults.h"

@@ -1,6 +1,6 @@
 /* A data directory belongs to one node of one cluster, and to one process. */
 #include "node/storage/data_dir.h"
-#include "node/storage/journal_format.h"
+#include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_log.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The offline reader sees what the log holds, and the damage in it. */
 #include "node/storage/data_dir.h"
-#include "node/storage/inspect.h"
+#include "node/storage/inspect/inspect.h"
 #include "tests/unit/storage/helper_forge.h"
 #include "tests/unit/storage/helper_log.h"
 #include <stdio.h>

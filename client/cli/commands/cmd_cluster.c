@@ -1,0 +1,237 @@
+/* flotilla cluster ... */
+#include "client/cli/commands/commands.h"
+#include "client/cli/util/connect.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+enum { SETTLE_MS = 300 };
+
+static json_t *problems_json(const struct flotilla_cluster_info *info)
+{
+    json_t *problems = json_array();
+    for (size_t i = 0; i < info->problem_count; i++) {
+        const struct flotilla_problem *p = info->problems[i];
+        json_t *message = json_string(p->message); /* NULL if it quotes a path that is not UTF-8 */
+        json_array_append_new(problems,
+                              json_pack("{s:o, s:s, s:s, s:o?, s:s}", "node",
+                                        p->node_id != 0 ? json_integer(p->node_id) : json_null(), "code",
+                                        p->code, "severity", p->warning ? "warning" : "error", "message",
+                                        message, "advice", p->advice));
+    }
+    return problems;
+}
+
+static json_t *count_json(const struct flotilla_cluster_info *info, uint32_t count)
+{
+    return info->metadata_missing ? json_null() : json_integer(count);
+}
+
+static void print_cluster_json(const struct flotilla_cluster_info *info)
+{
+    json_t *nodes = json_array();
+    for (size_t i = 0; i < info->node_count; i++) {
+        const struct flotilla_node_info *n = info->nodes[i];
+        json_array_append_new(
+            nodes, json_pack("{s:I, s:s, s:I, s:b, s:b, s:b, s:I, s:I, s:I, s:I}", "id", (json_int_t)n->id,
+                             "host", n->host, "port", (json_int_t)n->port, "alive", n->alive, "answered",
+                             n->answered, "draining", n->draining, "leads", (json_int_t)n->leads, "preferred",
+                             (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
+                             (json_int_t)n->uptime_ms));
+    }
+    json_t *root = json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "cluster_id", info->cluster_id,
+                             "controller", (json_int_t)info->controller_id, "topics",
+                             count_json(info, info->topics), "partitions", count_json(info, info->partitions),
+                             "leaderless", count_json(info, info->leaderless), "under_replicated",
+                             count_json(info, info->under_replicated), "nodes", nodes, "healthy",
+                             info->healthy, "problems", problems_json(info));
+    cli_print_json(root);
+}
+
+static const char *node_state(const struct flotilla_node_info *n)
+{
+    if (!n->alive) {
+        return n->answered ? "isolated" : "down";
+    }
+    return n->draining ? "draining" : "up";
+}
+
+enum { ADDRESS_SIZE = 270 };
+
+/* As --bootstrap takes it. A node that has never joined has told no port. */
+static const char *node_address(const struct flotilla_node_info *n, char out[ADDRESS_SIZE])
+{
+    snprintf(out, ADDRESS_SIZE, strchr(n->host, ':') != NULL ? "[%s]:%u" : "%s:%u", n->host, n->port);
+    return n->port != 0 ? out : n->host;
+}
+
+static void print_problems(const struct flotilla_cluster_info *info)
+{
+    if (info->problem_count > 0) {
+        printf("\n%s\n", info->healthy ? "Warnings:" : "The cluster is unhealthy:");
+    }
+    for (size_t i = 0; i < info->problem_count; i++) {
+        const struct flotilla_problem *p = info->problems[i];
+        printf("- %s", cli_colour(stdout, p->warning ? CLI_YELLOW : CLI_RED));
+        if (p->node_id != 0) {
+            printf("node %" PRIu32 ": ", p->node_id);
+        }
+        printf("%s%s\n  %s\n", p->message, cli_colour(stdout, CLI_PLAIN), p->advice);
+    }
+}
+
+static void print_summary(const struct flotilla_cluster_info *info)
+{
+    printf("cluster %s, ", info->cluster_id);
+    printf(info->controller_id != 0 ? "controller %" PRIu32 : "no controller", info->controller_id);
+    if (info->metadata_missing) {
+        printf(", topics not known yet\n\n");
+        return;
+    }
+    printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
+           info->partitions, info->partitions == 1 ? "" : "s");
+    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s\n\n",
+           info->leaderless + info->under_replicated > 0 ? cli_colour(stdout, CLI_YELLOW) : "",
+           info->leaderless, info->under_replicated, cli_colour(stdout, CLI_PLAIN));
+}
+
+static void print_cluster(const struct flotilla_cluster_info *info)
+{
+    static const char *const headings[] = {"NODE", "STATE", "ADDRESS", "LEADS", "PREFERRED", "REPLICAS"};
+    static const bool right[] = {true, false, false, true, true, true};
+    char address[ADDRESS_SIZE];
+    print_summary(info);
+    struct cli_table *table = cli_table_create(headings, right, 6);
+    for (size_t i = 0; i < info->node_count; i++) {
+        const struct flotilla_node_info *n = info->nodes[i];
+        cli_table_cell(table, "%" PRIu32, n->id);
+        cli_table_cell(table, "%s", node_state(n));
+        cli_table_cell(table, "%s", node_address(n, address));
+        cli_table_cell(table, "%" PRIu32, n->leads);
+        cli_table_cell(table, "%" PRIu32, n->preferred);
+        cli_table_cell(table, "%" PRIu32, n->replicas);
+    }
+    cli_table_print(table, stdout);
+    cli_table_destroy(table);
+    print_problems(info);
+}
+
+/* While leadership moves, a partition has no leader for some milliseconds although no node has a problem. */
+static bool may_be_transient(const struct flotilla_cluster_info *info)
+{
+    for (size_t i = 0; i < info->problem_count; i++) {
+        if (info->problems[i]->node_id != 0 && !info->problems[i]->warning) {
+            return false;
+        }
+    }
+    return !info->healthy;
+}
+
+static int get_status(struct cli_session *s, const struct flotilla_cluster_info **info)
+{
+    int rc = flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
+    if (rc != 0 || !may_be_transient(*info)) {
+        return rc;
+    }
+    flotilla_result_free(*info);
+    nanosleep(&(struct timespec){.tv_nsec = SETTLE_MS * 1000000}, NULL);
+    return flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
+}
+
+static int status(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    const struct flotilla_cluster_info *info = NULL;
+    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
+    if (rc < 0) {
+        rc = cli_end(self, &s, get_status(&s, &info));
+    }
+    if (rc >= 0) {
+        return rc;
+    }
+    s.target.json ? print_cluster_json(info) : print_cluster(info);
+    rc = info->healthy ? CLI_OK : CLI_UNHEALTHY;
+    flotilla_result_free(info);
+    return rc;
+}
+
+/* 0 after saying that `text` is no node number. */
+static uint32_t parse_node(const struct cli_command *self, const char *text)
+{
+    char *end;
+    unsigned long id = strtoul(text, &end, 10);
+    if (end == text || *end != 0 || id == 0 || id > UINT32_MAX) {
+        cli_error(self, "a node is named by its number, not \"%s\"; `flotilla cluster status` lists them",
+                  text);
+        return 0;
+    }
+    return (uint32_t)id;
+}
+
+static int drain(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    bool undo = false;
+    struct cli_option options[] = {
+        {"undo", 'u', CLI_FLAG, &undo, NULL, "let the node lead again", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    uint32_t left = 0;
+    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
+    if (rc >= 0) {
+        return rc;
+    }
+    uint32_t id = parse_node(self, s.rest[0]);
+    if (id != 0) {
+        rc = flotilla_cluster_drain(s.client, id, !undo, (int)s.target.timeout_ms, &left, CLI_ERROR(s));
+    }
+    rc = cli_end(self, &s, id != 0 ? rc : 0);
+    if (rc >= 0 || id == 0) {
+        return id != 0 ? rc : CLI_USAGE;
+    }
+    if (s.target.json) {
+        printf("{\"node\":%" PRIu32 ",\"draining\":%s,\"still_leads\":%" PRIu32 "}\n", id,
+               undo ? "false" : "true", left);
+    } else if (undo) {
+        printf("node %" PRIu32 " may lead again\n", id);
+    } else {
+        printf("node %" PRIu32 " is draining and leads %" PRIu32 " partitions\n", id, left);
+    }
+    return CLI_OK;
+}
+
+static int log_level(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 2, 2);
+    if (rc >= 0) {
+        return rc;
+    }
+    uint32_t id = parse_node(self, s.rest[0]);
+    if (id != 0) {
+        rc = flotilla_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
+    }
+    rc = cli_end(self, &s, id != 0 ? rc : 0);
+    if (rc >= 0 || id == 0) {
+        return id != 0 ? rc : CLI_USAGE;
+    }
+    printf(s.target.json ? "{\"node\":%" PRIu32 ",\"log_level\":\"%s\"}\n" : "node %" PRIu32 " logs at %s\n",
+           id, s.rest[1]);
+    return CLI_OK;
+}
+
+const struct cli_command cmd_cluster_status = {
+    "cluster status", "", "Show nodes, leaders and problems; exit status 5 if unhealthy",
+    "  flotilla cluster status\n  flotilla cluster status --json", status};
+const struct cli_command cmd_cluster_drain = {
+    "cluster drain", "NODE", "Move all leadership away from a node, before maintenance",
+    "  flotilla cluster drain 2\n  flotilla cluster drain 2 --undo", drain};
+const struct cli_command cmd_cluster_log_level = {
+    "cluster log-level", "NODE LEVEL",
+    "Set how much a node logs, until it is restarted; from that node's machine",
+    "  flotilla cluster log-level 2 debug\n  flotilla cluster log-level 2 info", log_level};

@@ -1,0 +1,149 @@
+#include "client/cli/util/record_json.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { NAME_SIZE = 32 };
+
+static json_t *base64(const void *data, size_t size)
+{
+    unsigned char *text = malloc((size + 2) / 3 * 4 + 1);
+    if (text == NULL) {
+        abort();
+    }
+    EVP_EncodeBlock(text, data, (int)size);
+    json_t *string = json_string((char *)text);
+    free(text);
+    return string;
+}
+
+static void set_bytes(json_t *object, const char *name, const void *data, size_t size)
+{
+    char encoded[NAME_SIZE];
+    if (data == NULL) {
+        json_object_set_new(object, name, json_null());
+        return;
+    }
+    json_t *text = json_stringn(data, size); /* NULL when it is not UTF-8 */
+    if (text != NULL) {
+        json_object_set_new(object, name, text);
+        return;
+    }
+    snprintf(encoded, sizeof(encoded), "%s_base64", name);
+    json_object_set_new(object, encoded, base64(data, size));
+}
+
+void record_json_write(FILE *out, const struct flotilla_record *r)
+{
+    json_t *headers = json_array();
+    for (size_t i = 0; i < r->header_count; i++) {
+        json_t *header = json_object();
+        set_bytes(header, "name", r->headers[i].key, r->headers[i].key_size);
+        set_bytes(header, "value", r->headers[i].value, r->headers[i].value_size);
+        json_array_append_new(headers, header);
+    }
+    json_t *root = json_pack("{s:s, s:i, s:I, s:I}", "topic", r->topic, "partition", (int)r->partition,
+                             "offset", (json_int_t)r->offset, "timestamp", (json_int_t)r->timestamp_ms);
+    set_bytes(root, "key", r->key, r->key_size);
+    set_bytes(root, "value", r->value, r->value_size);
+    json_object_set_new(root, "headers", headers);
+    json_dumpf(root, out, JSON_COMPACT);
+    fputc('\n', out);
+    json_decref(root);
+}
+
+/* The bytes that a text in base64 stands for, as a string that its object owns; NULL when it is none. */
+static json_t *decode(json_t *object, const char *name)
+{
+    char encoded[NAME_SIZE];
+    snprintf(encoded, sizeof(encoded), "%s_base64", name);
+    json_t *text = json_object_get(object, encoded);
+    const char *digits = json_string_value(text);
+    size_t length = json_string_length(text);
+    if (digits == NULL || length % 4 != 0) {
+        return NULL;
+    }
+    unsigned char *bytes = malloc(length / 4 * 3 + 1);
+    if (bytes == NULL) {
+        abort();
+    }
+    int size = EVP_DecodeBlock(bytes, (const unsigned char *)digits, (int)length);
+    for (size_t i = length; size > 0 && i > length - 2 && digits[i - 1] == '='; i--) {
+        size--;
+    }
+    json_t *decoded = size < 0 ? NULL : json_stringn_nocheck((char *)bytes, (size_t)size);
+    free(bytes);
+    json_object_set_new(object, name, decoded);
+    return decoded;
+}
+
+static bool has_bytes(const json_t *object, const char *name)
+{
+    char encoded[NAME_SIZE];
+    snprintf(encoded, sizeof(encoded), "%s_base64", name);
+    return json_object_get(object, name) != NULL || json_object_get(object, encoded) != NULL;
+}
+
+static bool get_bytes(json_t *object, const char *name, const void **data, size_t *size)
+{
+    json_t *value = json_object_get(object, name);
+    if (value == NULL) {
+        value = decode(object, name);
+    }
+    *data = json_string_value(value); /* NULL for null */
+    *size = json_string_length(value);
+    return json_is_string(value) || json_is_null(value);
+}
+
+static bool get_headers(struct record_json *r)
+{
+    json_t *list = json_object_get(r->root, "headers"), *header;
+    size_t i;
+    if (list == NULL) {
+        return true;
+    }
+    r->record.header_count = json_array_size(list);
+    r->headers = calloc(r->record.header_count + 1, sizeof(*r->headers));
+    if (r->headers == NULL) {
+        abort();
+    }
+    r->record.headers = r->headers;
+    json_array_foreach(list, i, header)
+    {
+        struct flotilla_header *h = &r->headers[i];
+        const void *name;
+        if (!get_bytes(header, "name", &name, &h->key_size) || name == NULL ||
+            !get_bytes(header, "value", &h->value, &h->value_size)) {
+            return false;
+        }
+        h->key = name;
+    }
+    return json_is_array(list);
+}
+
+/* `otherwise` when there is none. */
+static bool get_integer(const json_t *object, const char *name, int64_t otherwise, int64_t *out)
+{
+    const json_t *value = json_object_get(object, name);
+    *out = value != NULL ? json_integer_value(value) : otherwise;
+    return value == NULL || json_is_integer(value);
+}
+
+bool record_json_read(struct record_json *r, const char *line, size_t size)
+{
+    int64_t partition;
+    *r = (struct record_json){.root = json_loadb(line, size, JSON_ALLOW_NUL, NULL)};
+    bool good = get_integer(r->root, "partition", FLOTILLA_PARTITION_ANY, &partition) &&
+                get_integer(r->root, "timestamp", FLOTILLA_TIMESTAMP_NOW, &r->record.timestamp_ms);
+    r->record.partition = (int32_t)partition;
+    return good && partition == r->record.partition &&
+           (!has_bytes(r->root, "key") || get_bytes(r->root, "key", &r->record.key, &r->record.key_size)) &&
+           get_bytes(r->root, "value", &r->record.value, &r->record.value_size) && get_headers(r);
+}
+
+void record_json_close(struct record_json *r)
+{
+    free(r->headers);
+    json_decref(r->root);
+}

@@ -1,0 +1,283 @@
+#include "node/app/consumer_lag.h"
+#include "node/base/memory.h"
+#include "proto/util/units.h"
+#include "node/coordinator/coordinator.h"
+#include "proto/error.h"
+#include "proto/peer.pb-c.h"
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
+    REQUEST_BYTES_MAX = 16 + 10 * CONSUMER_LAG_SERIES_MAX, /* a varint for each */
+    GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* longer names are omitted */
+    LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
+};
+
+/* Of a partition for which a series exists. */
+struct lag_watermark {
+    uint64_t raft_group_id;
+    int64_t offset;  /* the last one known; -1: none yet */
+    uint32_t source; /* the node to ask in this round; 0: none */
+    uint64_t round;  /* in which it was last needed */
+    UT_hash_handle hh;
+};
+
+struct lag_series {
+    struct metric metric;
+    const struct lag_watermark *watermark;
+    int64_t committed;
+    uint64_t round; /* in which the committed offset was last found */
+    UT_hash_handle hh;
+    char labels[];
+};
+
+/* ---- high watermarks ---- */
+
+static struct lag_watermark *find_watermark(const struct consumer_lag *lag, uint64_t raft_group_id)
+{
+    struct lag_watermark *w;
+    HASH_FIND(hh, lag->watermarks, &raft_group_id, sizeof(raft_group_id), w);
+    return w;
+}
+
+static const struct lag_watermark *need_watermark(struct consumer_lag *lag, uint64_t raft_group_id)
+{
+    const struct server *s = lag->server;
+    struct lag_watermark *w = find_watermark(lag, raft_group_id);
+    if (w == NULL) {
+        w = memory_zalloc(sizeof(*w));
+        w->raft_group_id = raft_group_id;
+        w->offset = -1;
+        HASH_ADD(hh, lag->watermarks, raft_group_id, sizeof(w->raft_group_id), w);
+    }
+    if (w->round == lag->round)
+        return w;
+    const struct partition *p = broker_partition(s->broker, raft_group_id);
+    bool is_local = p != NULL && consensus_in_sync(s->consensus, raft_group_id, cluster_self(s->cluster));
+    if (is_local)
+        w->offset = partition_high_watermark(p);
+    w->source = is_local ? 0 : cluster_leader(s->cluster, raft_group_id, NULL);
+    w->round = lag->round;
+    return w;
+}
+
+static void pack(const ProtobufCMessage *message, struct bytes *out)
+{
+    bytes_init(out);
+    protobuf_c_message_pack(message, bytes_extend(out, protobuf_c_message_get_packed_size(message)));
+}
+
+static void on_response(struct forward_req *req, int status, const void *header, size_t size)
+{
+    struct consumer_lag *lag = req->data;
+    container_of(req, struct lag_query, forward)->is_pending = false;
+    Flotilla__WatermarksResponse *m = status == 0 && size <= 2 * REQUEST_BYTES_MAX
+                                          ? flotilla__watermarks_response__unpack(NULL, size, header)
+                                          : NULL;
+    if (m == NULL)
+        return;
+    for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks; i++) {
+        struct lag_watermark *w = find_watermark(lag, m->group_ids[i]);
+        if (w != NULL)
+            w->offset = m->high_watermarks[i];
+    }
+    flotilla__watermarks_response__free_unpacked(m, NULL);
+}
+
+static void query(struct consumer_lag *lag, struct lag_query *q, uint32_t node_id)
+{
+    Flotilla__WatermarksRequest m = FLOTILLA__WATERMARKS_REQUEST__INIT;
+    if (q->is_pending || lag->watermarks == NULL)
+        return;
+    m.group_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.group_ids));
+    for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
+        if (w->source == node_id)
+            m.group_ids[m.n_group_ids++] = w->raft_group_id;
+    if (m.n_group_ids > 0) {
+        struct bytes packed;
+        pack(&m.base, &packed);
+        q->forward.data = lag;
+        q->is_pending =
+            consensus_forward(lag->server->consensus, node_id, &q->forward, FORWARD_WATERMARKS_REQUEST,
+                              packed.data, packed.size, QUERY_TIMEOUT_MS, on_response) == 0;
+        bytes_close(&packed);
+    }
+    free(m.group_ids);
+}
+
+void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, uint64_t ticket,
+                        const void *header, size_t size)
+{
+    Flotilla__WatermarksResponse response = FLOTILLA__WATERMARKS_RESPONSE__INIT;
+    Flotilla__WatermarksRequest *m = lag->server != NULL && size <= REQUEST_BYTES_MAX
+                                         ? flotilla__watermarks_request__unpack(NULL, size, header)
+                                         : NULL;
+    if (m == NULL) {
+        consensus_forward_answer(consensus, ticket, lag->server != NULL ? ERR_PROTOCOL : ERR_SHUTTING_DOWN,
+                                 NULL, 0);
+        return;
+    }
+    response.group_ids = m->group_ids; /* filtered in place */
+    response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
+    for (size_t i = 0; i < m->n_group_ids; i++) {
+        const struct partition *p = broker_partition(lag->server->broker, m->group_ids[i]);
+        if (p == NULL || !group_is_ready_leader(partition_group(p)))
+            continue;
+        response.group_ids[response.n_group_ids++] = m->group_ids[i];
+        response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
+    }
+    struct bytes packed;
+    pack(&response.base, &packed);
+    consensus_forward_answer(consensus, ticket, 0, packed.data, packed.size);
+    bytes_close(&packed);
+    free(response.high_watermarks);
+    flotilla__watermarks_request__free_unpacked(m, NULL);
+}
+
+/* ---- series ---- */
+
+static double read_lag(void *data)
+{
+    const struct lag_series *series = data;
+    int64_t end = series->watermark->offset;
+    if (end < 0)
+        return NAN;
+    return end > series->committed ? (double)(end - series->committed) : 0;
+}
+
+static double read_omitted(void *data)
+{
+    return (double)((const struct consumer_lag *)data)->omitted_groups;
+}
+
+/* Percent-encodes what is not plain ASCII: a single label that is not UTF-8 makes Prometheus discard the
+ * whole scrape. Returns false if the name is too long. */
+static bool encode_group(const char *name, char out[GROUP_LABEL_SIZE])
+{
+    size_t used = 0;
+    for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++) {
+        if (used + 4 > GROUP_LABEL_SIZE)
+            return false;
+        if (*at < ' ' || *at > '~' || strchr("%\"\\", *at) != NULL)
+            used += (size_t)snprintf(out + used, 4, "%%%02X", *at);
+        else
+            out[used++] = (char)*at;
+    }
+    out[used] = '\0';
+    return true;
+}
+
+/* The state of one refresh. */
+struct walk {
+    struct consumer_lag *lag;
+    struct partition *coordinator;
+    unsigned budget; /* offsets that may still be visited */
+    bool is_cut;     /* the current group has more */
+    char group[GROUP_LABEL_SIZE];
+};
+
+static void visit_offset(void *data, const struct offset_commit *commit)
+{
+    struct walk *walk = data;
+    struct consumer_lag *lag = walk->lag;
+    if (walk->budget == 0) {
+        walk->is_cut = true;
+        return;
+    }
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(lag->server->cluster), commit->topic_id);
+    if (topic == NULL || commit->partition >= topic->partition_count || commit->offset < 0)
+        return;
+    walk->budget--;
+    char labels[LABELS_SIZE];
+    size_t length =
+        (size_t)snprintf(labels, sizeof(labels), "group=\"%s\",topic=\"%s\",partition=\"%" PRIu32 "\"",
+                         walk->group, topic->name, commit->partition);
+    struct lag_series *series;
+    HASH_FIND(hh, lag->series, labels, length, series);
+    if (series == NULL) {
+        series = memory_zalloc(sizeof(*series) + length + 1);
+        memcpy(series->labels, labels, length);
+        HASH_ADD(hh, lag->series, labels, length, series);
+        metrics_add_gauge(
+            lag->server->metrics, &series->metric, "flotilla_consumer_lag_records",
+            "High watermark minus the committed offset, for the consumer groups that this node coordinates.",
+            labels, read_lag, series);
+    }
+    series->watermark = need_watermark(lag, topic->partitions[commit->partition].group_id);
+    series->committed = commit->offset;
+    series->round = lag->round;
+}
+
+static void visit_group(void *data, const struct group_info *info)
+{
+    struct walk *walk = data;
+    walk->is_cut = walk->budget == 0 || !encode_group(info->name, walk->group);
+    if (!walk->is_cut)
+        offsets_each(walk->coordinator, info->name, NULL, visit_offset, walk);
+    walk->lag->omitted_groups += walk->is_cut;
+}
+
+/* Deletes the series and watermarks that the current round has not visited. */
+static void sweep(struct consumer_lag *lag)
+{
+    struct lag_series *series, *next_series;
+    HASH_ITER (hh, lag->series, series, next_series) {
+        if (series->round == lag->round)
+            continue;
+        metrics_remove(&series->metric);
+        HASH_DEL(lag->series, series);
+        free(series);
+    }
+    struct lag_watermark *w, *next_watermark;
+    HASH_ITER (hh, lag->watermarks, w, next_watermark) {
+        if (w->round == lag->round)
+            continue;
+        HASH_DEL(lag->watermarks, w);
+        free(w);
+    }
+}
+
+static void on_refresh(struct env_timer *timer)
+{
+    struct consumer_lag *lag = container_of(timer, struct consumer_lag, timer);
+    const struct server *s = lag->server;
+    const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
+    struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX};
+    lag->round++;
+    lag->omitted_groups = 0;
+    for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++) {
+        walk.coordinator = broker_partition(s->broker, offsets->partitions[i].group_id);
+        const struct coordinator *c = walk.coordinator != NULL ? coordinator_of(walk.coordinator) : NULL;
+        if (c != NULL)
+            coordinator_each_group(c, visit_group, &walk);
+    }
+    sweep(lag);
+    for (unsigned i = 0; i < s->config->peer_count; i++)
+        query(lag, &lag->queries[i], s->config->peers[i].id);
+    env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
+}
+
+void consumer_lag_start(struct consumer_lag *lag, struct server *s)
+{
+    lag->server = s;
+    metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
+                      "Consumer groups whose lag is not fully exported because this node has 10,000 series.",
+                      "", read_omitted, lag);
+    env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
+}
+
+void consumer_lag_stop(struct consumer_lag *lag)
+{
+    if (lag->server == NULL)
+        return;
+    env_timer_stop(lag->server->env, &lag->timer);
+    metrics_remove(&lag->omitted_metric);
+    lag->round++;
+    sweep(lag);
+    lag->server = NULL;
+}

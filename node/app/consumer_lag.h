@@ -1,0 +1,42 @@
+/* The metric flotilla_consumer_lag_records: high watermark minus committed offset, for each consumer group
+ * and partition. The group's coordinator exports it, because only that node knows the committed offsets. It
+ * takes the high watermark from its own replica if that is in sync, and otherwise asks the partition's
+ * leader.
+ *
+ * Clients choose group names, so the number of series is limited. Loop only. */
+#ifndef APP_CONSUMER_LAG_H
+#define APP_CONSUMER_LAG_H
+
+#include "node/frontend/common/server.h"
+
+enum {
+    CONSUMER_LAG_REFRESH_MS = 2000,
+    CONSUMER_LAG_SERIES_MAX = 10000, /* per node */
+};
+
+/* A request for high watermarks; at most one is in flight to each peer. */
+struct lag_query {
+    struct forward_req forward;
+    bool is_pending;
+};
+
+struct consumer_lag {
+    struct server *server; /* private; NULL while stopped */
+    struct env_timer timer;
+    uint64_t round;                   /* counts refreshes */
+    struct lag_series *series;        /* by labels */
+    struct lag_watermark *watermarks; /* by Raft group id */
+    uint64_t omitted_groups;
+    struct metric omitted_metric;
+    struct lag_query queries[CONFIG_PEERS_MAX]; /* in the order of the configured peers */
+};
+
+/* `lag` must be zeroed, and must stay in place until consensus is closed, which completes its requests. */
+void consumer_lag_start(struct consumer_lag *lag, struct server *s);
+/* Removes the metrics. Has no effect if it was not started. */
+void consumer_lag_stop(struct consumer_lag *lag);
+/* Responds to a peer's FORWARD_WATERMARKS_REQUEST. */
+void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, uint64_t ticket,
+                        const void *header, size_t size);
+
+#endif

@@ -1,0 +1,182 @@
+/* flotillad: flags, signals, and one node on a real environment. */
+#include "proto/util/units.h"
+#include "node/env/env.h"
+#include "node/env/heap_trim_timer.h"
+#include "node/config/config.h"
+#include "node/app/node.h"
+#include "node/app/repair_command.h"
+#include <malloc.h>
+#include <signal.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+extern char **environ;
+
+enum exit_status {
+    EXIT_STOPPED = 0,
+    EXIT_NOT_STARTED = 1,
+    EXIT_CONFIGURATION = 2,
+    EXIT_FAILED = 3,
+};
+
+/* For closing everything, once leadership is handed over. */
+enum { CLOSE_TIMEOUT_MS = 20000 };
+
+struct daemon {
+    struct env *env;
+    struct node *node;
+    struct slack_timer slack_timer;
+    struct env_timer stop_timer;
+    uint64_t stop_timeout_ms;
+    bool stopping;
+    int status;
+};
+
+static void on_stopped(void *data)
+{
+    struct daemon *d = data;
+    d->node = NULL;
+    env_timer_stop(d->env, &d->stop_timer);
+    env_stop(d->env);
+}
+
+/* A disk may stay full, or never answer. */
+static void on_stop_overdue(struct env_timer *timer)
+{
+    (void)timer;
+    fprintf(stderr, "flotillad: the files could not be closed in time: the disk is full or does not answer. "
+                    "Nothing acknowledged is lost; check the disk, then start the node again\n");
+    _exit(EXIT_FAILED);
+}
+
+static void stop(struct daemon *d, bool planned)
+{
+    if (d->stopping)
+        return;
+    d->stopping = true;
+    env_timer_start(d->env, &d->stop_timer, d->stop_timeout_ms * NS_PER_MS, on_stop_overdue);
+    node_stop(d->node, planned, on_stopped, d);
+}
+
+/* The second signal means it: nothing that was acknowledged depends on an orderly end. */
+static void on_signal(void *data, int number)
+{
+    struct daemon *d = data;
+    if (d->stopping)
+        _exit(d->status);
+    LOG(node_logger(d->node), LOG_INFO, "signal received", "signal=%d", number);
+    stop(d, true);
+}
+
+static void on_fatal(void *data, const char *message)
+{
+    struct daemon *d = data;
+    fprintf(stderr, "flotillad: %s\n", message);
+    d->status = EXIT_FAILED;
+    stop(d, false);
+}
+
+/* Raises the soft limit of open files to the hard one. Returns the limit in effect. */
+static uint64_t raise_file_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+        return UINT64_MAX;
+    const struct rlimit raised = {limit.rlim_max, limit.rlim_max};
+    return setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : limit.rlim_cur;
+}
+
+/* Batches come and go in buffers of some 100 KiB. Given back to the kernel and taken again each time, every
+ * page of them would cost a fault and be cleared anew. What lies idle for seconds is given back all the same.
+ */
+static void keep_freed_memory(void)
+{
+    enum { KEEP_BYTES = 32 * 1024 * 1024 };
+    mallopt(M_MMAP_THRESHOLD, KEEP_BYTES);
+    mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
+}
+
+/* sd_notify(3): `systemctl start` waits for this, and says so when the node ends before. */
+static void tell_systemd(void)
+{
+    const char *path = getenv("NOTIFY_SOCKET"), ready[] = "READY=1";
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    size_t size = path ? strlen(path) : 0;
+    if (size == 0 || size >= sizeof to.sun_path)
+        return;
+    memcpy(to.sun_path, path, size);
+    if (path[0] == '@')
+        to.sun_path[0] = 0; /* an abstract address */
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return;
+    sendto(fd, ready, strlen(ready), 0, (struct sockaddr *)&to,
+           (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size));
+    close(fd);
+}
+
+static int run(struct node_config *config)
+{
+    config->file_limit = raise_file_limit();
+    struct daemon d = {.env = env_uv_create(0),
+                       .stop_timeout_ms = config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS,
+                       .status = EXIT_STOPPED};
+    char message[1024];
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGHUP, SIG_IGN); /* survives the terminal that it was started from */
+    keep_freed_memory();
+    if (node_start(d.env, config, &d.node, message, sizeof(message)) != 0) {
+        fprintf(stderr, "flotillad: %s\n", message);
+        env_destroy(d.env);
+        return EXIT_NOT_STARTED;
+    }
+    slack_timer_start(&d.slack_timer, d.env, NS_PER_S);
+    node_on_fatal(d.node, on_fatal, &d);
+    env_on_signal(d.env, SIGTERM, on_signal, &d);
+    env_on_signal(d.env, SIGINT, on_signal, &d);
+    tell_systemd();
+    while (d.node != NULL)
+        env_run(d.env);
+    slack_timer_stop(&d.slack_timer);
+    env_destroy(d.env);
+    return d.status;
+}
+
+static int repair(const struct node_config *config)
+{
+    struct env *env = env_uv_create(0);
+    char message[2048];
+    int rv = repair_command_run(env, config, config->repair, message, sizeof(message));
+    fprintf(rv == 0 ? stdout : stderr, "flotillad: %s\n", message);
+    env_destroy(env);
+    return rv == 0 ? EXIT_STOPPED : EXIT_NOT_STARTED;
+}
+
+int main(int argc, char **argv)
+{
+    struct node_config config;
+    char message[1024];
+    if (config_load(&config, argc, argv, environ, message, sizeof(message)) != 0) {
+        fprintf(stderr, "flotillad: %s\n", message);
+        return EXIT_CONFIGURATION;
+    }
+    if (config.help)
+        config_print_help(STDOUT_FILENO);
+    else if (config.version)
+        printf("flotillad %s\n", FLOTILLA_VERSION);
+    else if (config.man)
+        config_print_man(STDOUT_FILENO);
+    else if (config.print_defaults)
+        config_print_defaults(STDOUT_FILENO);
+    else if (config.repair != REPAIR_NONE)
+        return repair(&config);
+    else
+        return run(&config);
+    return EXIT_STOPPED;
+}

@@ -1,0 +1,177 @@
+/* Metrics of what the rooms below count but do not register: the flusher, the guards, the node itself. */
+#include "node/base/memory.h"
+#include "node/app/node_internal.h"
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { RESOURCE_GAUGES = 6 };
+
+struct node_metrics {
+    struct metric resources[RESOURCE_GAUGES];
+    struct env_process_usage process;
+    uint64_t sampled_ns;
+    struct metric build;
+    struct metric uptime;
+    struct metric write, sync;
+    struct metric rounds, bytes, failures;
+    struct metric guards[CONSENSUS_GUARDS];
+};
+
+static const char *const guard_names[CONSENSUS_GUARDS] = {"ack_cap",
+                                                          "own_term_commit",
+                                                          "term_hold",
+                                                          "tick_gate",
+                                                          "release_step",
+                                                          "backoff_hint",
+                                                          "one_vote",
+                                                          "install",
+                                                          "configuration",
+                                                          "prevote_term",
+                                                          "single_voter",
+                                                          "retry_at_once",
+                                                          "hold_until_durable",
+                                                          "log_start"};
+
+static double read_one(void *data)
+{
+    (void)data;
+    return 1;
+}
+
+static double read_uptime(void *data)
+{
+    const struct node *n = data;
+    return (double)(env_now_ns(n->env) - n->server.started_ns) / 1e9;
+}
+
+/* ---- resources of the host ---- */
+
+/* NaN if the disk cannot be queried: 0 would mean that it is full. */
+static double read_disk(const struct node *n, bool free_only)
+{
+    struct env_disk_usage disk;
+    if (env_disk_usage(n->env, n->config.data_dir, &disk) != 0)
+        return NAN;
+    return (double)(free_only ? disk.free_bytes : disk.size_bytes);
+}
+
+static double read_disk_free(void *data)
+{
+    return read_disk(data, true);
+}
+
+static double read_disk_size(void *data)
+{
+    return read_disk(data, false);
+}
+
+/* Sampled once per loop iteration, for the three gauges that share it. */
+static const struct env_process_usage *process_usage(const struct node *n)
+{
+    struct node_metrics *m = n->registered;
+    if (m->sampled_ns != env_now_ns(n->env))
+        env_process_usage(n->env, &m->process);
+    m->sampled_ns = env_now_ns(n->env);
+    return &m->process;
+}
+
+static double read_open_fds(void *data)
+{
+    return (double)process_usage(data)->open_fds;
+}
+
+static double read_max_fds(void *data)
+{
+    return (double)process_usage(data)->max_fds;
+}
+
+static double read_resident(void *data)
+{
+    return (double)process_usage(data)->resident_bytes;
+}
+
+static double read_memory_limit(void *data)
+{
+    const struct node *n = data;
+    return (double)env_memory_bytes(n->env);
+}
+
+static void add_resources(struct node *n, struct node_metrics *m)
+{
+    static const struct {
+        const char *name, *help;
+        double (*read)(void *data);
+    } gauges[RESOURCE_GAUGES] = {
+        {"flotilla_disk_free_bytes", "Free space on the file system of the data directory.", read_disk_free},
+        {"flotilla_disk_size_bytes", "Size of the file system of the data directory.", read_disk_size},
+        {"flotilla_open_fds", "Open file descriptors of the process, sockets included.", read_open_fds},
+        {"flotilla_max_fds", "Limit on the file descriptors of the process.", read_max_fds},
+        {"flotilla_memory_resident_bytes", "Resident memory of the process, without the page cache.",
+         read_resident},
+        {"flotilla_memory_limit_bytes", "Memory of the machine, or the limit of the control group if lower.",
+         read_memory_limit},
+    };
+    for (unsigned i = 0; i < RESOURCE_GAUGES; i++)
+        metrics_add_gauge(&n->metrics, &m->resources[i], gauges[i].name, gauges[i].help, "", gauges[i].read,
+                          n);
+}
+
+/* ---- the modules below ---- */
+
+static void add_flusher(struct node *n, struct node_metrics *m)
+{
+    const struct flusher_stats *stats = flusher_stats(n->flusher);
+    metrics_add_histogram(&n->metrics, &m->write, "flotilla_log_write_seconds",
+                          "Writing one log's round to its file.", "", &stats->write_ns);
+    metrics_add_histogram(&n->metrics, &m->sync, "flotilla_log_sync_seconds", "fdatasync of one log's round.",
+                          "", &stats->sync_ns);
+    metrics_add_counter(&n->metrics, &m->rounds, "flotilla_log_rounds_total",
+                        "Group commits: writes with their sync.", "", &stats->rounds);
+    metrics_add_counter(&n->metrics, &m->bytes, "flotilla_log_written_bytes_total", "Bytes written to logs.",
+                        "", &stats->bytes);
+    metrics_add_counter(&n->metrics, &m->failures, "flotilla_log_sync_failures_total",
+                        "Syncs that failed; each has stopped a replica.", "", &stats->sync_failures);
+}
+
+static void add_guards(struct node *n, struct node_metrics *m)
+{
+    const uint64_t *counts = consensus_guard_counts(n->consensus);
+    for (unsigned i = 0; i < CONSENSUS_GUARDS; i++) {
+        char labels[64];
+        snprintf(labels, sizeof(labels), "guard=\"%s\"", guard_names[i]);
+        metrics_add_counter(&n->metrics, &m->guards[i], "flotilla_raft_guard_total",
+                            "Times that a guard around the consensus core stepped in.", labels, &counts[i]);
+    }
+}
+
+void node_metrics_add(struct node *n)
+{
+    struct node_metrics *m = memory_zalloc(sizeof(*m));
+    char labels[96];
+    snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", FLOTILLA_VERSION, n->config.node_id);
+    metrics_add_gauge(&n->metrics, &m->build, "flotilla_build_info", "1; the version is in the labels.",
+                      labels, read_one, NULL);
+    metrics_add_gauge(&n->metrics, &m->uptime, "flotilla_uptime_seconds", "Since this node started.", "",
+                      read_uptime, n);
+    add_resources(n, m);
+    add_flusher(n, m);
+    add_guards(n, m);
+    n->registered = m;
+}
+
+void node_metrics_remove(struct node *n)
+{
+    struct node_metrics *m = n->registered;
+    if (m == NULL)
+        return;
+    struct metric *all[] = {&m->build, &m->uptime, &m->write, &m->sync, &m->rounds, &m->bytes, &m->failures};
+    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
+        metrics_remove(all[i]);
+    for (unsigned i = 0; i < CONSENSUS_GUARDS; i++)
+        metrics_remove(&m->guards[i]);
+    for (unsigned i = 0; i < RESOURCE_GAUGES; i++)
+        metrics_remove(&m->resources[i]);
+    free(m);
+    n->registered = NULL;
+}

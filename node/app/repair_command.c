@@ -1,0 +1,216 @@
+#include "node/app/repair_command.h"
+#include "node/cluster/metadata/metadata.h"
+#include "node/storage/data_dir.h"
+#include "node/storage/format.h"
+#include "node/storage/journal/journal.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+struct repair {
+    struct env *env;
+    const struct node_config *config;
+    struct data_dir *data_dir;
+    struct journal *journal;
+    unsigned count;    /* of replicas that the command changed */
+    uint64_t sequence; /* of the last journal record */
+    int status;        /* the first error */
+    bool is_closed;
+    char *message;
+    size_t message_size;
+};
+
+static enum journal_mark mark_of(const struct repair *r, uint64_t group_id)
+{
+    struct journal_group state;
+    journal_get(r->journal, group_id, &state);
+    return state.mark;
+}
+
+static void note_partition(void *data, uint64_t group_id)
+{
+    *(bool *)data |= group_id != METADATA_GROUP_ID;
+}
+
+/* A node that has been part of a cluster has partitions, or has seen metadata committed. */
+static bool holds_data(const struct repair *r)
+{
+    struct journal_group metadata;
+    journal_get(r->journal, METADATA_GROUP_ID, &metadata);
+    bool found = metadata.commit_index != 0 || metadata.snapshot.size > 0 || metadata.damaged;
+    journal_each(r->journal, note_partition, &found);
+    return found;
+}
+
+/* ---- the commands ---- */
+
+static int force_bootstrap(struct repair *r)
+{
+    if (holds_data(r)) {
+        snprintf(
+            r->message, r->message_size,
+            "%s already belongs to a cluster, and nothing was changed: --force-bootstrap is for an empty "
+            "node",
+            r->config->data_dir);
+        return ERR_EXISTS;
+    }
+    r->sequence = journal_put_mark(r->journal, METADATA_GROUP_ID, JOURNAL_MARK_BOOTSTRAP);
+    snprintf(r->message, r->message_size,
+             "node %" PRIu32 " will bootstrap a new cluster with a majority of empty nodes, unless a peer "
+             "reports data. Start it without --force-bootstrap",
+             r->config->node_id);
+    return 0;
+}
+
+static void mark_for_recovery(void *data, uint64_t group_id)
+{
+    struct repair *r = data;
+    r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_RECOVER);
+    r->count++;
+}
+
+static int force_recover(struct repair *r)
+{
+    if (!holds_data(r)) {
+        snprintf(r->message, r->message_size,
+                 "%s holds no data to recover from: run --force-recover on a node that has kept its disk",
+                 r->config->data_dir);
+        return ERR_NOT_FOUND;
+    }
+    journal_each(r->journal, mark_for_recovery, r);
+    snprintf(r->message, r->message_size,
+             "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
+             "lost disks had are given up. Start all nodes, this one without --force-recover",
+             r->count, r->config->node_id);
+    return 0;
+}
+
+/* Moves the files before the journal changes: after a crash in between, the replica is still stopped and the
+ * command can be repeated. */
+static int move_aside(const struct repair *r, uint64_t group_id)
+{
+    char from[FORMAT_PATH_MAX], groups[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX], name[64];
+    snprintf(name, sizeof name, "discarded-%016" PRIx64 "-%" PRId64, group_id, env_wall_ms(r->env));
+    data_dir_group_path(r->data_dir, group_id, from, sizeof from);
+    format_path(groups, r->config->data_dir, "groups");
+    format_path(to, r->config->data_dir, name);
+    int rv = env_rename(r->env, from, to);
+    if (rv == 0 || rv == ERR_NOT_FOUND)
+        rv = env_dir_sync(r->env, r->config->data_dir);
+    return rv != 0 ? rv : env_dir_sync(r->env, groups);
+}
+
+static void discard_if_stopped(void *data, uint64_t group_id)
+{
+    struct repair *r = data;
+    if (r->status != 0 || mark_of(r, group_id) != JOURNAL_MARK_CONTRADICTED)
+        return;
+    r->status = move_aside(r, group_id);
+    if (r->status != 0)
+        return;
+    journal_forget(r->journal, group_id);
+    r->sequence = journal_put_emptied(r->journal, group_id);
+    r->count++;
+}
+
+static int discard_stopped_replicas(struct repair *r)
+{
+    if (mark_of(r, METADATA_GROUP_ID) == JOURNAL_MARK_CONTRADICTED) {
+        snprintf(
+            r->message, r->message_size,
+            "the metadata replica is stopped, so no partition of this node fits the running cluster, and "
+            "nothing was changed: to discard them all, move %s away and start the node empty",
+            r->config->data_dir);
+        return ERR_CLUSTER_MISMATCH;
+    }
+    journal_each(r->journal, discard_if_stopped, r);
+    if (r->status != 0)
+        snprintf(r->message, r->message_size, "cannot move a replica's directory within %s: %s",
+                 r->config->data_dir, error_text(r->status));
+    else if (r->count == 0)
+        snprintf(r->message, r->message_size, "no replica in %s is stopped by a contradiction",
+                 r->config->data_dir);
+    else
+        snprintf(r->message, r->message_size,
+                 "%u replicas were moved to %s/discarded-*. Start the node without "
+                 "--discard-stopped-replicas: their leaders refill them",
+                 r->count, r->config->data_dir);
+    return r->status;
+}
+
+/* ---- the journal ---- */
+
+static void on_journal_durable(void *data, uint64_t sequence)
+{
+    (void)data, (void)sequence; /* journal_durable has it */
+}
+
+static void on_journal_failed(void *data, int status)
+{
+    ((struct repair *)data)->status = status;
+}
+
+static void on_journal_closed(void *data)
+{
+    ((struct repair *)data)->is_closed = true;
+}
+
+static int sync_journal(struct repair *r)
+{
+    while (journal_durable(r->journal) < r->sequence && r->status == 0 && !journal_waits_for_room(r->journal))
+        env_run_once(r->env, true);
+    if (journal_durable(r->journal) >= r->sequence)
+        return 0;
+    int rv = r->status != 0 ? r->status : ERR_NO_SPACE;
+    snprintf(r->message, r->message_size,
+             "cannot write the journal in %s: %s; fix that and repeat the command", r->config->data_dir,
+             error_text(rv));
+    return rv;
+}
+
+static int run_on_journal(struct repair *r, enum repair_command command, struct logger *logger)
+{
+    const struct journal_options options = {.env = r->env,
+                                            .logger = logger,
+                                            .path = data_dir_journal_path(r->data_dir),
+                                            .owner = data_dir_owner(r->data_dir),
+                                            .durable = on_journal_durable,
+                                            .failed = on_journal_failed,
+                                            .data = r};
+    int rv = journal_open(&options, &r->journal, r->message, r->message_size);
+    if (rv != 0)
+        return rv;
+    rv = command == REPAIR_FORCE_BOOTSTRAP ? force_bootstrap(r)
+         : command == REPAIR_FORCE_RECOVER ? force_recover(r)
+                                           : discard_stopped_replicas(r);
+    if (rv == 0)
+        rv = sync_journal(r);
+    journal_close(r->journal, on_journal_closed, r);
+    while (!r->is_closed)
+        env_run_once(r->env, true);
+    return rv;
+}
+
+static int64_t wall_ms(void *data)
+{
+    return env_wall_ms(data);
+}
+
+int repair_command_run(struct env *env, const struct node_config *config, enum repair_command command,
+                       char *message, size_t message_size)
+{
+    struct node_config complete = *config;
+    struct repair r = {.env = env, .config = &complete, .message = message, .message_size = message_size};
+    int rv = config_complete(&complete, message, message_size);
+    if (rv == 0)
+        rv = data_dir_open(env, complete.data_dir, complete.node_id, complete.cluster_id, &r.data_dir,
+                           message, message_size);
+    if (rv != 0)
+        return rv;
+    struct logger *logger = logger_create(STDERR_FILENO, complete.node_id, complete.log_level, wall_ms, env);
+    rv = run_on_journal(&r, command, logger);
+    logger_destroy(logger);
+    data_dir_close(r.data_dir);
+    return rv;
+}

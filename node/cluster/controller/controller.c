@@ -1,0 +1,344 @@
+/* The controller's side of the operations: checks a request against the tables, decides what the tables
+ * cannot (placement, group ids), proposes the command to group 0 and answers once it is applied. */
+#include "node/cluster/controller/controller_request.h"
+#include "node/cluster/controller/placement.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    PLACING_MAX = 256,
+    /* The other half is for the commit: an answer after the attempt's end reaches nobody. */
+    PLACING_WAIT_MAX_MS = ATTEMPT_TIMEOUT_MS / 2,
+};
+
+/* ---- answers ---- */
+
+static void finish(struct controller_request *r, int status)
+{
+    if (status == 0) {
+        r->answer(r->data, 0, &r->reply);
+    } else {
+        r->answer(r->data, status, NULL);
+    }
+    flotilla__controller_request__free_unpacked(r->request, NULL);
+    free(r);
+}
+
+int controller_refuse(struct controller_request *r, int error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(r->message, sizeof r->message, format, arguments);
+    va_end(arguments);
+    r->reply.error = error;
+    r->reply.message = r->message;
+    return error;
+}
+
+/* ---- proposing ---- */
+
+bool controller_needs_placement(const Flotilla__ControllerRequest *request)
+{
+    return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
+}
+
+static void on_applied(struct group0_proposal *p, int status)
+{
+    struct controller_request *r = p->data;
+    struct cluster *c = r->cluster;
+    bool placed = controller_needs_placement(r->request);
+    r->reply.version = p->version;
+    r->reply.first_producer_id = p->first_producer_id;
+    if (status == 0 && p->result != 0) {
+        (void)controller_refuse(r, p->result, "%s", error_text(p->result));
+    } else if (status == 0 && r->summary[0] != '\0') {
+        LOG(c->logger, LOG_INFO, "metadata changed", "%s", r->summary);
+    }
+    finish(r, status);
+    if (placed) {
+        c->controller.is_placing = false;
+        controller_place_next(c);
+    }
+}
+
+/* Returns whether the proposal is on its way; otherwise the request is finished. */
+static bool propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
+{
+    r->proposal.data = r;
+    int rc = group0_propose(&r->cluster->group0, &r->proposal, command, on_applied);
+    if (rc != 0) {
+        finish(r, rc);
+    }
+    return rc == 0;
+}
+
+/* A request that was refused, or that needs no command: answers with what stands in the reply. */
+static void answer_now(struct controller_request *r)
+{
+    r->reply.version = metadata_version(r->cluster->group0.metadata);
+    finish(r, 0);
+}
+
+static bool propose_planned(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    bool is_create = r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
+    struct plan plan = {0};
+    enum plan_result result = is_create ? plan_create(r, &plan, &command) : plan_alter(r, &plan, &command);
+    bool proposed = false;
+    if (result == PLAN_PROPOSE) {
+        proposed = propose(r, &command);
+    } else {
+        answer_now(r);
+    }
+    plan_free(&plan);
+    return proposed;
+}
+
+/* ---- waiting for the turn ---- */
+
+static struct controller_request *first_waiting(struct controller *controller)
+{
+    return QUEUE_ENTRY(queue_first(&controller->placing), struct controller_request, node);
+}
+
+static struct controller_request *take_waiting(struct controller *controller)
+{
+    struct controller_request *r = first_waiting(controller);
+    queue_remove(&r->node);
+    controller->placing_count--;
+    return r;
+}
+
+/* Who still wants it asks again; kept, it would be made once for each attempt, and also when given up. */
+static void send_back_overdue(struct cluster *c)
+{
+    struct controller *controller = &c->controller;
+    uint64_t now = env_now_ns(c->env);
+    while (!queue_empty(&controller->placing) &&
+           now - first_waiting(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
+        finish(take_waiting(controller), ERR_OVERLOADED);
+    }
+}
+
+static void wait_for_turn(struct controller_request *r)
+{
+    struct cluster *c = r->cluster;
+    send_back_overdue(c);
+    if (c->controller.placing_count == PLACING_MAX) {
+        finish(r, ERR_OVERLOADED);
+        return;
+    }
+    r->queued_ns = env_now_ns(c->env);
+    queue_push(&c->controller.placing, &r->node);
+    c->controller.placing_count++;
+    controller_place_next(c);
+}
+
+/* A new cluster's nodes come into the tables one after the other: a topic that were placed before the last
+ * one would have too few replicas for good. */
+void controller_place_next(struct cluster *c)
+{
+    struct controller *controller = &c->controller;
+    send_back_overdue(c);
+    while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
+           !queue_empty(&controller->placing)) {
+        struct controller_request *r = take_waiting(controller);
+        /* Set first: an answer may bring the next request from inside. */
+        controller->is_placing = true;
+        controller->is_placing = propose_planned(r);
+    }
+}
+
+/* ---- the simple requests ---- */
+
+/* Not one that has got the name of a deleted topic since the request was made. */
+static bool is_meant(const struct controller_request *r, const struct topic_meta *topic)
+{
+    const ProtobufCBinaryData *id = &r->request->topic_id;
+    return id->len != TOPIC_ID_SIZE || memcmp(id->data, topic->id, TOPIC_ID_SIZE) == 0;
+}
+
+static void serve_delete(struct controller_request *r)
+{
+    const char *name = r->request->delete_topic;
+    const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, name);
+    if (topic == NULL || !is_meant(r, topic)) {
+        (void)controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
+        answer_now(r);
+        return;
+    }
+    if (topic->internal) {
+        (void)controller_refuse(r, ERR_INVALID_ARGUMENT, "%s is internal: committed offsets are kept in it",
+                                name);
+        answer_now(r);
+        return;
+    }
+    (void)snprintf(r->summary, sizeof r->summary, "change=delete_topic topic=%s", topic->name);
+    uint8_t id[TOPIC_ID_SIZE];
+    memcpy(id, topic->id, sizeof id);
+    Flotilla__DeleteTopic body = FLOTILLA__DELETE_TOPIC__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    body.id = (ProtobufCBinaryData){sizeof id, id};
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC;
+    command.delete_topic = &body;
+    (void)propose(r, &command);
+}
+
+static void serve_drain(struct controller_request *r)
+{
+    Flotilla__DrainNode *body = r->request->drain_node;
+    if (metadata_node(r->cluster->group0.metadata, body->node_id) == NULL) {
+        (void)controller_refuse(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
+        answer_now(r);
+        return;
+    }
+    (void)snprintf(r->summary, sizeof r->summary, "change=%s node_id=%" PRIu32,
+                   body->draining ? "drain" : "undrain", body->node_id);
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE;
+    command.drain_node = body;
+    (void)propose(r, &command);
+}
+
+static void serve_register(struct controller_request *r)
+{
+    Flotilla__RegisterNode *body = r->request->register_node;
+    if (body->node == NULL || cluster_peer_state(r->cluster, body->node->id) == NULL) {
+        (void)controller_refuse(r, ERR_NOT_FOUND, "the node is not in the controller's list of peers");
+        answer_now(r);
+        return;
+    }
+    (void)snprintf(r->summary, sizeof r->summary, "change=register node_id=%" PRIu32, body->node->id);
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
+    command.register_node = body;
+    (void)propose(r, &command);
+}
+
+static void serve_allocate(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS;
+    command.allocate_producer_ids = r->request->allocate_producer_ids;
+    (void)propose(r, &command);
+}
+
+static void serve_delete_records(struct controller_request *r)
+{
+    Flotilla__DeleteRecords *body = r->request->delete_records;
+    bool known = body->id.len == TOPIC_ID_SIZE &&
+                 metadata_topic_by_id(r->cluster->group0.metadata, body->id.data) != NULL;
+    if (!known) {
+        (void)controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
+        answer_now(r);
+        return;
+    }
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS;
+    command.delete_records = body;
+    (void)propose(r, &command);
+}
+
+static void serve(struct controller_request *r)
+{
+    char reason[sizeof r->message];
+    int rc = request_check_size(r->request, reason, sizeof reason);
+    if (rc != 0) {
+        (void)controller_refuse(r, rc, "%s", reason);
+        answer_now(r);
+        return;
+    }
+    switch (r->request->request_case) {
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
+        wait_for_turn(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
+        serve_delete(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE:
+        serve_drain(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE:
+        serve_register(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS:
+        serve_allocate(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_RECORDS:
+        serve_delete_records(r);
+        break;
+    default:
+        (void)controller_refuse(r, ERR_UNSUPPORTED,
+                                "the controller does not know this request: it runs an older version");
+        answer_now(r);
+        break;
+    }
+}
+
+void controller_serve(struct cluster *c, const void *request, size_t size, controller_answer_cb answer,
+                      void *data)
+{
+    if (!c->group0.is_ready || c->phase != CLUSTER_RUNNING) {
+        answer(data, ERR_NOT_LEADER, NULL);
+        return;
+    }
+    Flotilla__ControllerRequest *unpacked = flotilla__controller_request__unpack(NULL, size, request);
+    if (unpacked == NULL) {
+        answer(data, ERR_PROTOCOL, NULL);
+        return;
+    }
+    struct controller_request *r = memory_zalloc(sizeof *r);
+    r->cluster = c;
+    r->request = unpacked;
+    r->answer = answer;
+    r->data = data;
+    flotilla__controller_answer__init(&r->reply);
+    queue_init(&r->node);
+    serve(r);
+}
+
+void controller_close(struct cluster *c)
+{
+    while (!queue_empty(&c->controller.placing)) {
+        finish(take_waiting(&c->controller), ERR_NOT_LEADER);
+    }
+}
+
+/* ---- requests of other nodes ---- */
+
+struct ticket {
+    struct consensus *consensus;
+    uint64_t number;
+};
+
+static void answer_ticket(void *data, int status, const Flotilla__ControllerAnswer *answer)
+{
+    struct ticket *ticket = data;
+    struct bytes packed;
+    bytes_init(&packed);
+    if (status == 0) {
+        size_t size = flotilla__controller_answer__get_packed_size(answer);
+        flotilla__controller_answer__pack(answer, bytes_extend(&packed, size));
+    }
+    consensus_forward_answer(ticket->consensus, ticket->number, status, packed.data, packed.size);
+    bytes_close(&packed);
+    free(ticket);
+}
+
+void cluster_forwarded(struct cluster *c, uint64_t ticket_number, uint16_t type, const void *header,
+                       size_t size)
+{
+    if (type != FORWARD_CONTROLLER_REQUEST) {
+        consensus_forward_answer(c->options.consensus, ticket_number, ERR_UNSUPPORTED, NULL, 0);
+        return;
+    }
+    struct ticket *ticket = memory_alloc(sizeof *ticket);
+    *ticket = (struct ticket){.consensus = c->options.consensus, .number = ticket_number};
+    controller_serve(c, header, size, answer_ticket, ticket);
+}

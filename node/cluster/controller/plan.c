@@ -1,0 +1,401 @@
+/* Turns a topic request into a command: the checks whose failure deserves a sentence, and the placement. */
+#include "node/cluster/controller/controller_request.h"
+#include "node/cluster/controller/placement.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- placement over the nodes as they are ---- */
+
+struct candidates {
+    const struct cluster *cluster;
+    struct placement_node *nodes;
+    unsigned count;
+};
+
+static void add_candidate(void *data, const struct node_meta *node)
+{
+    struct candidates *candidates = data;
+    const struct cluster *c = candidates->cluster;
+    candidates->nodes[candidates->count] = (struct placement_node){
+        .id = node->id,
+        .rack = node->rack,
+        /* A node that has never run is assumed to resemble this one. */
+        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
+        .reserve = node->draining || !cluster_node_alive(c, node->id),
+    };
+    candidates->count++;
+}
+
+static struct placement_node *find_candidate(struct candidates *candidates, uint32_t id)
+{
+    for (unsigned i = 0; i < candidates->count; i++) {
+        if (candidates->nodes[i].id == id) {
+            return &candidates->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+static void count_topic(void *data, const struct topic_meta *topic)
+{
+    struct candidates *candidates = data;
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        const struct partition_meta *partition = &topic->partitions[i];
+        for (unsigned k = 0; k < partition->replica_count; k++) {
+            struct placement_node *node = find_candidate(candidates, partition->replicas[k]);
+            if (node != NULL) {
+                node->replicas++;
+                node->leaders += k == 0 ? 1 : 0;
+            }
+        }
+    }
+}
+
+/* The caller frees `nodes`. */
+static struct candidates list_candidates(const struct cluster *c)
+{
+    const struct metadata *m = c->group0.metadata;
+    struct candidates candidates = {
+        .cluster = c,
+        .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
+    };
+    metadata_each_node(m, add_candidate, &candidates);
+    metadata_each_topic(m, count_topic, &candidates);
+    return candidates;
+}
+
+/* Fills the plan's partition records, with `first_index` on and fresh group ids. */
+static int place(struct candidates *candidates, struct plan *plan, uint32_t first_index, uint32_t count,
+                 uint32_t replicas)
+{
+    const struct metadata *m = candidates->cluster->group0.metadata;
+    plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
+    int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
+    if (rc != 0) {
+        return rc;
+    }
+    plan->records = memory_zalloc(count * sizeof *plan->records);
+    plan->record_list = memory_zalloc(count * sizeof *plan->record_list);
+    for (uint32_t i = 0; i < count; i++) {
+        Flotilla__PartitionRecord *record = &plan->records[i];
+        flotilla__partition_record__init(record);
+        record->index = first_index + i;
+        record->group_id = metadata_next_group_id(m) + i;
+        record->replicas = plan->partitions[i].replicas;
+        record->n_replicas = plan->partitions[i].replica_count;
+        plan->record_list[i] = record;
+    }
+    return 0;
+}
+
+static int reject_over_capacity(struct controller_request *r, const struct candidates *candidates,
+                                uint32_t count, uint32_t replicas)
+{
+    const struct placement_node *fullest = &candidates->nodes[0];
+    for (unsigned i = 1; i < candidates->count; i++) {
+        const struct placement_node *n = &candidates->nodes[i];
+        if ((int64_t)n->capacity - n->replicas < (int64_t)fullest->capacity - fullest->replicas) {
+            fullest = n;
+        }
+    }
+    return controller_refuse(
+        r, ERR_INVALID_PARTITIONS,
+        "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %" PRIu32
+        " holds %u of at most %u replicas. Delete topics, or raise the "
+        "nodes' limit of open files (ulimit -n) and max-replicas",
+        count, replicas, placement_room(candidates->nodes, candidates->count, replicas, count), fullest->id,
+        fullest->replicas, fullest->capacity);
+}
+
+/* Places a client's partitions, or rejects the request. */
+static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
+                           uint32_t count, uint32_t replicas)
+{
+    const struct cluster *c = r->cluster;
+    struct candidates candidates = list_candidates(c);
+    /* In a new cluster a client may come first; the offsets topic must still fit afterwards. */
+    if (metadata_topic(c->group0.metadata, OFFSETS_TOPIC) == NULL) {
+        for (unsigned i = 0; i < candidates.count; i++) {
+            candidates.nodes[i].replicas += c->options.offsets_partitions;
+        }
+    }
+    int rc = place(&candidates, plan, first_index, count, replicas);
+    if (rc == ERR_INVALID_PARTITIONS) {
+        (void)reject_over_capacity(r, &candidates, count, replicas);
+    } else if (rc != 0) {
+        (void)controller_refuse(r, rc, "%s", error_text(rc));
+    }
+    free(candidates.nodes);
+    return rc;
+}
+
+void plan_free(struct plan *plan)
+{
+    free(plan->partitions);
+    free(plan->records);
+    free(plan->record_list);
+    free(plan->settings);
+    free(plan->setting_list);
+}
+
+/* ---- checks ---- */
+
+/* Applies the settings to `config` and checks the result. */
+static int check_settings(struct controller_request *r, struct topic_config *config,
+                          Flotilla__TopicConfigRecord *const *settings, size_t count)
+{
+    char reason[256];
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++) {
+        rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
+    }
+    if (rc == 0) {
+        rc = topic_config_check(config, reason, sizeof reason);
+    }
+    return rc == 0 ? 0 : controller_refuse(r, rc, "%s", reason);
+}
+
+static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
+{
+    size_t total = metadata_partition_count(r->cluster->group0.metadata);
+    if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
+        return controller_refuse(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
+                                 partitions, TOPIC_PARTITIONS_MAX);
+    }
+    if (total + added > CLUSTER_PARTITIONS_MAX) {
+        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+                                 "the cluster has %zu partitions and holds at most %d", total,
+                                 CLUSTER_PARTITIONS_MAX);
+    }
+    return 0;
+}
+
+static int check_replica_count(struct controller_request *r, uint32_t replicas)
+{
+    size_t nodes = metadata_node_count(r->cluster->group0.metadata);
+    size_t most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
+    if (replicas < 1 || replicas > most) {
+        return controller_refuse(r, ERR_INVALID_REPLICATION,
+                                 "%" PRIu32 " replicas: with %zu nodes, 1 to %zu are possible", replicas,
+                                 nodes, most);
+    }
+    return 0;
+}
+
+/* ---- create ---- */
+
+static uint32_t default_replicas(const struct cluster *c, uint32_t wanted)
+{
+    size_t nodes = metadata_node_count(c->group0.metadata);
+    return wanted > nodes ? (uint32_t)nodes : wanted;
+}
+
+/* The same request once more, after its answer was lost. */
+static bool is_repeat(const struct topic_meta *topic, const Flotilla__CreateTopicPlan *request)
+{
+    return request->id.len == TOPIC_ID_SIZE && memcmp(topic->id, request->id.data, TOPIC_ID_SIZE) == 0;
+}
+
+static int check_create(struct controller_request *r, const Flotilla__CreateTopicPlan *request)
+{
+    if (topic_name_check(request->name) != 0) {
+        return controller_refuse(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
+    }
+    if (strcmp(request->name, OFFSETS_TOPIC) == 0) {
+        return controller_refuse(r, ERR_INVALID_TOPIC,
+                                 OFFSETS_TOPIC " is internal: the cluster creates it by itself");
+    }
+    if (request->id.len != TOPIC_ID_SIZE) {
+        return controller_refuse(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
+    }
+    struct topic_config config;
+    topic_config_defaults(&config);
+    return check_settings(r, &config, request->config, request->n_config);
+}
+
+static void fill_create(struct plan *plan, const char *name, const uint8_t id[TOPIC_ID_SIZE],
+                        uint32_t partitions, Flotilla__MetadataCommand *command)
+{
+    flotilla__create_topic__init(&plan->create);
+    flotilla__topic_record__init(&plan->topic);
+    memcpy(plan->topic_id, id, TOPIC_ID_SIZE);
+    plan->topic.name = (char *)name;
+    plan->topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan->topic_id};
+    plan->topic.n_partitions = partitions;
+    plan->topic.partitions = plan->record_list;
+    plan->create.topic = &plan->topic;
+    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC;
+    command->create_topic = &plan->create;
+}
+
+static void fill_reply(struct controller_request *r, const uint8_t id[TOPIC_ID_SIZE], uint32_t partitions,
+                       uint32_t replicas)
+{
+    memcpy(r->topic_id, id, TOPIC_ID_SIZE);
+    r->reply.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, r->topic_id};
+    r->reply.partitions = partitions;
+    r->reply.replicas = replicas;
+}
+
+static enum plan_result answer_existing(struct controller_request *r, const struct topic_meta *topic)
+{
+    if (is_repeat(topic, r->request->create_topic)) {
+        fill_reply(r, topic->id, topic->partition_count, topic->partitions[0].replica_count);
+    } else {
+        (void)controller_refuse(r, ERR_TOPIC_EXISTS, "topic %s already exists", topic->name);
+    }
+    return PLAN_ANSWER;
+}
+
+enum plan_result plan_create(struct controller_request *r, struct plan *plan,
+                             Flotilla__MetadataCommand *command)
+{
+    const struct cluster *c = r->cluster;
+    const Flotilla__CreateTopicPlan *request = r->request->create_topic;
+    if (check_create(r, request) != 0) {
+        return PLAN_ANSWER;
+    }
+    const struct topic_meta *existing = metadata_topic(c->group0.metadata, request->name);
+    if (existing != NULL) {
+        return answer_existing(r, existing);
+    }
+    uint32_t partitions = request->partitions != 0 ? request->partitions : c->options.default_partitions;
+    uint32_t replicas =
+        request->replicas != 0 ? request->replicas : default_replicas(c, c->options.default_replicas);
+    if (check_partition_count(r, partitions, partitions) != 0 || check_replica_count(r, replicas) != 0) {
+        return PLAN_ANSWER;
+    }
+    if (place_requested(r, plan, 0, partitions, replicas) != 0) {
+        return PLAN_ANSWER;
+    }
+    fill_reply(r, request->id.data, partitions, replicas);
+    if (request->only_check) {
+        return PLAN_ANSWER;
+    }
+    fill_create(plan, request->name, request->id.data, partitions, command);
+    plan->topic.n_config = request->n_config;
+    plan->topic.config = request->config;
+    (void)snprintf(r->summary, sizeof r->summary,
+                   "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
+                   partitions, replicas);
+    return PLAN_PROPOSE;
+}
+
+int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, uint32_t replicas,
+                        struct plan *plan, Flotilla__MetadataCommand *command)
+{
+    uint8_t id[TOPIC_ID_SIZE];
+    struct candidates candidates = list_candidates(c);
+    /* The cluster cannot work without it. A node that lacks the descriptors reports that. */
+    for (unsigned i = 0; i < candidates.count; i++) {
+        candidates.nodes[i].capacity = 0;
+    }
+    int rc = place(&candidates, plan, 0, partitions, default_replicas(c, replicas));
+    free(candidates.nodes);
+    if (rc != 0) {
+        return rc;
+    }
+    topic_id_generate(c->env, id);
+    fill_create(plan, name, id, partitions, command);
+    plan->topic.internal = true;
+    return 0;
+}
+
+/* ---- alter ---- */
+
+/* A setting of an alter request with its complete new value. */
+struct planned_setting {
+    Flotilla__TopicConfigRecord record;
+    char value[TOPIC_CONFIG_VALUE_MAX + 1];
+};
+
+/* Fills plan->setting_list and checks the configuration that the topic would have. List operations are
+ * resolved here because only the controller is certain to know the current value. */
+static int plan_settings(struct controller_request *r, const struct topic_meta *topic, struct plan *plan)
+{
+    const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
+    struct topic_config config = topic->config;
+    char reason[256];
+    int rc = request_check_size(r->request, reason, sizeof reason);
+    if (rc != 0) {
+        return controller_refuse(r, rc, "%s", reason);
+    }
+    plan->settings = memory_zalloc((request->n_set + 1) * sizeof *plan->settings);
+    plan->setting_list = memory_zalloc((request->n_set + 1) * sizeof *plan->setting_list);
+    for (size_t i = 0; i < request->n_set && rc == 0; i++) {
+        const Flotilla__TopicConfigRecord *asked = request->set[i];
+        struct planned_setting *planned = &plan->settings[i];
+        flotilla__topic_config_record__init(&planned->record);
+        planned->record.name = asked->name;
+        planned->record.value = planned->value;
+        plan->setting_list[i] = &planned->record;
+        rc = topic_config_resolve(asked->name, topic_setting(topic, asked->name), asked->operation,
+                                  asked->value, planned->value, reason, sizeof reason);
+    }
+    for (size_t i = 0; i < request->n_reset && rc == 0; i++) {
+        rc = topic_config_set(&config, request->reset[i], NULL, reason, sizeof reason);
+    }
+    if (rc != 0) {
+        return controller_refuse(r, rc, "%s", reason);
+    }
+    return check_settings(r, &config, plan->setting_list, request->n_set);
+}
+
+static int check_alter(struct controller_request *r, const struct topic_meta *topic)
+{
+    const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
+    if (topic == NULL) {
+        return controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", request->name);
+    }
+    if (request->partitions != 0 && request->partitions < topic->partition_count) {
+        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+                                 "%s has %" PRIu32 " partitions; their number can only grow", topic->name,
+                                 topic->partition_count);
+    }
+    if (request->partitions > topic->partition_count && topic->internal) {
+        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+                                 "%s is internal: groups are mapped to its partitions by their number",
+                                 topic->name);
+    }
+    if (request->partitions > topic->partition_count) {
+        return check_partition_count(r, request->partitions, request->partitions - topic->partition_count);
+    }
+    return 0;
+}
+
+enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
+                            Flotilla__MetadataCommand *command)
+{
+    const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
+    const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, request->name);
+    if (check_alter(r, topic) != 0 || plan_settings(r, topic, plan) != 0) {
+        return PLAN_ANSWER;
+    }
+    uint32_t before = topic->partition_count;
+    uint32_t after = request->partitions != 0 ? request->partitions : before;
+    uint32_t replicas = topic->partitions[0].replica_count;
+    if (after > before && place_requested(r, plan, before, after - before, replicas) != 0) {
+        return PLAN_ANSWER;
+    }
+    fill_reply(r, topic->id, after, replicas);
+    if (request->only_check || (after == before && request->n_set == 0 && request->n_reset == 0)) {
+        return PLAN_ANSWER;
+    }
+    flotilla__alter_topic__init(&plan->alter);
+    memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);
+    plan->alter.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan->topic_id};
+    plan->alter.n_set = request->n_set;
+    plan->alter.set = plan->setting_list;
+    plan->alter.n_reset = request->n_reset;
+    plan->alter.reset = request->reset;
+    plan->alter.n_add_partitions = after - before;
+    plan->alter.add_partitions = plan->record_list;
+    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC;
+    command->alter_topic = &plan->alter;
+    (void)snprintf(r->summary, sizeof r->summary, "change=alter_topic topic=%s partitions=%" PRIu32,
+                   topic->name, after);
+    return PLAN_PROPOSE;
+}

@@ -1,0 +1,79 @@
+/* How large a request to the controller may be. What it names goes over a peer link, into a log that is never
+ * trimmed, and into every snapshot of the tables. Commands that are committed are not held to this. */
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+enum { SETTING_VALUE_MAX = 32 }; /* except for lists; the longest number has 19 digits */
+
+static int check_topic_name(const char *name, int error, char *reason, size_t reason_size)
+{
+    if (strlen(name) <= TOPIC_NAME_MAX) {
+        return 0;
+    }
+    (void)snprintf(reason, reason_size, "%s", error_text(error));
+    return error;
+}
+
+static int check_setting(const char *name, const char *value, char *reason, size_t reason_size)
+{
+    if (strlen(name) > TOPIC_NAME_MAX) {
+        (void)snprintf(reason, reason_size, "unknown setting %.64s...", name);
+        return ERR_INVALID_CONFIG;
+    }
+    const struct topic_config_key *key = topic_config_key(name);
+    size_t limit = key != NULL && key->type == TOPIC_CONFIG_LIST ? TOPIC_CONFIG_VALUE_MAX : SETTING_VALUE_MAX;
+    if (strlen(value) > limit) {
+        (void)snprintf(reason, reason_size, "%.64s=%.*s...: too long, allowed: at most %zu bytes", name,
+                       SETTING_VALUE_MAX, value, limit);
+        return ERR_INVALID_CONFIG;
+    }
+    return 0;
+}
+
+static int check_settings(Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
+                          size_t reset_count, char *reason, size_t reason_size)
+{
+    if (set_count + reset_count > TOPIC_CONFIG_ENTRIES_MAX) {
+        (void)snprintf(reason, reason_size, "%zu settings for one topic, allowed: at most %d; name each once",
+                       set_count + reset_count, TOPIC_CONFIG_ENTRIES_MAX);
+        return ERR_INVALID_CONFIG;
+    }
+    int rc = 0;
+    for (size_t i = 0; i < set_count && rc == 0; i++) {
+        rc = check_setting(set[i]->name, set[i]->value, reason, reason_size);
+    }
+    for (size_t i = 0; i < reset_count && rc == 0; i++) {
+        rc = check_setting(reset[i], "", reason, reason_size);
+    }
+    return rc;
+}
+
+static int check_create(const Flotilla__CreateTopicPlan *plan, char *reason, size_t reason_size)
+{
+    int rc = check_topic_name(plan->name, ERR_INVALID_TOPIC, reason, reason_size);
+    return rc != 0 ? rc : check_settings(plan->config, plan->n_config, NULL, 0, reason, reason_size);
+}
+
+static int check_alter(const Flotilla__AlterTopicPlan *plan, char *reason, size_t reason_size)
+{
+    int rc = check_topic_name(plan->name, ERR_UNKNOWN_TOPIC, reason, reason_size);
+    return rc != 0 ? rc
+                   : check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
+}
+
+int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size)
+{
+    switch (request->request_case) {
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
+        return check_create(request->create_topic, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
+        return check_alter(request->alter_topic, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
+        return check_topic_name(request->delete_topic, ERR_UNKNOWN_TOPIC, reason, reason_size);
+    default:
+        return 0;
+    }
+}

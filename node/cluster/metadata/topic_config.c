@@ -1,0 +1,459 @@
+#include "node/cluster/metadata/topic_config.h"
+#include "proto/batch.h"
+#include "proto/error.h"
+#include "proto/util/nearest.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* ---- text ---- */
+
+/* A value or a list item without the white space around it, which Kafka ignores. Not terminated. */
+struct token {
+    const char *data;
+    size_t size;
+};
+
+static struct token trimmed(const char *data, size_t size)
+{
+    while (size > 0 && (unsigned char)data[0] <= ' ') {
+        data++;
+        size--;
+    }
+    while (size > 0 && (unsigned char)data[size - 1] <= ' ') {
+        size--;
+    }
+    return (struct token){data, size};
+}
+
+static struct token token_of(const char *text)
+{
+    return trimmed(text, strlen(text));
+}
+
+static bool token_equal(struct token a, struct token b)
+{
+    return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
+}
+
+static bool token_is(struct token token, const char *text)
+{
+    return token_equal(token, token_of(text));
+}
+
+/* Returns the cursor for list_next. A blank text is the empty list. */
+static const char *list_begin(const char *text)
+{
+    return token_of(text).size > 0 ? text : NULL;
+}
+
+/* Reads the next item and advances the cursor. Returns false at the end. */
+static bool list_next(const char **cursor, struct token *item)
+{
+    if (*cursor == NULL) {
+        return false;
+    }
+    size_t size = strcspn(*cursor, ",");
+    *item = trimmed(*cursor, size);
+    *cursor = (*cursor)[size] == ',' ? *cursor + size + 1 : NULL;
+    return true;
+}
+
+static bool list_contains(const char *list, struct token wanted)
+{
+    struct token item;
+    for (const char *cursor = list_begin(list); list_next(&cursor, &item);) {
+        if (token_equal(item, wanted)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- parsers: each returns NULL or a description of the problem ---- */
+
+static const char out_of_range[] = "out of range";
+
+static const char *parse_integer(const char *text, int64_t *value)
+{
+    struct token token = token_of(text);
+    char *end;
+    errno = 0;
+    *value = strtoll(token.data, &end, 10);
+    if (token.size == 0 || end != token.data + token.size) {
+        return "not a whole number";
+    }
+    return errno == ERANGE ? out_of_range : NULL;
+}
+
+static const char *parse_boolean(const char *text, int64_t *value)
+{
+    struct token token = token_of(text);
+    *value = token.size == strlen("true") && strncasecmp(token.data, "true", token.size) == 0;
+    bool is_false = token.size == strlen("false") && strncasecmp(token.data, "false", token.size) == 0;
+    return *value || is_false ? NULL : "allowed: true, false";
+}
+
+static const char *parse_ratio(const char *text, int64_t *value)
+{
+    struct token token = token_of(text);
+    char *end;
+    double ratio = strtod(token.data, &end);
+    *value = 0;
+    bool is_number = token.size > 0 && end == token.data + token.size;
+    return is_number && ratio >= 0 && ratio <= 1 ? NULL : "allowed: a number from 0 to 1";
+}
+
+static const char *parse_cleanup_policy(const char *text, int64_t *deletes)
+{
+    struct token item;
+    *deletes = false;
+    for (const char *cursor = list_begin(text); list_next(&cursor, &item);) {
+        if (token_is(item, "compact")) {
+            return "log compaction is not supported, allowed: delete, or an empty list to keep all records";
+        }
+        if (!token_is(item, "delete")) {
+            return "allowed: delete, or an empty list to keep all records";
+        }
+        *deletes = true;
+    }
+    return NULL;
+}
+
+static const char *parse_compression(const char *text, int64_t *compression)
+{
+    struct token token = token_of(text);
+    if (token_is(token, "producer") || token_is(token, "uncompressed")) {
+        *compression = token_is(token, "producer") ? TOPIC_COMPRESSION_PRODUCER : BATCH_NONE;
+        return NULL;
+    }
+    for (*compression = BATCH_NONE; *compression <= BATCH_ZSTD; ++*compression) {
+        if (token_is(token, batch_codec_name((enum batch_codec)(*compression)))) {
+            return NULL;
+        }
+    }
+    return "allowed: producer, uncompressed, gzip, snappy, lz4, zstd";
+}
+
+static const char *parse_gzip_level(const char *text, int64_t *level)
+{
+    const char *problem = parse_integer(text, level);
+    return problem == NULL && *level == 0 ? "allowed: 1 to 9, or -1 for the default" : problem;
+}
+
+static const char *parse_timestamp_type(const char *text, int64_t *log_append_time)
+{
+    *log_append_time = token_is(token_of(text), "LogAppendTime");
+    return *log_append_time || token_is(token_of(text), "CreateTime") ? NULL
+                                                                      : "allowed: CreateTime, LogAppendTime";
+}
+
+static bool is_partition_and_broker(struct token item)
+{
+    static const char digits[] = "0123456789";
+    size_t first = strspn(item.data, digits);
+    return item.data[first] == ':' && first + 1 + strspn(item.data + first + 1, digits) == item.size;
+}
+
+static const char *parse_replicas(const char *text, int64_t *value)
+{
+    struct token item;
+    *value = 0;
+    if (token_is(token_of(text), "*")) {
+        return NULL;
+    }
+    for (const char *cursor = list_begin(text); list_next(&cursor, &item);) {
+        if (item.size > 0 && !is_partition_and_broker(item)) {
+            return "allowed: * or a list of PARTITION:BROKER";
+        }
+    }
+    return NULL;
+}
+
+static const char *parse_format_version(const char *text, int64_t *value)
+{
+    struct token token = token_of(text);
+    *value = 0;
+    bool is_version = token.size > 0 && strspn(token.data, "0123456789.-IV") == token.size;
+    return is_version ? NULL : "not a Kafka version such as 3.0-IV1";
+}
+
+/* ---- the table ---- */
+
+#define LONG_MAX_TEXT       "9223372036854775807"
+#define BOOLEAN(text)       .type = TOPIC_CONFIG_BOOLEAN, .default_value = (text), .max = true
+#define FALSE_ONLY(reason)  .type = TOPIC_CONFIG_BOOLEAN, .default_value = "false", .range_reason = (reason)
+#define INT(text, from, to) .type = TOPIC_CONFIG_INT, .default_value = (text), .min = (from), .max = (to)
+#define LONG(text, from)    .type = TOPIC_CONFIG_LONG, .default_value = (text), .min = (from), .max = INT64_MAX
+#define PARSED(kind, text, parser)                                                                           \
+    .type = TOPIC_CONFIG_##kind, .default_value = (text), .parse = (parser), .min = INT64_MIN,               \
+    .max = INT64_MAX
+#define FIELD(member)                                                                                        \
+    .field_offset = offsetof(struct topic_config, member),                                                   \
+    .field_size = sizeof(((struct topic_config *)0)->member)
+#define OBEYED(member, text) FIELD(member), .support = TOPIC_CONFIG_OBEYED, .help = (text)
+#define NO_EFFECT(reason)    .support = TOPIC_CONFIG_NO_EFFECT, .help = "No effect: " reason
+#define UNLISTED(reason)     .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
+
+#define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
+#define NO_COMPACTION     "there is no log compaction"
+#define NO_REMOTE_STORAGE "there is no remote storage"
+#define OWN_THROTTLE      "catch-up is limited per node, by catchup-bytes-per-second"
+#define OWN_INDEX         "the index adapts to the size of the segment"
+#define ONE_FORMAT        "records are always stored and served in format 2"
+
+/* A committed metadata command is validated again whenever it is applied, so a range must never shrink. */
+static const struct topic_config_key keys[] = {
+    {"cleanup.policy", "log.cleanup.policy", PARSED(LIST, "delete", parse_cleanup_policy),
+     OBEYED(cleanup_delete, "delete: retention.ms and retention.bytes apply; empty: records are kept")},
+    {"compression.gzip.level", "compression.gzip.level", INT("-1", -1, 9), .parse = parse_gzip_level,
+     OBEYED(gzip_level, "Level for compression.type=gzip: 1 to 9, or -1 for the default of zlib")},
+    {"compression.lz4.level", "compression.lz4.level", INT("9", 1, 17),
+     OBEYED(lz4_level, "Level for compression.type=lz4: 1 to 17; 9 selects the fast compressor")},
+    {"compression.type", "compression.type", PARSED(STRING, "producer", parse_compression),
+     OBEYED(compression,
+            "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
+    {"compression.zstd.level", "compression.zstd.level", INT("3", -131072, 22),
+     OBEYED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
+    {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0), NO_EFFECT(NO_COMPACTION)},
+    {"file.delete.delay.ms", "log.segment.delete.delay.ms", LONG("60000", 0),
+     NO_EFFECT("a segment is deleted as soon as it is no longer needed")},
+    {"flush.messages", "log.flush.interval.messages", LONG(LONG_MAX_TEXT, 1), NO_EFFECT(ALWAYS_SYNCED)},
+    {"flush.ms", "log.flush.interval.ms", LONG(LONG_MAX_TEXT, 0), NO_EFFECT(ALWAYS_SYNCED)},
+    {"follower.replication.throttled.replicas", NULL, PARSED(LIST, "", parse_replicas),
+     NO_EFFECT(OWN_THROTTLE)},
+    {"index.interval.bytes", "log.index.interval.bytes", INT("4096", 0, INT32_MAX), NO_EFFECT(OWN_INDEX)},
+    {"internal.segment.bytes", NULL, INT("0", INT32_MIN, INT32_MAX), UNLISTED("use segment.bytes")},
+    {"leader.replication.throttled.replicas", NULL, PARSED(LIST, "", parse_replicas),
+     NO_EFFECT(OWN_THROTTLE)},
+    {"local.retention.bytes", "log.local.retention.bytes", LONG("-2", -2), NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"local.retention.ms", "log.local.retention.ms", LONG("-2", -2), NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", LONG(LONG_MAX_TEXT, 1),
+     FIELD(max_compaction_lag_ms), NO_EFFECT(NO_COMPACTION)},
+    {"max.message.bytes", "message.max.bytes", INT("1048588", 0, INT32_MAX),
+     OBEYED(max_message_bytes,
+            "Largest record batch, after compression; values above 67108864 act as 67108864")},
+    {"message.downconversion.enable", NULL, BOOLEAN("true"), UNLISTED(ONE_FORMAT)},
+    {"message.format.version", NULL, PARSED(STRING, "3.0-IV1", parse_format_version), UNLISTED(ONE_FORMAT)},
+    {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", LONG("3600000", 0),
+     OBEYED(timestamp_after_max_ms, "How far a CreateTime timestamp may be ahead of the broker's time")},
+    {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", LONG(LONG_MAX_TEXT, 0),
+     OBEYED(timestamp_before_max_ms, "How far a CreateTime timestamp may be behind the broker's time")},
+    {"message.timestamp.difference.max.ms", NULL, LONG(LONG_MAX_TEXT, INT64_MAX),
+     .range_reason = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
+     UNLISTED("replaced by message.timestamp.before.max.ms and message.timestamp.after.max.ms")},
+    {"message.timestamp.type", "log.message.timestamp.type",
+     PARSED(STRING, "CreateTime", parse_timestamp_type),
+     OBEYED(log_append_time, "Source of record timestamps: CreateTime (producer) or LogAppendTime (leader)")},
+    {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", PARSED(RATIO, "0.5", parse_ratio),
+     NO_EFFECT(NO_COMPACTION)},
+    {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", LONG("0", 0), FIELD(min_compaction_lag_ms),
+     NO_EFFECT(NO_COMPACTION)},
+    {"min.insync.replicas", "min.insync.replicas", INT("1", 1, INT32_MAX),
+     OBEYED(min_insync_replicas,
+            "In-sync replicas required for acks=all, at most all; a majority always is")},
+    {"preallocate", "log.preallocate", BOOLEAN("false"),
+     NO_EFFECT("segments are always preallocated in steps")},
+    {"remote.log.copy.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"remote.log.delete.on.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
+    {"remote.storage.enable", NULL, FALSE_ONLY(NO_REMOTE_STORAGE), NO_EFFECT("only false is allowed")},
+    {"retention.bytes", "log.retention.bytes", LONG("-1", INT64_MIN),
+     OBEYED(retention_bytes,
+            "Size of a partition above which its oldest segments are deleted; -1: no limit")},
+    {"retention.ms", "log.retention.ms", LONG("604800000", -1),
+     OBEYED(retention_ms, "Age at which records are deleted; -1: no limit")},
+    {"segment.bytes", "log.segment.bytes", INT("268435456", 65536, INT32_MAX),
+     OBEYED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
+    {"segment.index.bytes", "log.index.size.max.bytes", INT("10485760", 4, INT32_MAX), NO_EFFECT(OWN_INDEX)},
+    {"segment.jitter.ms", "log.roll.jitter.ms", LONG("0", 0),
+     NO_EFFECT("segments roll at exactly segment.ms")},
+    {"segment.ms", "log.roll.ms", LONG("604800000", 1),
+     OBEYED(segment_ms, "Age at which a new segment file is started")},
+    {"unclean.leader.election.enable", "unclean.leader.election.enable",
+     FALSE_ONLY("a replica that lacks acknowledged records never becomes leader"),
+     NO_EFFECT("only false is allowed")},
+};
+
+enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
+
+const struct topic_config_key *topic_config_keys(size_t *count)
+{
+    *count = KEY_COUNT;
+    return keys;
+}
+
+const struct topic_config_key *topic_config_key(const char *name)
+{
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        if (strcmp(keys[i].name, name) == 0) {
+            return &keys[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- setting values ---- */
+
+static int reject_unknown(const char *name, char *reason, size_t reason_size)
+{
+    const char *names[KEY_COUNT];
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        names[i] = keys[i].name;
+    }
+    const char *nearest = nearest_name(name, names, KEY_COUNT);
+    if (nearest != NULL) {
+        (void)snprintf(reason, reason_size, "unknown setting %.64s, did you mean %s?", name, nearest);
+    } else {
+        (void)snprintf(reason, reason_size,
+                       "unknown setting %.64s; `flotilla topic describe` lists the settings", name);
+    }
+    return ERR_INVALID_CONFIG;
+}
+
+static int reject_value(const struct topic_config_key *key, const char *text, const char *problem,
+                        char *reason, size_t reason_size)
+{
+    if (problem != out_of_range) {
+        (void)snprintf(reason, reason_size, "%s=%.64s: %s", key->name, text, problem);
+    } else if (key->range_reason != NULL) {
+        (void)snprintf(reason, reason_size, "%s=%.64s: not supported: %s", key->name, text,
+                       key->range_reason);
+    } else {
+        (void)snprintf(reason, reason_size, "%s=%.64s: out of range, allowed: %" PRId64 " to %" PRId64,
+                       key->name, text, key->min, key->max);
+    }
+    return ERR_INVALID_CONFIG;
+}
+
+static const char *parse(const struct topic_config_key *key, const char *text, int64_t *value)
+{
+    const char *problem = key->parse != NULL                  ? key->parse(text, value)
+                          : key->type == TOPIC_CONFIG_BOOLEAN ? parse_boolean(text, value)
+                                                              : parse_integer(text, value);
+    return problem == NULL && (*value < key->min || *value > key->max) ? out_of_range : problem;
+}
+
+static void store(struct topic_config *config, const struct topic_config_key *key, int64_t value)
+{
+    void *field = (char *)config + key->field_offset;
+    if (key->field_size == sizeof(bool)) {
+        *(bool *)field = value != 0;
+    } else if (key->field_size == sizeof(int32_t)) {
+        *(int32_t *)field = (int32_t)value;
+    } else if (key->field_size == sizeof(int64_t)) {
+        *(int64_t *)field = value;
+    }
+}
+
+int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
+                     size_t reason_size)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    if (key == NULL) {
+        return reject_unknown(name, reason, reason_size);
+    }
+    const char *text = value != NULL ? value : key->default_value;
+    int64_t parsed;
+    const char *problem = parse(key, text, &parsed);
+    if (problem != NULL) {
+        return reject_value(key, text, problem, reason, reason_size);
+    }
+    store(config, key, parsed);
+    return 0;
+}
+
+void topic_config_defaults(struct topic_config *config)
+{
+    *config = (struct topic_config){0};
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        int64_t value;
+        (void)parse(&keys[i], keys[i].default_value, &value);
+        store(config, &keys[i], value);
+    }
+}
+
+int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size)
+{
+    if (config->min_compaction_lag_ms <= config->max_compaction_lag_ms) {
+        return 0;
+    }
+    (void)snprintf(reason, reason_size,
+                   "min.compaction.lag.ms=%" PRId64 " must not exceed max.compaction.lag.ms=%" PRId64,
+                   config->min_compaction_lag_ms, config->max_compaction_lag_ms);
+    return ERR_INVALID_CONFIG;
+}
+
+bool topic_config_equal(const struct topic_config *a, const struct topic_config *b)
+{
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        size_t offset = keys[i].field_offset;
+        if (memcmp((const char *)a + offset, (const char *)b + offset, keys[i].field_size) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int topic_config_compression_level(const struct topic_config *config)
+{
+    /* Kafka's numbers for the default of the codec, which is 0 for codec_compress. */
+    enum { GZIP_DEFAULT = -1, LZ4_DEFAULT = 9 };
+    switch (config->compression) {
+    case BATCH_GZIP:
+        return config->gzip_level == GZIP_DEFAULT ? 0 : config->gzip_level;
+    case BATCH_LZ4:
+        return config->lz4_level == LZ4_DEFAULT ? 0 : config->lz4_level;
+    case BATCH_ZSTD:
+        return config->zstd_level;
+    default:
+        return 0;
+    }
+}
+
+/* ---- list operations ---- */
+
+/* Appends to `list` the items of `source` that are not in `excluded`. Returns false if they do not fit. */
+static bool list_add(char list[TOPIC_CONFIG_VALUE_MAX + 1], const char *source, const char *excluded)
+{
+    struct token item;
+    for (const char *cursor = list_begin(source); list_next(&cursor, &item);) {
+        if (list_contains(excluded, item)) {
+            continue;
+        }
+        size_t used = strlen(list);
+        size_t left = TOPIC_CONFIG_VALUE_MAX + 1 - used;
+        if ((size_t)snprintf(list + used, left, "%s%.*s", used > 0 ? "," : "", (int)item.size, item.data) >=
+            left) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int topic_config_resolve(const char *name, const char *current, enum topic_config_operation operation,
+                         const char *operand, char result[TOPIC_CONFIG_VALUE_MAX + 1], char *reason,
+                         size_t reason_size)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    if (key == NULL) {
+        return reject_unknown(name, reason, reason_size);
+    }
+    if (operation != TOPIC_CONFIG_SET && key->type != TOPIC_CONFIG_LIST) {
+        return reject_value(key, operand, "APPEND and SUBTRACT need a setting that is a list", reason,
+                            reason_size);
+    }
+    const char *before = current != NULL ? current : key->default_value;
+    bool fits;
+    result[0] = '\0';
+    if (operation == TOPIC_CONFIG_APPEND) {
+        fits = list_add(result, before, "") && list_add(result, operand, result);
+    } else if (operation == TOPIC_CONFIG_SUBTRACT) {
+        fits = list_add(result, before, operand);
+    } else {
+        fits = snprintf(result, TOPIC_CONFIG_VALUE_MAX + 1, "%s", operand) <= TOPIC_CONFIG_VALUE_MAX;
+    }
+    return fits ? 0 : reject_value(key, operand, "the value would be too long", reason, reason_size);
+}

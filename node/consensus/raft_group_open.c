@@ -1,0 +1,282 @@
+/* Opening a group: its log is recovered, a new one gets its first entry, and the core starts. */
+#include "node/consensus/wire/configuration.h"
+#include "node/consensus/raft_group_internal.h"
+#include <stdio.h>
+#include <string.h>
+
+static void finish_open(struct group *g, int status, const char *message)
+{
+    g->opening = false;
+    if (status != 0) {
+        env_task_cancel(group_env(g), &g->fail_task); /* the opener is told here */
+        g->failed_status = status;
+        snprintf(g->failed_message, sizeof g->failed_message, "%s", message);
+    }
+    bool close_waits = g->closing;
+    g->opened(g->data, g, status, message);
+    if (close_waits)
+        group_close_now(g);
+    else if (!g->closing)
+        group_after(g);
+}
+
+static int open_log(struct group *g);
+
+static void on_closed_for_reopen(void *data)
+{
+    struct group *g = data;
+    g->log = NULL;
+    int rv = g->closing ? ERR_CANCELED : open_log(g);
+    if (rv != 0)
+        finish_open(g, rv, "can't open the replica's log again");
+}
+
+/* Recovery believes sealed segments until they are read. Now one has been, and is damaged: the log has put
+ * that into the journal, and distrusts everything when it is opened again. */
+static void reopen_damaged(struct group *g)
+{
+    g->reopened = true;
+    group_stop_core(g);
+    env_task_cancel(group_env(g), &g->fail_task);
+    g->failed_status = 0;
+    log_close(g->log, false, on_closed_for_reopen, g);
+}
+
+static bool has_replicas_of(const struct group *g, const struct raft_configuration *configuration)
+{
+    bool same = configuration->n == g->replica_count;
+    for (unsigned i = 0; i < configuration->n && same; i++)
+        same = group_replica_position(g, (uint32_t)configuration->servers[i].id) >= 0;
+    return same;
+}
+
+/* A group keeps the replicas that it began with. New ones, told to be its replicas too, would agree among
+ * themselves on a log without anything that is in this one. */
+static int check_replicas(struct group *g, char *message, size_t message_size)
+{
+    const struct raft_configuration *found = &g->raft.configuration;
+    char ids[256] = "";
+    size_t size = 0;
+    if (found->n == 0 || has_replicas_of(g, found)) /* 0: a leader is to repair it */
+        return 0;
+    for (unsigned i = 0; i < found->n && size < sizeof ids; i++)
+        size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%llu", i > 0 ? ", " : "",
+                                 found->servers[i].id);
+    snprintf(message, message_size, "%s belongs to node%s %s", g->name, found->n > 1 ? "s" : "", ids);
+    group_stop_core(g);
+    return ERR_CLUSTER_MISMATCH;
+}
+
+static void start_replica(struct group *g)
+{
+    char message[256] = "";
+    if (g->closing) {
+        finish_open(g, ERR_CANCELED, "closed while opening");
+        return;
+    }
+    int rv = group_start_core(g, message, sizeof message);
+    if (rv == ERR_CORRUPT && !g->reopened) {
+        reopen_damaged(g);
+        return;
+    }
+    if (rv == 0)
+        rv = check_replicas(g, message, sizeof message);
+    if (rv == 0 && g->campaign_at_once)
+        election_campaign(g);
+    finish_open(g, rv, message);
+}
+
+static void on_bootstrapped(struct log_append_req *req, int status)
+{
+    struct group *g = container_of(req, struct group, bootstrap_req);
+    if (!g->opening)
+        return;
+    if (status != 0)
+        group_stop_core(g);
+    finish_open(g, status, "can't write the replica's first entry");
+}
+
+/* The election need not wait for the first entry: who loses that with the power makes it again, and what
+ * follows it in the log, mostly in the same round, is not durable before it. */
+static void start_new_replica(struct group *g)
+{
+    char message[256] = "";
+    int rv = group_start_core(g, message, sizeof message);
+    if (rv != 0)
+        finish_open(g, rv, message);
+    else if (g->campaign_at_once)
+        election_campaign(g);
+}
+
+/* Entry 1 is the configuration, in term 1, the same bytes on every initial replica. Nobody votes in that
+ * term, so that it may be on record as late as the first vote. */
+static void bootstrap(struct group *g, uint64_t term)
+{
+    struct raft_configuration configuration;
+    if (term == 0)
+        journal_put_hard_state_lazy(g->consensus->options.journal, g->id, BOOTSTRAP_TERM, 0);
+    configuration_of_voters(&configuration, g->replicas, g->replica_count);
+    struct raft_buffer encoded = configuration_encode(&configuration);
+    raft_configuration_close(&configuration);
+    struct log_entry entry = {.index = 1,
+                              .term = BOOTSTRAP_TERM,
+                              .kind = LOG_CHANGE,
+                              .bytes = slice_copy(encoded.base, encoded.len)};
+    raft_free(encoded.base);
+    /* A partition's goes with the entry that follows an election. The metadata group's is stored at once:
+     * while only some have theirs, the founders need each other. */
+    (g->abstains_when_new ? log_append : log_append_soon)(g->log, &g->bootstrap_req, &entry, 1,
+                                                          on_bootstrapped);
+    slice_unref(&entry.bytes);
+    start_new_replica(g);
+}
+
+/* A term is in the journal before its first entry is in the log, but for the term that a group is created
+ * with: somebody has cut the journal, or put an old one in its place, or the disk has lost a write. What this
+ * node has voted since is not known. */
+static void check_journal(struct group *g, const struct journal_group *state)
+{
+    uint64_t term = log_last_term(g->log);
+    if (g->known_end_term > term)
+        term = g->known_end_term;
+    if ((g->damaged && g->known_end_index == 0) || term <= BOOTSTRAP_TERM || term <= state->term)
+        return;
+    LOG(g->consensus->options.logger, LOG_ERROR,
+        "the journal is older than the replica's log: treated as damaged, because votes may be lost",
+        "group=%s journal_term=%llu log_term=%llu", g->name, (unsigned long long)state->term,
+        (unsigned long long)term);
+    g->damaged = true;
+    g->known_end_index = 0;
+    journal_put_damaged(g->consensus->options.journal, g->id, true);
+}
+
+static void note_recovery(struct group *g, const struct log_recovery *recovery,
+                          const struct journal_group *state)
+{
+    char quoted[300];
+    g->damaged = state->damaged || recovery->damaged;
+    g->emptied = state->emptied;
+    g->known_end_term = state->known_end_term;
+    g->known_end_index = state->damaged ? state->known_end_index : 0;
+    if (!recovery->damaged)
+        return;
+    LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is damaged",
+        "group=%s index=%llu reason=%s", g->name, (unsigned long long)recovery->damaged_index,
+        logger_quote(quoted, sizeof quoted, recovery->message));
+    if (!state->damaged)
+        journal_put_damaged(g->consensus->options.journal, g->id, true);
+}
+
+static void on_log_open(struct log_open_req *req, int status, struct log *log,
+                        const struct log_recovery *recovery)
+{
+    struct group *g = container_of(req, struct group, open_req);
+    struct journal_group state;
+    if (status != 0) {
+        finish_open(g, status, recovery->message);
+        return;
+    }
+    g->log = log;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    g->fetched_from = state.fetched_from;
+    g->fetched_after_term = state.fetched_after_term;
+    note_recovery(g, recovery, &state);
+    check_journal(g, &state);
+    only_replica_note_opened(g);
+    newcomer_note_opened(g, state.snapshot.size > 0);
+    bool empty = log_last_index(log) < log_first_index(log);
+    if (!g->closing && !g->damaged && empty && log_first_index(log) == 1 && state.snapshot.size == 0)
+        bootstrap(g, state.term);
+    else
+        start_replica(g);
+}
+
+static void on_log_failed(void *data, int status)
+{
+    group_fail(data, status,
+               status == ERR_CORRUPT
+                   ? "a read found damage in the replica's log"
+                   : "the disk failed: a read, write or sync of the replica's log returned an error");
+}
+
+static int open_log(struct group *g)
+{
+    const struct consensus_options *o = &g->consensus->options;
+    struct log_options options = {
+        .env = o->env,
+        .logger = o->logger,
+        .flusher = o->flusher,
+        .journal = o->journal,
+        .group_id = g->id,
+        .name = g->name,
+        .directory = g->directory,
+        .is_blank = g->is_blank,
+        .segment_bytes = g->segment_bytes,
+        .segment_ms = g->segment_ms,
+        .cache_bytes = g->cache_bytes,
+        .max_batch_bytes = o->max_batch_bytes,
+        .failed = on_log_failed,
+        .data = g,
+    };
+    g->is_blank = false; /* should it be opened again */
+    return log_open(&options, &g->open_req, on_log_open);
+}
+
+static struct group *group_create(struct consensus *c, const struct group_options *o)
+{
+    struct group *g = memory_zalloc(sizeof *g);
+    g->consensus = c;
+    g->id = o->group_id;
+    g->name = memory_strdup(o->name);
+    g->directory = memory_strdup(o->directory);
+    memcpy(g->replicas, o->replicas, o->replica_count * sizeof *o->replicas);
+    g->replica_count = o->replica_count;
+    g->heard_ms = memory_zalloc(o->replica_count * sizeof *g->heard_ms);
+    g->probes = memory_zalloc(o->replica_count * sizeof *g->probes);
+    g->lags = memory_zalloc(o->replica_count * sizeof *g->lags);
+    g->strangers = memory_zalloc(o->replica_count * sizeof *g->strangers);
+    g->survey.responses = memory_zalloc(o->replica_count * sizeof *g->survey.responses);
+    if (o->tells_commits)
+        g->told_commits = memory_zalloc(o->replica_count * sizeof *g->told_commits);
+    g->callbacks = o->callbacks;
+    g->data = o->data;
+    g->opening = true;
+    struct queue *queues[] = {&g->waiting,  &g->appends,      &g->ahead,      &g->outbox,
+                              &g->held,     &g->held_results, &g->nudge,      &g->gathered,
+                              &g->unstored, &g->stored,       &g->reads_next, &g->reads};
+    for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++)
+        queue_init(queues[i]);
+    queue_push(&c->groups, &g->node);
+    group_map_add(&c->groups_by_id, g->id, g);
+    ticks_add(&c->ticks, g);
+    return g;
+}
+
+int group_open(struct consensus *c, const struct group_options *o, struct group **group,
+               void (*cb)(void *data, struct group *group, int status, const char *message))
+{
+    if (consensus_group(c, o->group_id))
+        return ERR_EXISTS;
+    if (o->replica_count == 0 || o->replica_count > CONFIGURATION_MAX_SERVERS)
+        return ERR_INVALID_ARGUMENT;
+    struct journal_group state;
+    journal_get(c->options.journal, o->group_id, &state);
+    if (state.mark == JOURNAL_MARK_CONTRADICTED)
+        return GROUP_CONTRADICTED;
+    struct group *g = group_create(c, o);
+    g->mark = state.mark;
+    g->survey.began_ms = env_now_ms(c->options.env);
+    g->opened = cb;
+    g->campaign_at_once = o->campaign_at_once;
+    g->is_blank = o->is_blank;
+    g->abstains_when_new = o->abstains_when_new;
+    g->segment_bytes = o->segment_bytes;
+    g->segment_ms = o->segment_ms;
+    g->cache_bytes = o->cache_bytes;
+    int rv = open_log(g);
+    if (rv != 0)
+        group_free(g);
+    else
+        *group = g;
+    return rv;
+}

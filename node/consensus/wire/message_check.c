@@ -1,0 +1,76 @@
+/* Range checks of decoded messages. libraft is built without assertions and trusts every number that it is
+ * given. The checks here need no state; those that depend on the replica are in admission.c.
+ *
+ * Each function returns the reason for a rejection, or NULL. */
+#include "node/consensus/wire/message.h"
+
+/* The position of an entry that a sender in `sender_term` claims to have. (0, 0) is the empty log. */
+static const char *check_position(uint64_t index, uint64_t term, uint64_t sender_term)
+{
+    if (index > MESSAGE_INDEX_MAX)
+        return "log index out of range";
+    if (term > sender_term)
+        return "entry term is greater than the sender's term";
+    return (index == 0) != (term == 0) ? "log index and term do not belong together" : NULL;
+}
+
+static const char *check_append(const struct message *message)
+{
+    const struct raft_append_entries *a = &message->m.append_entries;
+    const char *reason = check_position(a->prev_log_index, a->prev_log_term, a->term);
+    if (reason)
+        return reason;
+    if (a->leader_commit > a->prev_log_index + a->n_entries || message->commit > MESSAGE_INDEX_MAX)
+        return "commit index out of range";
+    uint64_t term = a->prev_log_term;
+    for (unsigned i = 0; i < a->n_entries; i++) {
+        if (a->entries[i].term < term || a->entries[i].term > a->term)
+            return "entry term out of range";
+        term = a->entries[i].term;
+    }
+    return NULL;
+}
+
+static const char *check_append_result(const struct raft_append_entries_result *r)
+{
+    return r->rejected > MESSAGE_INDEX_MAX || r->last_log_index > MESSAGE_INDEX_MAX ? "log index out of range"
+                                                                                    : NULL;
+}
+
+static const char *check_vote(const struct raft_request_vote *v, uint64_t sender)
+{
+    if (v->candidate_id != sender)
+        return "candidate is not the sender";
+    return check_position(v->last_log_index, v->last_log_term, v->term);
+}
+
+static const char *check_install(const struct raft_install_snapshot *s)
+{
+    if (s->conf_index > s->last_index)
+        return "configuration index is beyond the snapshot";
+    return check_position(s->last_index, s->last_term, s->term);
+}
+
+const char *message_check(const struct message *message)
+{
+    const struct raft_message *m = &message->m;
+    if (message_term(message) > MESSAGE_TERM_MAX)
+        return "term out of range";
+    switch (m->type) {
+    case RAFT_IO_APPEND_ENTRIES:
+        return check_append(message);
+    case RAFT_IO_APPEND_ENTRIES_RESULT:
+        return check_append_result(&m->append_entries_result);
+    case RAFT_IO_REQUEST_VOTE:
+        return check_vote(&m->request_vote, m->server_id);
+    case RAFT_IO_INSTALL_SNAPSHOT:
+        return check_install(&m->install_snapshot);
+    case RAFT_IO_TIMEOUT_NOW:
+        return check_position(m->timeout_now.last_log_index, m->timeout_now.last_log_term,
+                              m->timeout_now.term);
+    case MESSAGE_SURVEY_RESULT:
+        return check_position(message->report.last_index, message->report.last_term, message->read_term);
+    default:
+        return NULL;
+    }
+}

@@ -1,0 +1,259 @@
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/coordinator/classic/classic_internal.h"
+#include <stdlib.h>
+#include <string.h>
+
+void classic_text_set(char **text, const char *value)
+{
+    char *copy = memory_strdup(value);
+    free(*text);
+    *text = copy;
+}
+
+struct classic_group *classic_group_find(const struct classic *c, const char *name)
+{
+    struct classic_group *g;
+    HASH_FIND_STR(c->groups, name, g);
+    return g;
+}
+
+struct classic_group *classic_group_create(struct classic *c, const char *name)
+{
+    struct classic_group *g = memory_zalloc(sizeof(*g));
+    g->classic = c;
+    g->name = memory_strdup(name);
+    g->protocol_type = memory_strdup("");
+    g->protocol = memory_strdup("");
+    g->leader = memory_strdup("");
+    queue_init(&g->members);
+    HASH_ADD_KEYPTR(hh, c->groups, g->name, strlen(g->name), g);
+    return g;
+}
+
+void classic_group_destroy(struct classic_group *g)
+{
+    while (!queue_empty(&g->members))
+        classic_group_remove(g, QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node));
+    while (g->pending != NULL)
+        classic_group_drop_pending(g, g->pending);
+    HASH_DEL(g->classic->groups, g);
+    free(g->name);
+    free(g->protocol_type);
+    free(g->protocol);
+    free(g->leader);
+    free(g);
+}
+
+struct classic_member *classic_group_member(const struct classic_group *g, const char *id)
+{
+    struct classic_member *m;
+    HASH_FIND(by_id, g->by_id, id, strlen(id), m);
+    return m;
+}
+
+struct classic_member *classic_group_instance(const struct classic_group *g, const char *instance_id)
+{
+    struct classic_member *m;
+    HASH_FIND(by_instance, g->by_instance, instance_id, strlen(instance_id), m);
+    return m;
+}
+
+void classic_group_add(struct classic_group *g, struct classic_member *m)
+{
+    queue_push(&g->members, &m->node);
+    g->member_count++;
+    HASH_ADD_KEYPTR(by_id, g->by_id, m->id, strlen(m->id), m);
+    if (m->instance_id != NULL)
+        HASH_ADD_KEYPTR(by_instance, g->by_instance, m->instance_id, strlen(m->instance_id), m);
+}
+
+void classic_group_rename(struct classic_group *g, struct classic_member *m, const char *id)
+{
+    HASH_DELETE(by_id, g->by_id, m);
+    classic_text_set(&m->id, id);
+    HASH_ADD_KEYPTR(by_id, g->by_id, m->id, strlen(m->id), m);
+}
+
+void classic_group_remove(struct classic_group *g, struct classic_member *m)
+{
+    queue_remove(&m->node);
+    g->member_count--;
+    HASH_DELETE(by_id, g->by_id, m);
+    if (m->instance_id != NULL)
+        HASH_DELETE(by_instance, g->by_instance, m);
+    classic_member_destroy(m);
+}
+
+struct classic_pending *classic_group_pending(const struct classic_group *g, const char *id)
+{
+    struct classic_pending *p;
+    HASH_FIND_STR(g->pending, id, p);
+    return p;
+}
+
+static size_t pending_size(const struct classic_pending *p)
+{
+    return sizeof(*p) + strlen(p->id);
+}
+
+void classic_group_promise(struct classic_group *g, const char *id, uint64_t expires_ms)
+{
+    struct classic_pending *p = memory_zalloc(sizeof(*p));
+    p->id = memory_strdup(id);
+    p->expires_ms = expires_ms;
+    HASH_ADD_KEYPTR(hh, g->pending, p->id, strlen(p->id), p);
+    *g->classic->settings.node_bytes += pending_size(p);
+}
+
+void classic_group_drop_pending(struct classic_group *g, struct classic_pending *p)
+{
+    *g->classic->settings.node_bytes -= pending_size(p);
+    HASH_DEL(g->pending, p);
+    free(p->id);
+    free(p);
+}
+
+size_t classic_group_size(const struct classic_group *g)
+{
+    size_t size = 0;
+    QUEUE_FOREACH (node, &g->members) {
+        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+        size += m->said_bytes + m->assignment.size;
+    }
+    return size;
+}
+
+/* ---- protocols ---- */
+
+static bool all_know(const struct classic_group *g, const char *protocol)
+{
+    QUEUE_FOREACH (node, &g->members)
+        if (classic_member_metadata(QUEUE_ENTRY(node, struct classic_member, node), protocol) == NULL)
+            return false;
+    return true;
+}
+
+bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join)
+{
+    if (join->protocol_count == 0 || join->protocol_type[0] == '\0')
+        return false;
+    if (g == NULL || g->member_count == 0)
+        return true;
+    if (strcmp(g->protocol_type, join->protocol_type) != 0)
+        return false;
+    for (size_t i = 0; i < join->protocol_count; i++)
+        if (all_know(g, join->protocols[i].name))
+            return true;
+    return false;
+}
+
+/* Its place in the candidate's list; `count` when none is common. */
+static size_t vote_of(const struct classic_member *m, const struct classic_member *candidates,
+                      const bool *common)
+{
+    size_t count = candidates->protocol_count;
+    for (size_t i = 0; i < m->protocol_count; i++)
+        for (size_t k = 0; k < count; k++)
+            if (common[k] && strcmp(m->protocols[i].name, candidates->protocols[k].name) == 0)
+                return k;
+    return count;
+}
+
+/* Each member has one vote, for the first of its protocols that all know. */
+const char *classic_group_vote(const struct classic_group *g)
+{
+    const struct classic_member *first = QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node);
+    size_t votes[CLASSIC_PROTOCOLS_MAX + 1] = {0}, best = 0;
+    bool common[CLASSIC_PROTOCOLS_MAX];
+    for (size_t i = 0; i < first->protocol_count; i++)
+        common[i] = all_know(g, first->protocols[i].name);
+    QUEUE_FOREACH (node, &g->members)
+        votes[vote_of(QUEUE_ENTRY(node, struct classic_member, node), first, common)]++;
+    for (size_t i = 1; i < first->protocol_count; i++)
+        if (votes[i] > votes[best])
+            best = i;
+    return votes[best] > 0 ? first->protocols[best].name : "";
+}
+
+/* ---- the record ---- */
+
+static ProtobufCBinaryData binary(const struct owned_bytes *b)
+{
+    return b != NULL ? (ProtobufCBinaryData){b->size, b->data} : (ProtobufCBinaryData){0, NULL};
+}
+
+static void describe_member(const struct classic_group *g, const struct classic_member *m,
+                            Flotilla__ClassicMember *out)
+{
+    flotilla__classic_member__init(out);
+    out->member_id = m->id;
+    if (m->instance_id != NULL)
+        out->instance_id = m->instance_id;
+    out->client_id = m->client_id;
+    out->client_host = m->client_host;
+    out->session_timeout_ms = m->session_timeout_ms;
+    out->rebalance_timeout_ms = m->rebalance_timeout_ms;
+    out->subscription = binary(classic_member_metadata(m, g->protocol));
+    out->assignment = binary(&m->assignment);
+}
+
+static Flotilla__ClassicValue *copy_of(const Flotilla__ClassicValue *value)
+{
+    size_t size = flotilla__classic_value__get_packed_size(value);
+    uint8_t *bytes = memory_alloc(size + 1);
+    flotilla__classic_value__pack(value, bytes);
+    Flotilla__ClassicValue *copy = flotilla__classic_value__unpack(NULL, size, bytes);
+    ASSERT(copy != NULL);
+    free(bytes);
+    return copy;
+}
+
+static Flotilla__ClassicValue *describe(const struct classic_group *g)
+{
+    Flotilla__ClassicValue value = FLOTILLA__CLASSIC_VALUE__INIT;
+    Flotilla__ClassicMember *members = memory_alloc((g->member_count + 1) * sizeof(*members));
+    Flotilla__ClassicMember **list = memory_alloc((g->member_count + 1) * sizeof(*list));
+    value.protocol_type = g->protocol_type;
+    value.protocol = g->protocol;
+    value.leader = g->leader;
+    value.generation = g->generation;
+    value.members = list;
+    QUEUE_FOREACH (node, &g->members) {
+        list[value.n_members] = &members[value.n_members];
+        describe_member(g, QUEUE_ENTRY(node, struct classic_member, node), list[value.n_members++]);
+    }
+    if (value.n_members == 0)
+        value.empty_since_ms = g->classic->effects->wall_ms(g->classic->data);
+    Flotilla__ClassicValue *copy = copy_of(&value);
+    free(list);
+    free(members);
+    return copy;
+}
+
+bool classic_group_fits(const struct classic_group *g)
+{
+    Flotilla__ClassicValue *value = describe(g);
+    size_t more = classic_table_growth(g->classic->table, g->name, value);
+    flotilla__classic_value__free_unpacked(value, NULL);
+    return more == 0 || classic_table_has_room(g->classic, more);
+}
+
+struct classic_step *classic_step_create(struct classic_group *g)
+{
+    struct classic_step *step = memory_zalloc(sizeof(*step));
+    step->classic = g->classic;
+    step->group = memory_strdup(g->name);
+    step->generation = g->generation;
+    return step;
+}
+
+void classic_group_replicate(struct classic_group *g, struct classic_step *step)
+{
+    struct classic *c = g->classic;
+    step->value = describe(g);
+    step->added_bytes = classic_table_growth(c->table, g->name, step->value);
+    c->bytes_under_way += step->added_bytes;
+    queue_push(&c->steps, &step->node);
+    c->effects->replicate(c->data, step);
+}

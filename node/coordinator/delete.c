@@ -1,0 +1,132 @@
+/* Deletes, on request, a group without members or the offsets of topics that no member subscribes to. */
+#include "node/base/memory.h"
+#include "node/coordinator/coordinator_internal.h"
+#include <stdlib.h>
+
+static void forget_batch(struct group_forget_req *req);
+
+static void end(struct group_forget_req *req, int status)
+{
+    queue_remove(&req->node);
+    partition_set_close(&req->offsets);
+    free(req->group);
+    req->cb(req, status);
+}
+
+static void on_ended(struct env_task *task)
+{
+    struct group_forget_req *req = container_of(task, struct group_forget_req, task);
+    end(req, req->status);
+}
+
+static void on_replicated(struct outbox_req *outbox, int status, const char *message)
+{
+    struct group_forget_req *req = container_of(outbox, struct group_forget_req, outbox);
+    (void)message;
+    if (status != 0 || req->complete)
+        end(req, status);
+    else if (req->coordinator == NULL)
+        end(req, ERR_NOT_LEADER);
+    else
+        forget_batch(req);
+}
+
+static void forget_record(const char *group, Flotilla__GroupRecord kind, struct group_records *records)
+{
+    Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
+    key.group = (char *)(uintptr_t)group;
+    key.record = kind;
+    group_records_add(records, &key, NULL);
+}
+
+void coordinator_forget_members(struct coordinator *c, const char *group, struct group_records *records)
+{
+    if (group_table_find(&c->state->groups, group) != NULL)
+        forget_record(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);
+    if (classic_table_find(&c->state->classic, group) != NULL) {
+        forget_record(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
+        classic_coordinator_forget_group(c->classic, group);
+    }
+}
+
+static bool is_known(const struct group_state *state, const char *group)
+{
+    return group_table_find(&state->groups, group) != NULL ||
+           classic_table_find(&state->classic, group) != NULL ||
+           offsets_table_has_group(state->offsets, group);
+}
+
+static bool has_members(const struct coordinator *c, const char *group)
+{
+    const struct consumer_group *g = group_table_find(&c->state->groups, group);
+    return classic_has_members(classic_coordinator_groups(c->classic), group) ||
+           (g != NULL && g->members != NULL) || !engine_is_idle(c->engine, group);
+}
+
+static bool is_in_use(const struct group_forget_req *req)
+{
+    const struct coordinator *c = req->coordinator;
+    struct group_subscriptions group;
+    if (!has_members(c, req->group))
+        return false;
+    if (req->whole_group)
+        return true;
+    bool subscribed = false;
+    coordinator_subscriptions(c, req->group, &group);
+    for (size_t i = 0; i < req->offsets.count && !subscribed; i++)
+        subscribed = coordinator_is_subscribed(c, &group.topics, req->offsets.items[i].topic_id);
+    subscriptions_close(&group.topics);
+    return subscribed;
+}
+
+static void end_soon(struct group_forget_req *req, int status)
+{
+    req->status = status;
+    env_defer(req->coordinator->service->options.env, &req->task, on_ended);
+}
+
+/* Somebody may have joined since the last one. */
+static void forget_batch(struct group_forget_req *req)
+{
+    struct coordinator *c = req->coordinator;
+    struct group_records records;
+    if (is_in_use(req)) {
+        end_soon(req, ERR_GROUP_NOT_EMPTY);
+        return;
+    }
+    group_records_init(&records);
+    req->complete = offsets_forget(c->state, req->group, req->whole_group ? NULL : &req->offsets, &records);
+    if (req->complete && req->whole_group)
+        coordinator_forget_members(c, req->group, &records);
+    if (records.count > 0)
+        outbox_add(&c->state->outbox, &records, &req->outbox, on_replicated);
+    else
+        end_soon(req, 0);
+    group_records_close(&records);
+}
+
+void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
+                        struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status))
+{
+    *req = (struct group_forget_req){.data = req->data,
+                                     .cb = cb,
+                                     .coordinator = c,
+                                     .group = memory_strdup(group),
+                                     .whole_group = offsets == NULL};
+    if (offsets != NULL)
+        partition_set_copy(&req->offsets, offsets);
+    queue_push(&c->forgets, &req->node);
+    if (is_known(c->state, group) || has_members(c, group))
+        forget_batch(req);
+    else
+        end_soon(req, ERR_UNKNOWN_GROUP);
+}
+
+void coordinator_detach_forgets(struct coordinator *c)
+{
+    while (!queue_empty(&c->forgets)) {
+        struct group_forget_req *req = QUEUE_ENTRY(queue_first(&c->forgets), struct group_forget_req, node);
+        queue_remove(&req->node);
+        req->coordinator = NULL;
+    }
+}

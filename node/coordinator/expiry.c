@@ -1,0 +1,123 @@
+/* What a coordinator forgets by itself: groups that have been without members for long, with their offsets,
+ * old offsets of topics that a stable group no longer subscribes to (KIP-496), and the offsets of topics that
+ * are gone. */
+#include "node/base/memory.h"
+#include "node/coordinator/coordinator_internal.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* An offset of a topic that this node does not know is of a deleted one when it is older than this: no node's
+ * tables are so far behind. */
+enum { ORPHAN_AGE_MS = 10 * 60 * 1000 };
+
+struct expiry {
+    struct coordinator *coordinator;
+    struct group_records records;
+    const char *group;
+    int64_t unused_before_ms; /* what a group without members committed before this goes */
+    int64_t orphan_before_ms; /* likewise what stands for no topic; INT64_MIN: topics are not known */
+    bool in_use;              /* the group has members, or had some not long ago */
+    size_t unused;            /* offsets of this group that are older than the retention */
+    size_t kept; /* offsets of this group; what is too much for one batch waits for the next round */
+    bool has_subscriptions; /* they are decoded only for a group in use that has an old offset */
+    struct group_subscriptions subscriptions;
+};
+
+static bool is_orphan(const struct expiry *x, const struct offsets_entry *entry)
+{
+    const struct groups_options *o = &x->coordinator->service->options;
+    return entry->commit_time_ms < x->orphan_before_ms && !o->topic_exists(o->data, entry->topic_id);
+}
+
+static bool is_unsubscribed(struct expiry *x, const struct offsets_entry *entry)
+{
+    if (!x->has_subscriptions)
+        coordinator_subscriptions(x->coordinator, x->group, &x->subscriptions);
+    x->has_subscriptions = true;
+    return x->subscriptions.stable &&
+           !coordinator_is_subscribed(x->coordinator, &x->subscriptions.topics, entry->topic_id);
+}
+
+static void expire_entry(void *data, const struct offsets_entry *entry)
+{
+    struct expiry *x = data;
+    bool unused = entry->commit_time_ms < x->unused_before_ms && (!x->in_use || is_unsubscribed(x, entry));
+    x->unused += unused;
+    bool goes = unused || is_orphan(x, entry);
+    if (!goes || !offsets_forget_one(x->group, entry, &x->records))
+        x->kept++;
+}
+
+static void on_expired(struct outbox_req *req, int status, const char *message)
+{
+    (void)status; /* it is tried again in the next round */
+    (void)message;
+    free(req);
+}
+
+/* A group counts as empty since its last member left; one that never had members, since its last commit. */
+static bool is_in_use(const struct coordinator *c, const char *name, int64_t since_ms)
+{
+    const struct consumer_group *g = group_table_find(&c->state->groups, name);
+    return !engine_is_idle(c->engine, name) || classic_coordinator_keeps(c->classic, name, since_ms) ||
+           (g != NULL && (g->members != NULL || g->empty_since_ms >= since_ms));
+}
+
+static void log_expiry(const struct expiry *x, bool whole_group)
+{
+    char name[GROUP_NAME_MAX * 4 + 3];
+    LOG(x->coordinator->service->options.logger, LOG_INFO,
+        whole_group ? "expiry deletes a consumer group" : "expiry deletes committed offsets",
+        "consumer_group=%s offsets=%zu reason=%s unused_before_ms=%" PRId64,
+        logger_quote(name, sizeof(name), x->group), x->records.count,
+        x->unused > 0 || whole_group ? "offsets-retention" : "topic-deleted", x->unused_before_ms);
+}
+
+static void submit(struct expiry *x, bool whole_group)
+{
+    struct coordinator *c = x->coordinator;
+    log_expiry(x, whole_group);
+    c->service->stats.expired_offsets += x->records.count;
+    if (whole_group)
+        coordinator_forget_members(c, x->group, &x->records);
+    outbox_add(&c->state->outbox, &x->records, memory_zalloc(sizeof(struct outbox_req)), on_expired);
+}
+
+static void expire_group(void *data, const char *name)
+{
+    struct expiry x = *(const struct expiry *)data;
+    x.group = name;
+    x.in_use = is_in_use(x.coordinator, name, x.unused_before_ms);
+    group_records_init(&x.records);
+    offsets_table_each(x.coordinator->state->offsets, name, expire_entry, &x);
+    subscriptions_close(&x.subscriptions.topics);
+    bool whole_group = !x.in_use && x.kept == 0;
+    /* What was committed just now is not in the table yet: the next round sees it. */
+    if ((whole_group || x.records.count > 0) && !offsets_commit_under_way(x.coordinator->state, name))
+        submit(&x, whole_group);
+    group_records_close(&x.records);
+}
+
+void coordinator_expire(struct coordinator *c)
+{
+    const struct groups_options *o = &c->service->options;
+    int64_t now_ms = coordinator_time(c).wall_ms, retention_ms = (int64_t)o->offsets_retention_ms;
+    /* After the time was read: if the clock steps in between, this call detects it. */
+    if (!partition_clock_trusted(c->state->partition))
+        return;
+    int64_t orphan_age_ms = retention_ms < ORPHAN_AGE_MS ? retention_ms : ORPHAN_AGE_MS;
+    uint64_t version;
+    const struct expiry round = {
+        .coordinator = c,
+        .unused_before_ms = now_ms - retention_ms,
+        .orphan_before_ms = o->topics(o->data, &version) != NULL ? now_ms - orphan_age_ms : INT64_MIN,
+    };
+    offsets_table_each_group(c->state->offsets, expire_group, (void *)(uintptr_t)&round);
+    for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next)
+        if (g->members == NULL && !offsets_table_has_group(c->state->offsets, g->name))
+            expire_group((void *)(uintptr_t)&round, g->name);
+    for (const struct classic_entry *e = c->state->classic.entries; e != NULL; e = e->hh.next)
+        if (!offsets_table_has_group(c->state->offsets, e->group) &&
+            group_table_find(&c->state->groups, e->group) == NULL)
+            expire_group((void *)(uintptr_t)&round, e->group);
+}

@@ -1,0 +1,31 @@
+/* The topics that members of a consumer group subscribe to, whichever protocol they use. Pure.
+ *
+ * A set references the members' own memory: build it, query it and close it without changing the group in
+ * between. If a subscription cannot be decoded, or there are too many names, the set is unknown and includes
+ * every topic, so that no offset of a topic in use is ever deleted. */
+#ifndef COORDINATOR_SUBSCRIPTIONS_H
+#define COORDINATOR_SUBSCRIPTIONS_H
+
+#include "proto/group.pb-c.h"
+#include <stdbool.h>
+#include <stddef.h>
+
+/* Distinct names and patterns of one set. They limit its memory and the time of a query. */
+enum { SUBSCRIPTIONS_TOPICS_MAX = 32768, SUBSCRIPTIONS_PATTERNS_MAX = 16 };
+
+/* Zeroed: empty. */
+struct subscriptions {
+    bool unknown;
+    struct subscribed_name *topics, *patterns; /* private */
+};
+
+/* Adds a subscription in Kafka's consumer protocol. */
+void subscriptions_add_classic(struct subscriptions *s, const void *bytes, size_t size);
+void subscriptions_add_native(struct subscriptions *s, const Flotilla__MemberValue *member);
+void subscriptions_close(struct subscriptions *s);
+
+bool subscriptions_include(const struct subscriptions *s, const char *topic);
+/* Returns true if both are known and name the same topics, in any order. Ignores patterns. */
+bool subscriptions_name_same_topics(const struct subscriptions *a, const struct subscriptions *b);
+
+#endif

@@ -1,0 +1,96 @@
+#include "node/frontend/common/admission.h"
+#include "node/base/memory.h"
+#include "proto/util/units.h"
+#include "node/frontend/native/native_connection.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { OVERFLOW_HELLO_TIMEOUT_MS = 1000 };
+
+static bool has_client_slot(const struct server *s)
+{
+    return s->admitted[ADMISSION_CLIENT] < s->config->max_connections;
+}
+
+static void set_admission(struct connection *c, enum admission admission)
+{
+    struct server *s = c->server;
+    s->admitted[c->admission]--;
+    c->admission = admission;
+    s->admitted[admission]++;
+    queue_remove(&c->overflow_node);
+    if (admission == ADMISSION_OVERFLOW)
+        queue_push(&s->overflow, &c->overflow_node);
+}
+
+static void count_rejection(struct server *s, struct env_stream *stream)
+{
+    s->counters.refused++;
+    LOG_LIMITED(&s->refusals, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
+                "refused a client connection: too many", "peer=%s max_connections=%" PRIu32,
+                env_stream_peer(stream), s->config->max_connections);
+}
+
+static void reject(struct connection *c)
+{
+    char message[120];
+    count_rejection(c->server, c->stream);
+    snprintf(message, sizeof(message), "this node has %" PRIu32 " client connections, its max-connections",
+             c->server->config->max_connections);
+    connection_fail(c, ERR_OVERLOADED, message);
+}
+
+static void on_overflow_timeout(struct env_timer *timer)
+{
+    reject(container_of(timer, struct connection, timer));
+}
+
+static void close_oldest_overflow(struct server *s)
+{
+    struct connection *c = QUEUE_ENTRY(queue_first(&s->overflow), struct connection, overflow_node);
+    if (connection_is_open(c))
+        count_rejection(s, c->stream);
+    connection_close(c);
+}
+
+static void accept_overflow(struct server *s, struct env_stream *stream)
+{
+    if (s->admitted[ADMISSION_OVERFLOW] >= s->overflow_max)
+        close_oldest_overflow(s);
+    s->connection_count++;
+    struct connection *c = connection_create(s, &native_protocol, stream);
+    set_admission(c, ADMISSION_OVERFLOW);
+    env_timer_start(s->env, &c->timer, OVERFLOW_HELLO_TIMEOUT_MS * NS_PER_MS, on_overflow_timeout);
+}
+
+void admission_accept(struct server *s, const struct connection_protocol *protocol, struct env_stream *stream)
+{
+    if (s->draining) {
+        env_stream_close(stream, NULL, NULL);
+    } else if (has_client_slot(s)) {
+        s->counters.accepted++;
+        s->connection_count++;
+        connection_create(s, protocol, stream);
+    } else if (protocol == &native_protocol) {
+        accept_overflow(s, stream);
+    } else {
+        count_rejection(s, stream);
+        env_stream_close(stream, NULL, NULL);
+    }
+}
+
+bool admission_confirm(struct connection *c, bool is_admin)
+{
+    struct server *s = c->server;
+    if (c->admission != ADMISSION_OVERFLOW)
+        return true;
+    bool has_admin_slot = is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max;
+    if (!has_client_slot(s) && !has_admin_slot) {
+        reject(c);
+        return false;
+    }
+    s->counters.accepted++;
+    set_admission(c, has_client_slot(s) ? ADMISSION_CLIENT : ADMISSION_ADMIN);
+    return true;
+}

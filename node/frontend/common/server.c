@@ -1,0 +1,169 @@
+#include "node/frontend/common/server.h"
+#include "node/base/assert.h"
+#include "proto/util/units.h"
+#include "node/cluster/metadata/metadata.h"
+#include "node/frontend/common/admission.h"
+#include "node/frontend/kafka/kafka_connection.h"
+#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/frontend/native/native_connection.h"
+#include "node/frontend/native/request.h"
+#include "node/service/leader_wait_queue.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+void server_init(struct server *s)
+{
+    ASSERT(s->env != NULL && s->config != NULL);
+    read_pool_init(&s->pool);
+    queue_init(&s->connections);
+    queue_init(&s->overflow);
+    queue_init(&s->input_line);
+    queue_init(&s->trickle_line);
+    queue_init(&s->spare_requests);
+    queue_init(&s->parking_news);
+    kafka_front_create(s);
+    s->started_ns = env_now_ns(s->env);
+    server_metrics_add(s);
+}
+
+static void on_accept(void *data, struct env_stream *stream)
+{
+    admission_accept(data, &native_protocol, stream);
+}
+
+static void on_accept_kafka(void *data, struct env_stream *stream)
+{
+    admission_accept(data, &kafka_protocol, stream);
+}
+
+int server_listen(struct server *s, const char *host, uint16_t port)
+{
+    return env_listen(s->env, host, port, &s->listener, on_accept, s);
+}
+
+int server_listen_kafka(struct server *s, const char *host, uint16_t port)
+{
+    return env_listen(s->env, host, port, &s->kafka_listener, on_accept_kafka, s);
+}
+
+uint16_t server_kafka_port(const struct server *s)
+{
+    return s->kafka_listener != NULL ? env_listener_port(s->kafka_listener) : 0;
+}
+
+uint16_t server_port(const struct server *s)
+{
+    return s->listener != NULL ? env_listener_port(s->listener) : 0;
+}
+
+void server_stop_listening(struct server *s)
+{
+    if (s->listener != NULL)
+        env_listener_close(s->listener);
+    s->listener = NULL;
+    if (s->kafka_listener != NULL)
+        env_listener_close(s->kafka_listener);
+    s->kafka_listener = NULL;
+}
+
+/* ---- memory ---- */
+
+size_t server_fair_share(const struct server *s)
+{
+    size_t share = s->config->clients_bytes / 2 / (s->connection_count + 1);
+    if (share > SERVER_MOST_SHARE_BYTES)
+        return SERVER_MOST_SHARE_BYTES;
+    return share < SERVER_LEAST_SHARE_BYTES ? SERVER_LEAST_SHARE_BYTES : share;
+}
+
+bool server_may_wait(const struct server *s, size_t held_bytes)
+{
+    return !server_is_busy(s) || held_bytes <= server_fair_share(s);
+}
+
+size_t server_fetch_bytes(const struct server *s, size_t wanted)
+{
+    size_t share = server_fair_share(s);
+    return server_is_full(s) && wanted > share ? share : wanted;
+}
+
+/* ---- drain ---- */
+
+static void finish_drain(struct server *s)
+{
+    void (*drained)(void *data) = s->drained;
+    env_timer_stop(s->env, &s->drain_timer);
+    s->drained = NULL;
+    if (drained != NULL)
+        drained(s->drained_data);
+}
+
+static void on_drain_timeout(struct env_timer *timer)
+{
+    struct server *s = QUEUE_ENTRY(timer, struct server, drain_timer);
+    while (!queue_empty(&s->connections))
+        connection_close(QUEUE_ENTRY(queue_first(&s->connections), struct connection, node));
+    if (s->connection_count == 0)
+        finish_drain(s);
+}
+
+void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data)
+{
+    server_stop_listening(s);
+    s->draining = true;
+    s->drained = drained;
+    s->drained_data = data;
+    struct queue *next;
+    for (struct queue *node = queue_first(&s->connections); timeout_ms > 0 && node != &s->connections;
+         node = next) {
+        next = node->next; /* it may close at once */
+        connection_drain(QUEUE_ENTRY(node, struct connection, node));
+    }
+    /* With nobody connected the timer only makes the callback asynchronous. */
+    uint64_t wait_ms = s->connection_count == 0 ? 0 : timeout_ms;
+    env_timer_start(s->env, &s->drain_timer, wait_ms * NS_PER_MS, on_drain_timeout);
+}
+
+void server_leader_changed(struct server *s, uint64_t group_id)
+{
+    s->news++;
+    parking_look_soon(s, group_id);
+}
+
+void server_peer_changed(struct server *s)
+{
+    s->news++;
+}
+
+/* Both parts only grow, so their sum is never the same again once either has changed. */
+uint64_t server_view(const struct server *s)
+{
+    return 1 + s->news + metadata_version(cluster_metadata(s->cluster));
+}
+
+size_t server_partitions_told(const struct server *s)
+{
+    return metadata_partition_count(cluster_metadata(s->cluster)) + TOPIC_PARTITIONS_MAX;
+}
+
+void server_connection_closed(struct server *s)
+{
+    s->connection_count--;
+    if (s->connection_count == 0 && s->draining && s->drained != NULL)
+        finish_drain(s);
+}
+
+void server_close(struct server *s)
+{
+    ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
+    parking_close(s);
+    env_timer_stop(s->env, &s->input_timer);
+    env_timer_stop(s->env, &s->trickle_timer);
+    server_metrics_remove(s);
+    request_free_spare(s);
+    kafka_front_destroy(s);
+    read_pool_close(&s->pool);
+}

@@ -1,0 +1,120 @@
+#include "node/frontend/kafka/admin/admin_call.h"
+#include "node/frontend/kafka/duplicate_names.h"
+#include "proto/error.h"
+#include <string.h>
+
+enum {
+    /* Operations of one request that the cluster has at a time. */
+    PARALLEL_MAX = 64,
+    DEFAULT_TIMEOUT_MS = 30000,
+    MAX_TIMEOUT_MS = 10 * 60 * 1000,
+};
+
+struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
+{
+    struct admin_item *items = arena_alloc(&r->arena, count * sizeof(*items));
+    if (items == NULL) {
+        kafka_refuse_too_large(r);
+        return NULL;
+    }
+    struct admin_call *call = kafka_request_state(r, sizeof(*call));
+    call->request = r;
+    call->began_ms = env_now_ms(r->server->env);
+    call->items = items;
+    call->count = count;
+    memset(items, 0, count * sizeof(*items));
+    for (size_t i = 0; i < count; i++) {
+        items[i].call = call;
+        items[i].key = kafka_string_null();
+        items[i].op.data = &items[i];
+    }
+    return call;
+}
+
+void admin_refuse(struct admin_item *item, int16_t error, const char *message)
+{
+    item->error = error;
+    item->message = message;
+}
+
+void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int16_t error_if_invalid)
+{
+    const char *text = name.size <= TOPIC_NAME_MAX ? kafka_request_text(item->call->request, name) : NULL;
+    item->key = name;
+    if (text == NULL || topic_name_check(text) != 0)
+        admin_refuse(item, error_if_invalid, error_text(ERR_INVALID_TOPIC));
+    else
+        item->name = text;
+}
+
+static struct kafka_string item_key(const void *items, size_t index)
+{
+    return ((const struct admin_item *)items)[index].key;
+}
+
+void admin_refuse_duplicates(struct admin_call *call)
+{
+    const enum repeat *repeats = repeats_find(&call->request->arena, call->items, call->count, item_key);
+    for (size_t i = 0; i < call->count; i++) {
+        struct admin_item *item = &call->items[i];
+        if (repeats == NULL) {
+            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request lists too many topics");
+        } else if (repeats[i] != REPEAT_NONE) {
+            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request names this topic more than once");
+            item->is_repeat = repeats[i] == REPEAT_LATER;
+        }
+    }
+}
+
+/* ---- running ---- */
+
+/* Operations call back later, never from inside. */
+static void begin_some(struct admin_call *call)
+{
+    while (call->next < call->count && call->pending < PARALLEL_MAX) {
+        size_t index = call->next++;
+        struct admin_item *item = &call->items[index];
+        if (item->error != KAFKA_ERR_NONE)
+            continue;
+        call->pending++;
+        call->begin(item, index);
+        if (item->error != KAFKA_ERR_NONE)
+            call->pending--; /* it has thought better of it */
+    }
+    if (call->pending == 0)
+        call->answer(call);
+}
+
+void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *item, size_t index),
+                    void (*answer)(struct admin_call *call))
+{
+    call->begin = begin;
+    call->answer = answer;
+    begin_some(call);
+}
+
+/* Without a controller a client asks again, after a look at who it is. */
+static int16_t error_of(int status)
+{
+    return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_CONTROLLER : kafka_error_from(status);
+}
+
+void admin_item_done(struct cluster_op *op)
+{
+    struct admin_item *item = op->data;
+    struct admin_call *call = item->call;
+    if (op->status != 0)
+        admin_refuse(item, error_of(op->status),
+                     op->message[0] != '\0' ? op->message : error_text(op->status));
+    call->pending--;
+    begin_some(call);
+}
+
+uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms)
+{
+    uint64_t total_ms = timeout_ms > 0 ? (uint64_t)timeout_ms : DEFAULT_TIMEOUT_MS;
+    if (total_ms > MAX_TIMEOUT_MS)
+        total_ms = MAX_TIMEOUT_MS;
+    uint64_t elapsed_ms = env_now_ms(call->request->server->env) - call->began_ms;
+    return elapsed_ms < total_ms ? total_ms - elapsed_ms : 1;
+}

@@ -1,0 +1,21 @@
+/* Settings as Kafka's configuration APIs show them. Internal to this room. */
+#ifndef FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
+#define FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
+
+#include "node/cluster/metadata/metadata.h"
+
+/* Kafka's numbers on its wire. */
+enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4 };
+enum config_source { CONFIG_SOURCE_TOPIC = 1, CONFIG_SOURCE_BROKER = 4, CONFIG_SOURCE_DEFAULT = 5 };
+enum config_type {
+    CONFIG_TYPE_BOOLEAN = 1,
+    CONFIG_TYPE_STRING = 2,
+    CONFIG_TYPE_INT = 3,
+    CONFIG_TYPE_LONG = 5,
+    CONFIG_TYPE_DOUBLE = 6,
+    CONFIG_TYPE_LIST = 7
+};
+
+enum config_type config_view_type(const struct topic_config_key *key);
+
+#endif

@@ -1,0 +1,104 @@
+/* DeleteTopics, by name and, from version 6 on, by id. */
+#include "node/frontend/kafka/admin/admin_call.h"
+#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/lookup.h"
+
+enum { FIRST_WITH_IDS = 6 };
+
+static void set_by_name(struct admin_item *item, struct kafka_string name)
+{
+    admin_item_set_topic(item, name, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+}
+
+static void set_by_id(struct admin_item *item, const struct kafka_uuid *id)
+{
+    const struct topic_meta *topic = kafka_topic_by_id(item->call->request->server, *id);
+    if (topic != NULL) {
+        set_by_name(item, kafka_string_of(topic->name));
+        return;
+    }
+    item->key = (struct kafka_string){(const char *)id->bytes, sizeof(id->bytes)};
+    admin_refuse(item, kafka_unknown_topic_id(item->call->request->server),
+                 "this node knows no topic with this id");
+}
+
+static void set_by_name_or_id(struct admin_item *item, const struct kafka_delete_topics_request_topic *asked)
+{
+    bool has_name = !kafka_string_is_null(asked->name), has_id = !kafka_uuid_is_zero(asked->topic_id);
+    if (has_name == has_id)
+        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "give either the topic's name or its id");
+    else if (has_name)
+        set_by_name(item, asked->name);
+    else
+        set_by_id(item, &asked->topic_id);
+}
+
+static void set_topics(struct admin_call *call, const struct kafka_delete_topics_request *m)
+{
+    for (size_t i = 0; i < call->count; i++) {
+        if (call->request->header.api_version < FIRST_WITH_IDS)
+            set_by_name(&call->items[i], m->topic_names.items[i]);
+        else
+            set_by_name_or_id(&call->items[i], &m->topics.items[i]);
+    }
+}
+
+static void begin(struct admin_item *item, size_t index)
+{
+    struct kafka_request *r = item->call->request;
+    const struct kafka_delete_topics_request *m = r->message;
+    struct cluster *cluster = r->server->cluster;
+    (void)index;
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster), item->name);
+    if (topic != NULL)
+        memcpy(item->op.topic_id, topic->id, sizeof(item->op.topic_id)); /* for the answer */
+    cluster_delete_topic(cluster, &item->op, item->name, admin_time_left_ms(item->call, m->timeout_ms),
+                         admin_item_done);
+}
+
+static struct kafka_string asked_name(const struct admin_call *call, size_t index)
+{
+    const struct kafka_delete_topics_request *m = call->request->message;
+    return call->request->header.api_version < FIRST_WITH_IDS ? m->topic_names.items[index]
+                                                              : m->topics.items[index].name;
+}
+
+static void fill(const struct admin_call *call, size_t index, struct kafka_delete_topics_response_topic *t)
+{
+    const struct kafka_delete_topics_request *m = call->request->message;
+    const struct admin_item *item = &call->items[index];
+    t->error_code = item->error;
+    t->error_message = kafka_string_of(item->message);
+    t->name = item->name != NULL ? kafka_string_of(item->name) : asked_name(call, index);
+    memcpy(t->topic_id.bytes, item->op.topic_id, sizeof(t->topic_id.bytes));
+    if (call->request->header.api_version >= FIRST_WITH_IDS &&
+        !kafka_uuid_is_zero(m->topics.items[index].topic_id))
+        t->topic_id = m->topics.items[index].topic_id;
+}
+
+static void answer(struct admin_call *call)
+{
+    struct kafka_request *r = call->request;
+    struct kafka_delete_topics_response response = kafka_delete_topics_response_default;
+    response.responses.items = KAFKA_NEW(&r->arena, delete_topics_response_topic, call->count);
+    if (response.responses.items == NULL) {
+        kafka_refuse_too_large(r);
+        return;
+    }
+    for (size_t i = 0; i < call->count; i++)
+        if (!call->items[i].is_repeat)
+            fill(call, i, &response.responses.items[response.responses.count++]);
+    kafka_respond(r, &response);
+}
+
+void kafka_delete_topics(struct kafka_request *r)
+{
+    const struct kafka_delete_topics_request *m = r->message;
+    int32_t count = r->header.api_version < FIRST_WITH_IDS ? m->topic_names.count : m->topics.count;
+    struct admin_call *call = admin_call_create(r, (size_t)count);
+    if (call == NULL)
+        return;
+    set_topics(call, m);
+    admin_refuse_duplicates(call);
+    admin_call_run(call, begin, answer);
+}

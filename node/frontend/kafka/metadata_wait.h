@@ -1,0 +1,13 @@
+/* Delays requests that describe the cluster until this node has loaded its metadata
+ * (cluster_metadata_loaded). Their responses cannot express "not known yet": a client takes an empty list of
+ * brokers or topics as a fact, and librdkafka then drops every broker that it knows. */
+#ifndef FRONTEND_KAFKA_METADATA_WAIT_H
+#define FRONTEND_KAFKA_METADATA_WAIT_H
+
+#include "node/frontend/kafka/kafka_request.h"
+
+/* Calls `handler`, immediately if the request does not depend on the metadata or that is loaded. Closes the
+ * connection instead if loading takes more than a few seconds, so that the client tries another node. */
+void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_request *r));
+
+#endif

@@ -1,0 +1,224 @@
+/* A partition as clients see it: produce with its durability, idempotent producers, committed records for
+ * reading, waiting readers, retention. One struct partition per replica on this node; it owns the replica's
+ * Raft group.
+ *
+ * It knows no protocol and no connection.
+ *
+ * Callback rule for requests: they call back exactly once, never from inside the submitting call, also with
+ * an error. The request struct belongs to the caller and must stay in place until then. Loop only. */
+#ifndef PARTITION_PARTITION_H
+#define PARTITION_PARTITION_H
+
+#include "node/cluster/cluster.h"
+#include "node/storage/throttle.h"
+
+struct partition;
+struct broker;
+
+/* State that an internal topic derives from its own committed records, on every replica (the committed
+ * offsets of groups). It travels in the partition's snapshot. */
+struct partition_state_machine {
+    void *(*create)(void *data, struct partition *p);
+    void (*destroy)(void *state);
+    void (*apply)(void *state, const struct batch_header *header, const struct slice *batch);
+    void (*snapshot)(void *state, struct bytes *out);
+    int (*restore)(void *state, const void *bytes, size_t size); /* replaces everything; size 0: empty */
+    /* This replica is the ready leader of `term`, or not; said again now and then. It may produce from
+     * inside. */
+    void (*leading)(void *state, bool leads, uint64_t term);
+    void *data;
+};
+
+struct broker_options {
+    struct env *env;
+    struct logger *logger;
+    struct metrics *metrics;
+    struct consensus *consensus;
+    struct data_dir *data_dir;
+    struct journal *journal;       /* an erased replica's record is taken out of it */
+    uint64_t cache_bytes;          /* tail cache per partition */
+    uint64_t produce_bytes;        /* proposed and not yet committed, whole node; over it: ERR_OVERLOADED */
+    uint64_t producer_expiry_ms;   /* idle time after which an idempotent producer expires */
+    uint64_t producer_state_bytes; /* producer tables of the whole node; see producer_limits.c */
+    uint64_t retention_check_ms;   /* 0: never */
+    uint64_t scrub_interval_ms;    /* 0: never */
+    uint64_t scrub_bytes_per_s;
+    const struct partition_state_machine *offsets; /* for OFFSETS_TOPIC; may be NULL */
+};
+
+/* ---- broker.c: the partitions of this node ---- */
+
+struct broker *broker_create(const struct broker_options *options);
+void broker_destroy(struct broker *b); /* no partition may run; answers that are still due are given now */
+/* The cluster is created after the broker and drives it through these callbacks. */
+void broker_set_cluster(struct broker *b, struct cluster *cluster);
+extern const struct cluster_replica_callbacks broker_replica_callbacks; /* data = the broker */
+/* NULL when this node runs no such replica. */
+struct partition *broker_partition(struct broker *b, uint64_t group_id);
+void broker_each_partition(struct broker *b, void (*each)(void *data, struct partition *p), void *data);
+/* One round of retention now, besides the regular ones. */
+void broker_retain(struct broker *b);
+
+/* ---- one partition; a pointer is good until the loop turn ends: look it up again afterwards ---- */
+
+uint64_t partition_group_id(const struct partition *p);
+const char *partition_topic(const struct partition *p);
+uint32_t partition_index(const struct partition *p);
+struct group *partition_group(const struct partition *p);
+struct env *partition_env(const struct partition *p);
+/* cluster_time_ms and cluster_clock_trusted of the partition's node. */
+int64_t partition_time_ms(const struct partition *p);
+bool partition_clock_trusted(const struct partition *p);
+void *partition_state(const struct partition *p); /* of its state machine, or NULL */
+/* Its records are the nodes' own, which no client may write. */
+bool partition_is_internal(const struct partition *p);
+/* Committed; never goes back on a ready leader. Equals the last stable offset (no transactions yet). */
+int64_t partition_high_watermark(const struct partition *p);
+int64_t partition_start_offset(const struct partition *p);
+int64_t partition_end_offset(const struct partition *p);
+size_t partition_in_flight_bytes(const struct partition *p); /* proposed and not yet committed */
+/* ERR_NOT_LEADER / ERR_LEADER_NOT_AVAILABLE unless this node is the ready leader; fills who is (0: nobody)
+ * and the epoch. */
+int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch);
+
+/* ---- produce ---- */
+
+enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
+
+/* The base sequences of the first and the last batch that a producer has sent before, in the same epoch, to
+ * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
+ * were rejected with a retriable error. */
+struct unacked_sequences {
+    bool tracked;       /* false: the frontend does not track them, and all fields are zero */
+    bool first_attempt; /* the new batch is not a retry of one of them */
+    bool any;           /* false: there are none */
+    int32_t first;
+    int32_t last;
+};
+
+struct produce_req {
+    void *data;
+    struct unacked_sequences earlier; /* set by the caller, or left zero */
+    int64_t base_offset;              /* results; -1 on an error */
+    int64_t log_append_time_ms;       /* -1: not used */
+    int durability;                   /* the acks this answer stands for */
+    bool duplicate;    /* a repeat of a batch that is in the log, or on its way into it, already */
+    char message[160]; /* on an error: what and why, or "" */
+    void (*cb)(struct produce_req *req, int status); /* private from here */
+    struct queue node;
+    struct slice batch; /* while it waits in the produce queue */
+    uint64_t term;      /* at its arrival */
+    bool has_timestamps;
+    int acks;
+    int status;
+    uint64_t started_ns;
+};
+/* Validates the batch (one complete v2 batch, see validation.h), checks the idempotent producer's sequence,
+ * and proposes it. Takes a reference of `batch` and may rewrite its header in place, on a worker thread: the
+ * caller must not access the bytes before the callback. Calls back with 0, or an error; with acks = 0 as soon
+ * as the batch is proposed, so that the caller can free the request. A retry of a batch that is not committed
+ * yet waits for that batch.
+ *
+ * The batches of one partition are proposed or rejected in the order of the calls.
+ *
+ * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
+ * `earlier` or a change of leader explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a
+ * producer may fail with ERR_TOO_MANY_PRODUCERS (retriable). A repeat of a committed batch whose offset is no
+ * longer known fails with ERR_DUPLICATE_SEQUENCE. */
+void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
+                       void (*cb)(struct produce_req *req, int status));
+
+/* ---- watchers: all who wait for records ---- */
+
+struct partition_watcher {
+    void *data;
+    /* The high watermark moved, or (status != 0) this partition is no longer served here and the watcher is
+     * removed. Called on the loop at most once per turn. It may unwatch any watcher. */
+    void (*cb)(struct partition_watcher *w, int status);
+    struct queue node; /* private from here */
+    int64_t seen;      /* the high watermark that it was last woken for */
+};
+/* 0, or partition_check_leader's error. */
+int partition_watch(struct partition *p, struct partition_watcher *w,
+                    void (*cb)(struct partition_watcher *w, int status));
+void partition_unwatch(struct partition_watcher *w); /* removed already: no effect */
+
+/* ---- fetch ---- */
+
+enum fetch_state { FETCH_READING = 1, FETCH_WAITING, FETCH_CONFIRMING, FETCH_GIVING_WAY, FETCH_DONE };
+
+struct fetch_req {
+    void *data;
+    struct log_read_req read; /* results: slices (owned by the callee of cb), size, next_offset */
+    int64_t high_watermark;
+    int64_t start_offset;
+    void (*cb)(struct fetch_req *req, int status); /* private from here */
+    size_t (*room)(struct fetch_req *req, size_t wanted);
+    struct partition_watcher watcher; /* while it waits for records */
+    struct queue turn_node;           /* while it waits for its turn */
+    struct env_timer timer;
+    struct env_task task;
+    struct read_index_req read_index;
+    struct governor_turn turn;
+    struct partition *partition;
+    struct broker *broker;
+    int64_t offset;
+    size_t max_bytes;
+    size_t min_bytes;
+    size_t held_bytes; /* of the broker's reading_bytes */
+    uint64_t deadline_ns;
+    int64_t limit_offset;   /* the high watermark at the last look */
+    uint64_t wake_at_bytes; /* the partition's applied bytes that make another look worth it */
+    uint64_t read_at_bytes; /* and what they were at the last look */
+    enum fetch_state state;
+    int status;
+    bool has_turn;  /* of the governor's, while reading */
+    bool confirmed; /* a majority has said that this node leads */
+    bool expired;
+    bool canceled;
+};
+/* Committed records from `offset` on. With less than min_bytes there it waits up to max_wait_ns for the high
+ * watermark to move, or until leadership or the partition goes (ERR_NOT_LEADER). At the end without data: 0
+ * with no slices. ERR_OFFSET_OUT_OF_RANGE below the start or above the end offset, the latter only after a
+ * ReadIndex round: a deposed leader's log ends before its successor's; between the high watermark and the end
+ * it waits.
+ *
+ * Old records are read when their turn comes, which may be much later: `room` is asked then how many of the
+ * `wanted` bytes there is room for. NULL: for all. */
+void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
+                     size_t min_bytes, uint64_t max_wait_ns,
+                     size_t (*room)(struct fetch_req *req, size_t wanted),
+                     void (*cb)(struct fetch_req *req, int status));
+/* Ends the wait as if max_wait_ns were over; calls back later. Only while the callback is still due. */
+void partition_fetch_expire(struct fetch_req *req);
+/* Calls back with ERR_CANCELED and no slices, later. Only while the callback is still due. */
+void partition_fetch_cancel(struct fetch_req *req);
+/* Memory of fetches that are reading, or have read and not called back yet. A fetch that waits holds none. */
+size_t broker_reading_bytes(const struct broker *b);
+
+/* ---- offsets ---- */
+
+enum { OFFSET_END = -1, OFFSET_START = -2, OFFSET_MAX_TIMESTAMP = -3 };
+
+struct list_offset_req {
+    void *data;
+    int64_t offset; /* results; -1: no such record */
+    int64_t timestamp_ms;
+    int64_t end_offset; /* of what was looked through */
+    int32_t leader_epoch;
+    void (*cb)(struct list_offset_req *req, int status); /* private from here */
+    struct queue node;                                   /* of those that wait for their search */
+    int64_t target_ms;
+    struct log_find_req find;
+    struct read_index_req read_index;
+    struct env_task task;
+    struct partition *partition;
+    int status;
+};
+/* The offset for a time: of the first record at or after `timestamp_ms` that is committed, or OFFSET_END (the
+ * high watermark), OFFSET_START, OFFSET_MAX_TIMESTAMP. Linearizable: what a deposed leader could be wrong
+ * about, the end and that no (younger) record exists, is told after a ReadIndex round. */
+void partition_list_offset(struct partition *p, struct list_offset_req *req, int64_t timestamp_ms,
+                           void (*cb)(struct list_offset_req *req, int status));
+
+#endif

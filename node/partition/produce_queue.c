@@ -1,0 +1,285 @@
+#include "node/partition/internal.h"
+
+#include "node/base/memory.h"
+#include "node/env/limits.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    /* The other threads of the pool stay available for disk I/O. */
+    WORKERS_MAX = 4,
+    /* The largest batch validated on the loop; above the default of max.message.bytes. */
+    INLINE_BATCH_BYTES = 2 * 1024 * 1024,
+    SMALL_INLINE_BATCH_BYTES = 1024,
+    /* Decompressing this much costs about as much as handing the batch to a worker and back. */
+    INLINE_DECOMPRESS_BYTES = 128 * 1024,
+    /* One request can hold thousands of small compressed batches, so a loop iteration has a budget. */
+    INLINE_ITERATION_BYTES = 2 * 1024 * 1024,
+    CODEC_SETUP_BYTES = 4 * 1024, /* the cost of creating a decoder, in bytes of that budget */
+    /* One partition may fill this fraction of the node's limit. */
+    PARTITION_SHARE = 4,
+};
+
+/* The validation of a partition's first batch. The worker uses only the fields from `batch` on. */
+struct job {
+    struct env_work work;
+    struct partition *partition;
+    struct slice batch; /* the request holds the reference */
+    struct validation_options options;
+    struct validation validation;
+    int status;
+};
+
+void produce_workers_init(struct produce_workers *w)
+{
+    *w = (struct produce_workers){0};
+    queue_init(&w->waiting);
+}
+
+void produce_queue_init(struct produce_queue *q)
+{
+    *q = (struct produce_queue){.state = PRODUCE_QUEUE_IDLE};
+    queue_init(&q->requests);
+    queue_init(&q->node);
+}
+
+/* ---- the queue ---- */
+
+static struct produce_req *first(const struct produce_queue *q)
+{
+    return QUEUE_ENTRY(queue_first(&q->requests), struct produce_req, node);
+}
+
+static void push(struct partition *p, struct produce_req *req, const struct slice *batch)
+{
+    req->batch = slice_ref(*batch);
+    queue_push(&p->produce_queue.requests, &req->node);
+    p->produce_queue.bytes += batch->size;
+    p->broker->workers.queued_bytes += batch->size;
+}
+
+/* Removes the first request. The caller must release req->batch. */
+static struct produce_req *pop(struct partition *p)
+{
+    struct produce_req *req = first(&p->produce_queue);
+    queue_remove(&req->node);
+    p->produce_queue.bytes -= req->batch.size;
+    p->broker->workers.queued_bytes -= req->batch.size;
+    return req;
+}
+
+/* Reverts pop. */
+static void put_back(struct partition *p, struct produce_req *req)
+{
+    queue_push_front(&p->produce_queue.requests, &req->node);
+    p->produce_queue.bytes += req->batch.size;
+    p->broker->workers.queued_bytes += req->batch.size;
+}
+
+/* A single batch never exceeds a limit, or a small limit would block large batches permanently. */
+static bool exceeds_limit(const struct partition *p, size_t last_size)
+{
+    size_t limit = p->broker->options.produce_bytes;
+    size_t own = p->produce_queue.bytes;
+    size_t all = p->broker->workers.queued_bytes;
+    return (own > last_size && own > limit / PARTITION_SHARE) || (all > last_size && all > limit);
+}
+
+/* Rejections must keep their order, so an overflow rejects the whole queue and not just its last batch. */
+static void reject_all(struct partition *p)
+{
+    while (!queue_empty(&p->produce_queue.requests)) {
+        struct produce_req *req = pop(p);
+        slice_unref(&req->batch);
+        snprintf(req->message, sizeof req->message,
+                 "batches arrive faster than this node can decompress, validate and recompress them");
+        produce_reject(p, req, ERR_OVERLOADED);
+    }
+}
+
+/* ---- validating ---- */
+
+static struct validation_options options_of(const struct partition *p, size_t effort_bytes)
+{
+    return (struct validation_options){.config = p->config,
+                                       .now_ms = partition_time_ms(p),
+                                       .clock_trusted = partition_clock_trusted(p),
+                                       .effort_bytes = effort_bytes};
+}
+
+/* Submits or rejects the request. */
+static void conclude(struct partition *p, struct produce_req *req, const struct slice *batch,
+                     struct validation *v, int status)
+{
+    if (status == 0) {
+        bool recompressed = v->recompressed.size > 0;
+        p->broker->metrics.headers_repaired += v->header_repaired;
+        p->broker->metrics.recompressed += recompressed;
+        produce_submit(p, req, recompressed ? &v->recompressed : batch, v);
+    } else {
+        snprintf(req->message, sizeof req->message, "%s", v->reason);
+        produce_reject(p, req, status);
+    }
+    slice_unref(&v->recompressed);
+}
+
+static bool fits_inline(struct broker *b, const struct slice *batch)
+{
+    struct produce_workers *w = &b->workers;
+    struct batch_header header;
+    if (batch->size >
+        env_bound(b->env, BOUND_INLINE_VALIDATION, INLINE_BATCH_BYTES, SMALL_INLINE_BATCH_BYTES))
+        return false;
+    if (batch_header_decode(batch->data, batch->size, batch->size, &header) != 0 ||
+        batch_codec_of(&header) == BATCH_NONE)
+        return true;
+    if (w->iteration_ns != env_now_ns(b->env)) {
+        w->iteration_ns = env_now_ns(b->env);
+        w->inline_bytes = 0;
+    }
+    if (batch->size > INLINE_DECOMPRESS_BYTES / 2 || w->inline_bytes >= INLINE_ITERATION_BYTES)
+        return false;
+    w->inline_bytes += CODEC_SETUP_BYTES + batch->size;
+    return true;
+}
+
+/* Returns the status of the batch's validation, or VALIDATION_GAVE_UP if that needs a worker. */
+static int validate_inline(struct partition *p, const struct slice *batch, struct validation *v)
+{
+    struct broker *b = p->broker;
+    /* The group coordinator relies on its uncompressed batches being proposed immediately. */
+    if (!partition_is_internal(p) && !fits_inline(b, batch))
+        return VALIDATION_GAVE_UP;
+    const struct validation_options options = options_of(p, INLINE_DECOMPRESS_BYTES);
+    int status = validation_run(v, batch, &options);
+    b->workers.inline_bytes += v->decompressed_bytes;
+    return status;
+}
+
+/* Returns false if the request needs a worker. Otherwise it has been submitted or rejected. */
+static bool finish_inline(struct partition *p, struct produce_req *req, const struct slice *batch)
+{
+    int status = produce_check_partition(p, req);
+    if (status == 0) {
+        struct validation v;
+        status = validate_inline(p, batch, &v);
+        if (status != VALIDATION_GAVE_UP) {
+            conclude(p, req, batch, &v, status);
+            return true;
+        }
+        /* When a worker is done, the rejection of an earlier batch is no longer visible here. */
+        status = produce_check_order(p, req);
+    }
+    if (status != 0)
+        produce_reject(p, req, status);
+    return status != 0;
+}
+
+/* ---- workers ---- */
+
+static void wait_for_worker(struct partition *p)
+{
+    p->produce_queue.state = PRODUCE_QUEUE_WAITING;
+    queue_push(&p->broker->workers.waiting, &p->produce_queue.node);
+}
+
+/* May free the partition. */
+static void become_idle(struct partition *p)
+{
+    p->produce_queue.state = PRODUCE_QUEUE_IDLE;
+    partition_unref(p);
+}
+
+/* Finishes queued requests on the loop until one needs a worker. May free the partition. */
+static void advance(struct partition *p)
+{
+    struct produce_queue *q = &p->produce_queue;
+    while (!queue_empty(&q->requests)) {
+        struct produce_req *req = pop(p);
+        if (!finish_inline(p, req, &req->batch)) {
+            put_back(p, req);
+            wait_for_worker(p);
+            return;
+        }
+        slice_unref(&req->batch);
+    }
+    become_idle(p);
+}
+
+static void start_workers(struct broker *b);
+
+static void job_work(struct env_work *work)
+{
+    struct job *job = container_of(work, struct job, work);
+    job->status = validation_run(&job->validation, &job->batch, &job->options);
+}
+
+static void job_done(struct env_work *work)
+{
+    struct job *job = container_of(work, struct job, work);
+    struct partition *p = job->partition;
+    struct broker *b = p->broker;
+    struct produce_req *req = pop(p);
+    int status = produce_check_partition(p, req);
+    if (status == 0) {
+        conclude(p, req, &job->batch, &job->validation, job->status);
+    } else {
+        slice_unref(&job->validation.recompressed);
+        produce_reject(p, req, status);
+    }
+    slice_unref(&req->batch);
+    free(job);
+    if (p->produce_queue.overflowed)
+        reject_all(p);
+    p->produce_queue.overflowed = false;
+    b->workers.busy--;
+    advance(p);
+    start_workers(b);
+}
+
+static void start_job(struct partition *p)
+{
+    struct broker *b = p->broker;
+    struct job *job = memory_zalloc(sizeof *job);
+    job->partition = p;
+    job->batch = first(&p->produce_queue)->batch;
+    job->options = options_of(p, 0);
+    p->produce_queue.state = PRODUCE_QUEUE_WORKING;
+    b->workers.busy++;
+    env_bound_passed(b->env, BOUND_INLINE_VALIDATION);
+    env_work(b->env, &job->work, job_work, job_done);
+}
+
+static void start_workers(struct broker *b)
+{
+    struct produce_workers *w = &b->workers;
+    while (w->busy < WORKERS_MAX && !queue_empty(&w->waiting)) {
+        struct partition *p = QUEUE_ENTRY(queue_first(&w->waiting), struct partition, produce_queue.node);
+        queue_remove(&p->produce_queue.node);
+        if (produce_check_partition(p, first(&p->produce_queue)) == 0)
+            start_job(p);
+        else
+            advance(p); /* rejects the batches from before the loss of leadership */
+    }
+}
+
+void produce_queue_add(struct partition *p, struct produce_req *req, const struct slice *batch)
+{
+    struct produce_queue *q = &p->produce_queue;
+    if (q->state == PRODUCE_QUEUE_IDLE && finish_inline(p, req, batch))
+        return;
+    push(p, req, batch);
+    if (q->state == PRODUCE_QUEUE_IDLE) {
+        partition_ref(p);
+        wait_for_worker(p);
+    }
+    if (!exceeds_limit(p, batch->size)) {
+        start_workers(p->broker);
+    } else if (q->state == PRODUCE_QUEUE_WORKING) {
+        q->overflowed = true;
+    } else {
+        queue_remove(&q->node);
+        reject_all(p);
+        become_idle(p);
+    }
+}

@@ -1,0 +1,140 @@
+/* Retention: a timer walks the partitions of this node and moves the start of their logs up to what the
+ * topic's limits, and clients who deleted records, leave.
+ *
+ * How far is decided by the leader, with the cluster's time and its own segments, and committed in the
+ * partition's log (docs/decisions/0020): whoever leads next begins at the same record or a later one. Each
+ * replica deletes what is before the start once it has applied it, as far as its snapshot allows.
+ *
+ * A replica whose disk is full can't store that entry, and its own records are what fills the disk. Such a
+ * one goes ahead by the same rules for itself, and makes the others follow if it leads. */
+#include "proto/util/units.h"
+#include "node/partition/internal.h"
+
+#include "node/base/memory.h"
+#include "node/partition/compaction.h"
+#include "node/env/sabotage.h"
+#include <inttypes.h>
+
+/* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
+static int64_t oldest_allowed_ms(const struct partition *p)
+{
+    if (p->config.retention_ms < 0)
+        return -1;
+    /* The time first: if the clock steps between the two calls, the second one detects it. */
+    int64_t now_ms = partition_time_ms(p);
+    if (!partition_clock_trusted(p))
+        return -1;
+    return now_ms > p->config.retention_ms ? now_ms - p->config.retention_ms : 0;
+}
+
+/* Returns the start offset that the topic's limits and DeleteRecords requests ask for. */
+static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
+{
+    int64_t wanted = partition_start_offset(p);
+    if (!p->config.cleanup_delete || (p->config.retention_ms < 0 && p->config.retention_bytes < 0))
+        return wanted;
+    if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
+        return p->high_watermark;
+    int64_t limit =
+        log_retention_offset(group_log(p->group), p->config.retention_bytes, oldest_ms, p->high_watermark);
+    return limit > wanted ? limit : wanted;
+}
+
+static void trim(struct partition *p, int64_t to)
+{
+    int64_t from = log_start_offset(group_log(p->group));
+    if (to <= from)
+        return;
+    int64_t start = group_trim(p->group, to);
+    if (start > from)
+        LOG(p->broker->options.logger, LOG_DEBUG, "retention moved the log's start",
+            "group=%s from=%lld to=%lld", p->name, (long long)from, (long long)start);
+}
+
+static void on_proposed(struct proposal *proposal, int status)
+{
+    struct partition *p = container_of(proposal, struct partition, start_proposal);
+    (void)status; /* the next round sees what has become of it */
+    p->start_is_proposed = false;
+}
+
+static void propose_start(struct partition *p, int64_t wanted)
+{
+    if (wanted <= p->start_offset || p->start_is_proposed)
+        return;
+    p->start_is_proposed =
+        group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START, wanted, on_proposed) == 0;
+}
+
+void retention_follow(struct partition *p)
+{
+    int64_t start = partition_start_offset(p);
+    trim(p, start);
+    if (p->machine == NULL && group_is_ready_leader(p->group))
+        propose_start(p, start);
+}
+
+static void log_deletion(const struct partition *p, int64_t from, int64_t to, int64_t oldest_ms)
+{
+    LOG(p->broker->options.logger, LOG_INFO, "retention deletes records",
+        "group=%s from=%" PRId64 " to=%" PRId64 " retention_ms=%" PRId64 " older_than_ms=%" PRId64
+        " retention_bytes=%" PRId64 " size_bytes=%" PRIu64,
+        p->name, from, to, p->config.retention_ms, oldest_ms, p->config.retention_bytes,
+        log_size_bytes(group_log(p->group)));
+}
+
+/* Runs on the leader, and on a replica whose disk is full. */
+static void apply_limits(struct partition *p)
+{
+    int64_t oldest_ms = oldest_allowed_ms(p);
+    int64_t from = partition_start_offset(p);
+    int64_t to = wanted_start(p, oldest_ms);
+    /* A decision is repeated until it takes effect, but logged once. */
+    if (to > from && to > p->retention_logged_offset) {
+        p->retention_logged_offset = to;
+        log_deletion(p, from, to, oldest_ms);
+    }
+    if (group_disk_is_full(p->group))
+        trim(p, to);
+    else
+        propose_start(p, to);
+}
+
+static void partition_retain(struct partition *p)
+{
+    retention_follow(p);
+    if (p->machine != NULL)
+        compaction_run(p->broker->env, p->group);
+    else if (group_disk_is_full(p->group) || group_is_ready_leader(p->group))
+        apply_limits(p);
+}
+
+static void retain(void *data, struct partition *p)
+{
+    (void)data;
+    partition_retain(p);
+    producers_expire_idle(p);
+}
+
+void broker_retain(struct broker *b)
+{
+    broker_each_partition(b, retain, NULL);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct broker *b = container_of(timer, struct broker, retention);
+    broker_retain(b);
+    retention_start(b);
+}
+
+void retention_start(struct broker *b)
+{
+    if (b->options.retention_check_ms > 0)
+        env_timer_start(b->env, &b->retention, b->options.retention_check_ms * NS_PER_MS, on_timer);
+}
+
+void retention_stop(struct broker *b)
+{
+    env_timer_stop(b->env, &b->retention);
+}

@@ -1,0 +1,183 @@
+#include "node/partition/validation.h"
+
+#include "proto/codec.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* The uncompressed records of a batch. */
+struct records {
+    const unsigned char *data; /* in the batch, or in `decompressed` */
+    size_t size;
+    struct bytes decompressed;
+    bool portable; /* see codec_decompress */
+};
+
+__attribute__((format(printf, 3, 4))) static int reject(struct validation *v, int status, const char *format,
+                                                        ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(v->reason, sizeof v->reason, format, arguments);
+    va_end(arguments);
+    return status;
+}
+
+/* `stage` completes "a batch of N bytes". */
+static int check_size(struct validation *v, const struct topic_config *config, size_t size, const char *stage)
+{
+    if (size > config->max_message_bytes)
+        return reject(v, ERR_TOO_LARGE,
+                      "a batch of %zu bytes%s is over the topic's max.message.bytes=%" PRIu32, size, stage,
+                      config->max_message_bytes);
+    if (size > BATCH_MAX_SIZE)
+        return reject(v, ERR_TOO_LARGE, "a batch of %zu bytes%s is over the limit of %d bytes for all topics",
+                      size, stage, BATCH_MAX_SIZE);
+    return 0;
+}
+
+static int check_header(struct validation *v, const struct slice *batch, const struct topic_config *config)
+{
+    int status = check_size(v, config, batch->size, "");
+    if (status == 0)
+        status = batch_validate(batch->data, batch->size, &v->header, v->reason, sizeof v->reason);
+    if (status == 0 && batch_is_transactional(&v->header))
+        status = reject(v, ERR_UNSUPPORTED, "transactional batches are not supported");
+    return status;
+}
+
+static int decompress(struct validation *v, struct records *records, size_t effort_bytes)
+{
+    enum batch_codec codec = batch_codec_of(&v->header);
+    int status = codec_decompress(codec, records->data, records->size,
+                                  effort_bytes != 0 ? effort_bytes : BATCH_MAX_SIZE, &records->decompressed,
+                                  &records->portable);
+    records->data = records->decompressed.data;
+    records->size = v->decompressed_bytes = records->decompressed.size;
+    if (status == ERR_TOO_LARGE && effort_bytes != 0)
+        return VALIDATION_GAVE_UP;
+    if (status == ERR_TOO_LARGE)
+        return reject(v, status, "the records exceed %d bytes after decompression; send smaller batches",
+                      BATCH_MAX_SIZE);
+    /* Not ERR_CORRUPT: the CRC matched, so a retry would send the same bytes. */
+    if (status == ERR_CORRUPT)
+        return reject(v, ERR_INVALID_ARGUMENT, "the records are not a complete, valid %s stream",
+                      batch_codec_name(codec));
+    return status;
+}
+
+/* Returns true if `later_ms` exceeds `earlier_ms` by more than `limit_ms`. INT64_MAX is no limit. */
+static bool exceeds(int64_t later_ms, int64_t earlier_ms, int64_t limit_ms)
+{
+    return limit_ms != INT64_MAX && later_ms > earlier_ms &&
+           (uint64_t)later_ms - (uint64_t)earlier_ms > (uint64_t)limit_ms;
+}
+
+static int check_timestamps(struct validation *v, const struct batch_timestamps *timestamps,
+                            const struct validation_options *options)
+{
+    const struct topic_config *config = &options->config;
+    if (config->log_append_time || !v->has_timestamps || !options->clock_trusted)
+        return 0;
+    if (exceeds(timestamps->max_ms, options->now_ms, config->timestamp_after_max_ms))
+        return reject(v, ERR_INVALID_TIMESTAMP,
+                      "timestamp %" PRId64 " is ahead of the broker's time %" PRId64
+                      " by more than message.timestamp.after.max.ms=%" PRId64,
+                      timestamps->max_ms, options->now_ms, config->timestamp_after_max_ms);
+    if (exceeds(options->now_ms, timestamps->min_ms, config->timestamp_before_max_ms))
+        return reject(v, ERR_INVALID_TIMESTAMP,
+                      "timestamp %" PRId64 " is behind the broker's time %" PRId64
+                      " by more than message.timestamp.before.max.ms=%" PRId64,
+                      timestamps->min_ms, options->now_ms, config->timestamp_before_max_ms);
+    return 0;
+}
+
+/* Corrects v->header. The log-append-time and delete-horizon bits are the broker's to set. The first may also
+ * be left from an earlier attempt to propose the same bytes. */
+static void repair_header(struct validation *v, const struct batch_timestamps *timestamps)
+{
+    int64_t max_ms = timestamps->max_ms > BATCH_NO_TIMESTAMP ? timestamps->max_ms : BATCH_NO_TIMESTAMP;
+    uint16_t attributes = (uint16_t)batch_codec_of(&v->header);
+    v->header_repaired = v->header.max_timestamp_ms != max_ms || v->header.attributes != attributes;
+    v->header.max_timestamp_ms = max_ms;
+    v->header.attributes = attributes;
+}
+
+static int compress(const struct records *records, enum batch_codec codec, const struct topic_config *config,
+                    struct bytes *out)
+{
+    if (codec == BATCH_NONE) {
+        bytes_append(out, records->data, records->size);
+        return 0;
+    }
+    struct codec_encoder *encoder = codec_encoder_create();
+    int status = codec_compress(encoder, codec, topic_config_compression_level(config), records->data,
+                                records->size, out);
+    codec_encoder_destroy(encoder);
+    return status;
+}
+
+/* The record bytes do not depend on the codec, so they are compressed as they are. */
+static int recompress(struct validation *v, const struct records *records, enum batch_codec codec,
+                      const struct topic_config *config)
+{
+    struct bytes out;
+    bytes_init(&out);
+    bytes_extend(&out, BATCH_HEADER_SIZE);
+    int status = compress(records, codec, config, &out);
+    if (status == 0)
+        status = check_size(v, config, out.size, " after recompression");
+    if (status == 0) {
+        v->header.size = (uint32_t)out.size;
+        v->header.attributes = (uint16_t)codec;
+        batch_seal(out.data, &v->header);
+        v->recompressed = slice_copy(out.data, out.size);
+    }
+    bytes_close(&out);
+    return status;
+}
+
+static int check_and_convert(struct validation *v, const struct slice *batch, const struct records *records,
+                             enum batch_codec codec, const struct validation_options *options)
+{
+    struct batch_timestamps timestamps;
+    int status = batch_validate_records(&v->header, records->data, records->size, &timestamps, v->reason,
+                                        sizeof v->reason);
+    if (status != 0)
+        return status;
+    v->has_timestamps = timestamps.min_ms <= timestamps.max_ms;
+    status = check_timestamps(v, &timestamps, options);
+    if (status != 0)
+        return status;
+    repair_header(v, &timestamps);
+    if (codec != batch_codec_of(&v->header) || !records->portable)
+        return options->effort_bytes != 0 ? VALIDATION_GAVE_UP
+                                          : recompress(v, records, codec, &options->config);
+    if (v->header_repaired)
+        batch_seal(batch->data, &v->header);
+    return 0;
+}
+
+int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options)
+{
+    const struct topic_config *config = &options->config;
+    *v = (struct validation){0};
+    int status = check_header(v, batch, config);
+    if (status != 0)
+        return status;
+    enum batch_codec sent = batch_codec_of(&v->header);
+    enum batch_codec stored =
+        config->compression == TOPIC_COMPRESSION_PRODUCER ? sent : (enum batch_codec)config->compression;
+    if (stored != sent && options->effort_bytes != 0)
+        return VALIDATION_GAVE_UP;
+
+    struct records records = {
+        .data = batch->data + BATCH_HEADER_SIZE, .size = batch->size - BATCH_HEADER_SIZE, .portable = true};
+    if (sent != BATCH_NONE)
+        status = decompress(v, &records, options->effort_bytes);
+    if (status == 0)
+        status = check_and_convert(v, batch, &records, stored, options);
+    bytes_close(&records.decompressed);
+    return status;
+}

@@ -1,0 +1,52 @@
+/* Who is told when the high watermark moves. */
+#include "node/partition/internal.h"
+
+static void wait_in_line(struct partition *p, struct partition_watcher *w)
+{
+    w->seen = p->announced_high_watermark;
+    queue_push(&p->watchers, &w->node);
+}
+
+int partition_watch(struct partition *p, struct partition_watcher *w,
+                    void (*cb)(struct partition_watcher *w, int status))
+{
+    w->cb = cb;
+    queue_init(&w->node);
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    if (status == 0)
+        wait_in_line(p, w);
+    return status;
+}
+
+void partition_unwatch(struct partition_watcher *w)
+{
+    queue_remove(&w->node);
+}
+
+/* A callback may unwatch any watcher. */
+bool watch_wake(struct partition *p, unsigned most)
+{
+    for (unsigned woken = 0; !queue_empty(&p->watchers); woken++) {
+        struct partition_watcher *w = QUEUE_ENTRY(queue_first(&p->watchers), struct partition_watcher, node);
+        if (w->seen == p->announced_high_watermark)
+            break;
+        if (woken == most)
+            return false;
+        queue_remove(&w->node);
+        wait_in_line(p, w);
+        w->cb(w, 0);
+    }
+    return true;
+}
+
+bool watch_fail(struct partition *p, unsigned most)
+{
+    for (unsigned told = 0; !queue_empty(&p->watchers) && told < most; told++) {
+        struct partition_watcher *w = QUEUE_ENTRY(queue_first(&p->watchers), struct partition_watcher, node);
+        queue_remove(&w->node);
+        w->cb(w, ERR_NOT_LEADER);
+    }
+    return queue_empty(&p->watchers);
+}

@@ -1,0 +1,227 @@
+#include "node/base/memory.h"
+#include "node/storage/inspect/inspect_internal.h"
+#include "node/storage/journal/journal.h"
+#include "node/storage/journal/journal_format.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+const char *inspect_journal_type_name(enum inspect_journal_type type)
+{
+    switch (type) {
+    case INSPECT_JOURNAL_HARD_STATE:
+        return "hard_state";
+    case INSPECT_JOURNAL_SNAPSHOT:
+        return "snapshot";
+    case INSPECT_JOURNAL_FLOOR:
+        return "floor";
+    case INSPECT_JOURNAL_DAMAGED:
+        return "damaged";
+    case INSPECT_JOURNAL_FORGET:
+        return "forget";
+    case INSPECT_JOURNAL_FETCHED:
+        return "fetched";
+    case INSPECT_JOURNAL_COMMIT:
+        return "commit";
+    case INSPECT_JOURNAL_MARK:
+        return "mark";
+    }
+    return "unknown";
+}
+
+static const char *mark_name(uint64_t mark)
+{
+    static const char *const names[] = {[JOURNAL_MARK_NONE] = "none",
+                                        [JOURNAL_MARK_CONTRADICTED] = "contradicted",
+                                        [JOURNAL_MARK_BOOTSTRAP] = "force_bootstrap",
+                                        [JOURNAL_MARK_RECOVER] = "force_recover"};
+
+    return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
+}
+
+/* ---- floors ---- */
+
+static struct inspect_floor *find_floor(const struct inspect *in, uint64_t group_id)
+{
+    for (size_t i = 0; i < in->floor_count; i++)
+        if (in->floors[i].group_id == group_id)
+            return &in->floors[i];
+    return NULL;
+}
+
+static void inspect_note_floor(struct inspect *in, uint64_t group_id, uint64_t index)
+{
+    struct inspect_floor *floor = find_floor(in, group_id);
+
+    if (floor == NULL) {
+        in->floors = memory_realloc(in->floors, (in->floor_count + 1) * sizeof(*in->floors));
+        floor = &in->floors[in->floor_count++];
+    }
+    *floor = (struct inspect_floor){group_id, index};
+}
+
+uint64_t inspect_floor_of(const struct inspect *in, uint64_t group_id)
+{
+    const struct inspect_floor *floor = find_floor(in, group_id);
+
+    return floor == NULL ? 0 : floor->index;
+}
+
+/* ---- records ---- */
+
+static void show_record(struct inspect *in, const char *path, uint64_t position, uint64_t round,
+                        const struct journal_record *r)
+{
+    struct inspect_journal_record shown = {.path = path,
+                                           .position = position,
+                                           .round = round,
+                                           .type = (enum inspect_journal_type)r->type,
+                                           .group_id = r->group_id};
+
+    shown.term = r->type == JOURNAL_HARD_STATE ? r->numbers[0] : 0;
+    shown.vote = r->type == JOURNAL_HARD_STATE ? r->numbers[1] : 0;
+    shown.floor_index = r->type == JOURNAL_FLOOR ? r->numbers[0] : 0;
+    shown.damaged = r->type == JOURNAL_DAMAGED && r->numbers[0] != 0;
+    shown.emptied = r->type == JOURNAL_DAMAGED && (r->numbers[0] & JOURNAL_IS_EMPTIED) != 0;
+    shown.known_end_term = r->type == JOURNAL_DAMAGED ? r->numbers[1] : 0;
+    shown.known_end_index = r->type == JOURNAL_DAMAGED ? r->numbers[2] : 0;
+    shown.at_rest = r->type == JOURNAL_DAMAGED && (r->numbers[0] & JOURNAL_IS_AT_REST) != 0;
+    shown.fetched_from = r->type == JOURNAL_FETCHED ? r->numbers[0] : 0;
+    shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
+    shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
+    shown.mark = r->type == JOURNAL_MARK ? mark_name(r->numbers[0]) : NULL;
+    if (r->type == JOURNAL_SNAPSHOT) {
+        shown.snapshot = r->payload;
+        shown.snapshot_size = r->payload_size;
+    }
+    in->summary->journal_records++;
+    if (in->callbacks->journal_record != NULL)
+        in->callbacks->journal_record(in->data, &shown);
+    if (r->type == JOURNAL_FLOOR || r->type == JOURNAL_FORGET)
+        inspect_note_floor(in, r->group_id, shown.floor_index);
+}
+
+/* The frames that do not end within the first `skip` bytes. */
+static void show_frames(struct inspect *in, const char *path, const struct bytes *content,
+                        uint64_t next_round, size_t skip)
+{
+    size_t at = JOURNAL_HEADER_SIZE;
+    struct journal_record record;
+    struct reader body;
+    uint64_t round;
+    int result = 0;
+
+    while (journal_frame_decode(content->data + at, content->size - at, &round, &body) == 0) {
+        size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
+        bool shown = at + size > skip;
+        if (shown && round != next_round)
+            inspect_problem(in, INSPECT_DAMAGE, path, at, "round %" PRIu64 " where %" PRIu64 " belongs",
+                            round, next_round);
+        while (shown && (result = journal_record_decode(&body, &record)) == 1)
+            show_record(in, path, at, round, &record);
+        if (shown && result < 0)
+            inspect_problem(in, INSPECT_DAMAGE, path, at, "a record of this round cannot be read");
+        in->summary->bytes += shown ? size : 0;
+        next_round = round + 1;
+        at += size;
+    }
+    int64_t valid = journal_find_frame(content->data, content->size, at, next_round);
+    size_t used = content->size;
+    while (used > at && content->data[used - 1] == 0)
+        used--;
+    if (valid >= 0)
+        inspect_problem(in, INSPECT_DAMAGE, path, at,
+                        "the journal is damaged here; valid data follows at byte %" PRId64, valid);
+    else if (used > at)
+        inspect_problem(in, INSPECT_NOTE, path, at,
+                        "%zu bytes of an unfinished write, which the node will cut", used - at);
+}
+
+/* ---- files ---- */
+
+/* Behind a file's end stands nothing, as in its space for later rounds. */
+static size_t first_difference(const struct bytes *a, const struct bytes *b)
+{
+    size_t size = a->size > b->size ? a->size : b->size;
+    size_t at = 0;
+
+    while (at < size && (at < a->size ? a->data[at] : 0) == (at < b->size ? b->data[at] : 0))
+        at++;
+    return at;
+}
+
+struct journal_file {
+    char path[FORMAT_PATH_MAX];
+    struct bytes content;
+};
+
+/* Of a second copy, only what the first, which has been shown, has not. */
+static void show_journal(struct inspect *in, const struct journal_file *f, const struct journal_file *first)
+{
+    struct journal_header header;
+    struct inspect_journal shown = {f->path, NULL};
+    size_t same = first != NULL ? first_difference(&f->content, &first->content) : 0;
+
+    if (first != NULL && same >= f->content.size && same >= first->content.size)
+        shown.same_as = first->path;
+    if (in->callbacks->journal != NULL)
+        in->callbacks->journal(in->data, &shown);
+    if (shown.same_as != NULL)
+        return;
+    if (first != NULL)
+        inspect_problem(in, INSPECT_NOTE, f->path, same,
+                        "the journal's copies differ from here on: one may lack the last round, and the node "
+                        "makes them equal when it starts");
+    if (journal_header_decode(f->content.data, f->content.size, &header) == 0)
+        show_frames(in, f->path, &f->content, header.first_round, same);
+    else
+        inspect_problem(in, INSPECT_DAMAGE, f->path, 0, "this is no journal: its header is damaged");
+}
+
+static int read_journal(struct inspect *in, struct journal_file *f)
+{
+    int status = segment_read_file(in->env, f->path, journal_read_max(in->env), &f->content);
+    return status != 0 && status != ERR_NOT_FOUND ? inspect_failed(in, status, f->path) : status;
+}
+
+int inspect_journal(struct inspect *in, const char *path)
+{
+    struct journal_file f;
+
+    snprintf(f.path, sizeof(f.path), "%s", path);
+    bytes_init(&f.content);
+    int status = read_journal(in, &f);
+    if (status == 0)
+        show_journal(in, &f, NULL);
+    bytes_close(&f.content);
+    return status;
+}
+
+int inspect_journals(struct inspect *in, const char *directory)
+{
+    struct journal_file files[JOURNAL_COPIES];
+    const struct journal_file *first = NULL;
+    char name[16];
+    int status = 0;
+
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        bytes_init(&files[i].content);
+    for (unsigned i = 0; i < JOURNAL_COPIES && status == 0; i++) {
+        struct journal_file *f = &files[i];
+        snprintf(name, sizeof(name), "journal%s", journal_copy_suffix[i]);
+        format_path(f->path, directory, name);
+        status = read_journal(in, f);
+        if (status == ERR_NOT_FOUND) {
+            inspect_problem(in, INSPECT_NOTE, f->path, 0,
+                            "there is no such file: nothing was ever stored here, or the node will write it "
+                            "anew from the other copy");
+            status = 0;
+        } else if (status == 0) {
+            show_journal(in, f, first);
+            first = f;
+        }
+    }
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        bytes_close(&files[i].content);
+    return status;
+}

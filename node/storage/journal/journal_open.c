@@ -1,0 +1,393 @@
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/storage/data_dir.h"
+#include "node/storage/journal/journal_internal.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    MIB = 1 << 20,
+    ALWAYS_READ_BYTES = 1 << 30,
+    /* A start holds both copies, and the state made of one. A rewrite takes more than that, so a journal that
+     * a machine has written is not too large for it. */
+    MEMORY_PER_BYTE = JOURNAL_COPIES + 1,
+};
+
+/* ---- new files ---- */
+
+static int copy_write_beside(struct env *env, const struct journal_copy *copy, const struct bytes *image,
+                             struct env_file **file)
+{
+    struct env_iovec iov = {image->data, image->size};
+    int status = env_file_open(env, copy->new_path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, file);
+
+    if (status != 0) {
+        *file = NULL;
+        return status;
+    }
+    status = env_file_write(*file, &iov, 1, 0);
+    return status != 0 ? status : env_file_sync(*file);
+}
+
+static int copy_replace(struct env *env, const char *directory, struct journal_copy *copy,
+                        struct env_file *file, uint64_t size)
+{
+    if (env_rename(env, copy->new_path, copy->path) != 0 || env_dir_sync(env, directory) != 0)
+        return ERR_IO; /* it may or may not be the journal now: nothing to wait for and repeat */
+    if (copy->file != NULL)
+        env_file_close(env, copy->file);
+    copy->file = file;
+    copy->allocated = size;
+    return 0;
+}
+
+int journal_write_new(struct journal *j, const struct bytes *image)
+{
+    struct env *env = j->options.env;
+    struct env_file *files[JOURNAL_COPIES] = {NULL};
+    int status = 0;
+
+    for (unsigned i = 0; i < JOURNAL_COPIES && status == 0; i++)
+        status = copy_write_beside(env, &j->copies[i], image, &files[i]);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        if (status == 0)
+            status = copy_replace(env, j->directory, &j->copies[i], files[i], image->size);
+        if (files[i] != NULL && files[i] != j->copies[i].file) {
+            env_file_close(env, files[i]);
+            (void)env_remove(env, j->copies[i].new_path); /* it would take the room that others wait for */
+        }
+    }
+    return status;
+}
+
+static int journal_create_files(struct journal *j)
+{
+    struct bytes header;
+
+    bytes_init(&header);
+    journal_header_encode(&header, j->next_round, j->options.owner);
+    int status = journal_write_new(j, &header);
+    bytes_close(&header);
+    j->position = JOURNAL_HEADER_SIZE;
+    return status;
+}
+
+/* ---- reading ---- */
+
+size_t journal_read_max(struct env *env)
+{
+    uint64_t fits = env_memory_bytes(env) / MEMORY_PER_BYTE;
+
+    return fits > ALWAYS_READ_BYTES ? (size_t)fits : ALWAYS_READ_BYTES;
+}
+
+/* What a copy holds. */
+struct found {
+    struct journal_copy *copy;
+    struct bytes content;
+    struct journal_header header;
+    uint64_t end; /* of the valid frames */
+    uint64_t next_round;
+    bool torn;  /* behind them stands a part of another */
+    int status; /* not 0: it can't be used, and the problem says why */
+    char problem[128];
+};
+
+__attribute__((format(printf, 3, 4))) static int found_fail(struct found *f, int status, const char *format,
+                                                            ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(f->problem, sizeof(f->problem), format, arguments);
+    va_end(arguments);
+    return status;
+}
+
+static int found_too_large(struct found *f, uint64_t size)
+{
+    uint64_t mib = (size + MIB - 1) / MIB;
+
+    return found_fail(f, ERR_TOO_LARGE,
+                      "has %" PRIu64 " MiB, too much to be read here: give the node at least %" PRIu64
+                      " MiB of memory",
+                      mib, mib * MEMORY_PER_BYTE);
+}
+
+static int found_read(struct found *f)
+{
+    uint64_t size;
+    int status = env_file_size(f->copy->file, &size);
+
+    bytes_clear(&f->content);
+    if (status == 0 && size > journal_read_max(f->copy->journal->options.env))
+        return found_too_large(f, size);
+    if (status == 0 && size > 0) {
+        ssize_t n = env_file_read(f->copy->file, bytes_extend(&f->content, (size_t)size), (size_t)size, 0);
+        status = n < 0 ? (int)n : 0;
+        f->content.size = n < 0 ? 0 : (size_t)n;
+    }
+    f->copy->allocated = f->content.size;
+    return status == 0 ? 0 : found_fail(f, status, "can't be read: %s", error_text(status));
+}
+
+/* Finds where the valid frames end, and applies them to `j` unless that is NULL. */
+static int found_replay(struct found *f, struct journal *j)
+{
+    struct journal_record record;
+    struct reader body;
+    uint64_t round;
+    int result;
+
+    f->end = JOURNAL_HEADER_SIZE;
+    f->next_round = f->header.first_round;
+    while (journal_frame_decode(f->content.data + f->end, f->content.size - f->end, &round, &body) == 0) {
+        size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
+        if (round != f->next_round)
+            return ERR_CORRUPT;
+        while ((result = journal_record_decode(&body, &record)) == 1)
+            if (j != NULL)
+                journal_apply(j, &record);
+        if (result != 0)
+            return result;
+        f->end += size;
+        f->next_round++;
+    }
+    return 0;
+}
+
+static bool is_zero(const unsigned char *data, size_t size)
+{
+    return size == 0 || (data[0] == 0 && memcmp(data, data + 1, size - 1) == 0);
+}
+
+static bool is_foreign(const struct journal *j, uint64_t owner)
+{
+    return owner != 0 && j->options.owner != 0 && owner != j->options.owner &&
+           !env_sabotaged(j->options.env, SABOTAGE_IDENTITY_IGNORED);
+}
+
+/* A bad frame with nothing valid behind it is the round that was being written when the node stopped: nothing
+ * in it had been relied on. But a rewritten file got its name when its first frame was on the disk. */
+static bool has_lost_frames(const struct found *f)
+{
+    if (f->next_round == f->header.first_round && f->header.first_round > 1)
+        return true;
+    return f->torn && journal_find_frame(f->content.data, f->content.size, f->end + 1, f->next_round) >= 0;
+}
+
+static int found_check(struct found *f)
+{
+    const struct journal *j = f->copy->journal;
+    int status = journal_header_decode(f->content.data, f->content.size, &f->header);
+
+    if (status == ERR_UNSUPPORTED_VERSION)
+        return found_fail(f, status, "was written by another version of Flotilla");
+    if (status != 0)
+        return found_fail(f, status, "is damaged at byte 0");
+    if (is_foreign(j, f->header.owner))
+        return found_fail(f, ERR_NODE_MISMATCH, "belongs to node %" PRIu32 "%s",
+                          (uint32_t)(f->header.owner >> 32),
+                          f->header.owner >> 32 == j->options.owner >> 32 ? " of another cluster" : "");
+    status = found_replay(f, NULL);
+    f->torn = !is_zero(f->content.data + f->end, f->content.size - f->end);
+    if (status != 0 || has_lost_frames(f))
+        return found_fail(f, ERR_CORRUPT, "is damaged at byte %" PRIu64, f->end);
+    return 0;
+}
+
+/* What fails its check may be right on the disk, and wrong on the way from it or in memory: before it is
+ * refused, or a vote is cut off with it, it is read once more. */
+static int found_load(struct found *f)
+{
+    const struct journal *j = f->copy->journal;
+    int status = env_file_open(j->options.env, f->copy->path, ENV_WRITE, &f->copy->file);
+
+    if (status != 0) {
+        f->copy->file = NULL;
+        return found_fail(f, status, status == ERR_NOT_FOUND ? "is missing" : "can't be opened: %s",
+                          error_text(status));
+    }
+    status = found_read(f);
+    if (status != 0)
+        return status;
+    status = found_check(f);
+    if (status == 0 && !f->torn)
+        return 0;
+    env_file_forget(f->copy->file, 0, ENV_TO_THE_END);
+    status = found_read(f);
+    if (status != 0)
+        return status;
+    status = found_check(f);
+    if (status == 0 && !f->torn)
+        LOG(j->options.logger, LOG_WARN,
+            "right only when read again: this machine's memory or its disk gives wrong bits", "file=%s",
+            f->copy->path);
+    return status;
+}
+
+/* ---- which one counts ---- */
+
+/* Frames that only the damaged copy has. One can be missing after a power loss, and was not relied on; more
+ * are missing from a copy that was put back from a backup, say. */
+static int found_take_later(struct found *f, const struct found *damaged)
+{
+    const struct bytes *from = &damaged->content;
+    struct reader body;
+    uint64_t round;
+    int64_t at = -1;
+
+    if (damaged->header.first_round > f->next_round)
+        return found_fail(f, ERR_CORRUPT, "is older");
+    f->content.size = f->end;
+    while ((at = journal_find_frame(from->data, from->size, (size_t)(at + 1), f->next_round)) >= 0) {
+        (void)journal_frame_decode(from->data + at, from->size - (size_t)at, &round, &body);
+        if (round != f->next_round)
+            return found_fail(f, ERR_CORRUPT, "is older");
+        bytes_append(&f->content, from->data + at, JOURNAL_FRAME_HEADER_SIZE + reader_left(&body));
+        f->end = f->content.size;
+        f->next_round++;
+    }
+    return 0;
+}
+
+/* The whole one that has the most; NULL: neither can be used. */
+static struct found *choose(struct found found[JOURNAL_COPIES])
+{
+    bool second = found[1].status == 0 && (found[0].status != 0 || found[1].next_round > found[0].next_round);
+    struct found *best = &found[second];
+    struct found *other = &found[!second];
+
+    if (best->status == 0 && other->status == 0 && other->next_round + 1 < best->next_round)
+        other->status = found_fail(other, ERR_CORRUPT, "is older");
+    else if (best->status == 0 && other->status == ERR_CORRUPT)
+        best->status = found_take_later(best, other);
+    return best->status == 0 && other->status != ERR_UNSUPPORTED_VERSION && other->status != ERR_NOT_A_FILE
+               ? best
+               : NULL;
+}
+
+static bool is_lost(int status)
+{
+    return status == ERR_NOT_FOUND || status == ERR_CORRUPT || status == ERR_NODE_MISMATCH;
+}
+
+static int refuse(const struct found found[JOURNAL_COPIES], char *message, size_t message_size)
+{
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        if (found[i].status != 0 && !is_lost(found[i].status)) {
+            snprintf(message, message_size, "%s %s%s", found[i].copy->path, found[i].problem,
+                     data_dir_advice(found[i].status));
+            return found[i].status;
+        }
+    }
+    snprintf(
+        message, message_size,
+        "%s %s, and %s %s: votes and terms would be lost. Restore one of them, or, while all other nodes "
+        "are up and in sync, remove this node's data directory: it comes back empty and is filled by the "
+        "others",
+        found[0].copy->path, found[0].problem, found[1].copy->path, found[1].problem);
+    return found[found[0].status == ERR_NOT_FOUND].status;
+}
+
+/* ---- going on from it ---- */
+
+/* With zeros to the file's end, which is not cut: a full disk would not give the space again. */
+static int copy_overwrite(struct journal_copy *copy, const struct bytes *content, uint64_t end)
+{
+    size_t rest = copy->allocated > end ? (size_t)(copy->allocated - end) : 0;
+    unsigned char *zeros = memory_zalloc(rest + 1);
+    struct env_iovec iov[] = {{content->data, (size_t)end}, {zeros, rest}};
+    int status = env_file_write(copy->file, iov, rest > 0 ? 2 : 1, 0);
+
+    free(zeros);
+    if (status != 0)
+        return status;
+    copy->allocated = end + rest;
+    return env_file_sync(copy->file);
+}
+
+/* What a process that died had written may still be in the page cache only; and after a sync that failed, the
+ * kernel takes it for clean although it never reached the disk. So all of it is written once more. */
+static int found_write_again(const struct found *f)
+{
+    if (f->torn)
+        LOG(f->copy->journal->options.logger, LOG_WARN, "journal: cut a torn tail",
+            "file=%s position=%" PRIu64, f->copy->path, f->end);
+    return copy_overwrite(f->copy, &f->content, f->end);
+}
+
+static bool is_same(const struct found *a, const struct found *b)
+{
+    return a->status == b->status && a->end == b->end &&
+           memcmp(a->content.data, b->content.data, a->end) == 0;
+}
+
+/* While the good one is safe, and there is no room for new files, the other is overwritten. */
+static int found_replace(struct journal *j, struct found *best, const struct found *other)
+{
+    best->content.size = best->end;
+    int status = journal_write_new(j, &best->content);
+    return status == ERR_NO_SPACE && other->copy->file != NULL
+               ? copy_overwrite(other->copy, &best->content, best->end)
+               : status;
+}
+
+/* What is known from now on must be in both. Without room for that, nothing becomes durable before there is
+ * some, and then all goes into new files. */
+static int journal_even_out(struct journal *j, struct found *best, const struct found *other)
+{
+    int status = found_write_again(best);
+
+    if (status == 0)
+        status = is_same(best, other) ? found_write_again(other) : found_replace(j, best, other);
+    if (status != ERR_NO_SPACE)
+        return status;
+    j->outdated = true;
+    return 0;
+}
+
+static int journal_go_on(struct journal *j, struct found *best, const struct found *other)
+{
+    bool had_one_only = other->status == ERR_NOT_FOUND && best->header.version < JOURNAL_VERSION_WITH_COPY;
+    int status = found_replay(best, j);
+
+    j->position = best->end;
+    j->next_round = best->next_round;
+    j->outdated = best->header.version < JOURNAL_VERSION || best->header.owner != j->options.owner;
+    if (other->status != 0 && !had_one_only)
+        LOG(j->options.logger, LOG_WARN, "journal: a copy was damaged and is written anew from the other",
+            "file=%s cause=\"%s\"", other->copy->path, other->problem);
+    else if (other->status == 0 && other->next_round < best->next_round)
+        LOG(j->options.logger, LOG_WARN,
+            "journal: a copy lacks the last round and is written anew from the other",
+            "file=%s position=%" PRIu64, other->copy->path, other->end);
+    return status != 0 ? status : journal_even_out(j, best, other);
+}
+
+int journal_recover(struct journal *j, char *message, size_t message_size)
+{
+    struct found found[JOURNAL_COPIES] = {{0}};
+    int status;
+
+    message[0] = '\0';
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
+        found[i].copy = &j->copies[i];
+        found[i].status = found_load(&found[i]);
+    }
+    struct found *best = choose(found);
+    if (best != NULL)
+        status = journal_go_on(j, best, &found[best == &found[0]]);
+    else if (found[0].status == ERR_NOT_FOUND && found[1].status == ERR_NOT_FOUND)
+        status = journal_create_files(j);
+    else
+        status = refuse(found, message, message_size);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        bytes_close(&found[i].content);
+    if (status != 0 && message[0] == '\0')
+        snprintf(message, message_size, "cannot open journal %s: %s", j->options.path, error_text(status));
+    return status;
+}

@@ -1,0 +1,269 @@
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/storage/log/log_internal.h"
+#include "node/storage/segment/walker.h"
+#include <stdlib.h>
+
+enum { FIND_MAX_TIMESTAMP = -3 };
+
+/* A search goes segment by segment, one job each. For the greatest timestamp, what it is comes first: from
+ * the segments' own maxima, and a header walk over the one that holds the limit. */
+struct find {
+    struct read_plan plan;
+    struct log_wait wait;
+    struct log_find_req *req;
+    bool measuring; /* looking for the greatest timestamp below the limit, not for a record yet */
+    int64_t target_ms;
+    int64_t from_offset; /* the asked one, or the log's start */
+    int64_t next_offset; /* segments before this offset have been searched */
+    int64_t greatest_ms;
+    struct place stopped;
+};
+
+static void find_finish(struct find *f, int status)
+{
+    struct log_find_req *req = f->req;
+    struct log *log = req->log;
+
+    free(f);
+    req->private_ = NULL;
+    req->cb(req, status);
+    log_read_ended(log);
+}
+
+/* ---- on the worker ---- */
+
+static void find_take(struct find *f, int64_t offset, int64_t timestamp_ms)
+{
+    f->req->offset = offset < f->req->limit_offset ? offset : -1;
+    f->req->timestamp_ms = f->req->offset < 0 ? -1 : timestamp_ms;
+}
+
+/* Returns 1 if found, or 0 if the only matching records of this batch are deleted. Earlier versions stored
+ * compressed batches without validating them. If the records cannot be read, or none reaches the header's
+ * timestamp, the result is the start of the batch: that is not corruption, and no reason to decompress the
+ * following batches. */
+static int find_in_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
+{
+    struct batch_reader reader;
+    struct record record;
+    bool found = false;
+    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
+
+    while (result >= 0 && !found && (result = batch_reader_next(&reader, &record)) == 1)
+        found = record.timestamp_ms >= f->target_ms && record.offset >= f->from_offset;
+    bool cut = result == 0 && header->base_offset < f->from_offset;
+    if (found)
+        find_take(f, record.offset, record.timestamp_ms);
+    else if (!cut)
+        find_take(f, header->base_offset > f->from_offset ? header->base_offset : f->from_offset,
+                  header->max_timestamp_ms);
+    batch_reader_close(&reader);
+    return found || !cut;
+}
+
+static void find_note(struct find *f, int64_t timestamp_ms)
+{
+    if (timestamp_ms > f->greatest_ms)
+        f->greatest_ms = timestamp_ms;
+}
+
+/* Of a batch whose first records are deleted: its header may speak of one of these. */
+static int find_measure_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
+{
+    struct batch_reader reader;
+    struct record record;
+    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
+
+    while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
+        if (record.offset >= f->from_offset && record.timestamp_ms <= header->max_timestamp_ms)
+            find_note(f, record.timestamp_ms);
+    if (result < 0)
+        find_note(f, header->max_timestamp_ms);
+    batch_reader_close(&reader);
+    return 0;
+}
+
+/* The records of a batch whose header was just walked past. */
+static int find_read_batch(struct find *f, const struct batch_header *header, uint64_t position)
+{
+    unsigned char *bytes = memory_alloc(header->size);
+    ssize_t n = env_file_read(f->plan.file, bytes, header->size, position);
+    int result = n < 0 ? (int)n : ERR_CORRUPT;
+
+    if (n == (ssize_t)header->size && batch_crc_ok(bytes, header))
+        result = f->measuring ? find_measure_batch(f, bytes, header) : find_in_batch(f, bytes, header);
+    free(bytes);
+    return result;
+}
+
+/* 1: done with this search; 0: go on; or an error. */
+static int find_visit(struct find *f, const struct batch_header *header, const struct place *after)
+{
+    if (header->base_offset >= f->req->limit_offset && !batch_is_control(header))
+        return 1;
+    if (batch_is_control(header) || after->offset <= f->from_offset)
+        return 0;
+    if (f->measuring ? after->offset > f->req->limit_offset : header->max_timestamp_ms < f->target_ms)
+        return 0;
+    if (f->measuring && header->base_offset >= f->from_offset) {
+        find_note(f, header->max_timestamp_ms);
+        return 0;
+    }
+    return find_read_batch(f, header, after->position - header->size);
+}
+
+/* [worker] */
+static int find_in_segment(void *data)
+{
+    struct find *f = data;
+    struct batch_header header;
+    struct walker w;
+    int result;
+
+    walker_init(&w, f->plan.file, &f->plan.from, f->plan.end, f->plan.log->max_batch_bytes, false);
+    while ((result = walker_next(&w, &header, NULL)) == 1 && (result = find_visit(f, &header, &w.at)) == 0)
+        f->stopped = w.at;
+    walker_close(&w);
+    return result < 0 ? result : 0;
+}
+
+static void find_work(struct env_work *job)
+{
+    struct find *f = container_of(job, struct log_find_req, job)->private_;
+
+    f->stopped = f->plan.from;
+    log_run_read(&f->plan, find_in_segment, f);
+}
+
+/* ---- on the loop ---- */
+
+static void find_measure(struct find *f);
+static void find_search(struct find *f);
+
+static bool find_over(const struct find *f)
+{
+    return f->plan.status != 0 || f->req->offset >= 0 || f->next_offset >= f->req->limit_offset;
+}
+
+static void find_done(struct env_work *job)
+{
+    struct find *f = container_of(job, struct log_find_req, job)->private_;
+    struct log *log = f->plan.log;
+    bool again = log_read_again(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
+
+    if (!again)
+        f->next_offset = f->plan.segment->end.offset;
+    segment_unref(f->plan.segment);
+    if (log->closing) {
+        find_finish(f, ERR_CANCELED);
+    } else if (f->measuring && (again || f->plan.status == 0)) {
+        find_measure(f);
+    } else if (!again && find_over(f)) {
+        find_finish(f, f->plan.status);
+    } else {
+        find_search(f);
+    }
+}
+
+static void find_run(struct find *f, struct segment *s, const struct place *noted)
+{
+    struct log *log = f->req->log;
+
+    log_plan_read(log, &f->plan, s, noted);
+    env_work(log->options.env, &f->req->job, find_work, find_done);
+}
+
+static bool find_candidate(const struct find *f, const struct segment *s)
+{
+    return s->end.offset > f->next_offset && s->end.offset > s->header.base_offset &&
+           s->header.base_offset < f->req->limit_offset && s->end.max_timestamp_ms >= f->target_ms &&
+           s->written > 0;
+}
+
+static void find_search(struct find *f)
+{
+    struct log *log = f->req->log;
+
+    QUEUE_FOREACH (node, &log->segments) {
+        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+        if (find_candidate(f, s)) {
+            const struct place *noted = segment_index_by_timestamp(&s->index, f->target_ms);
+            find_run(f, s, noted);
+            return;
+        }
+    }
+    find_finish(f, 0);
+}
+
+static bool find_is_inside(const struct find *f, const struct segment *s)
+{
+    return s->header.base_offset >= f->from_offset && s->end.offset <= f->req->limit_offset;
+}
+
+/* The greatest timestamp: segments between start and limit by their own word, those at the edges by a walk.
+ */
+static void find_measure(struct find *f)
+{
+    QUEUE_FOREACH (node, &f->req->log->segments) {
+        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+        if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
+            continue;
+        if (!find_is_inside(f, s) && s->written > 0) {
+            find_run(f, s, NULL);
+            return;
+        }
+        find_note(f, s->end.max_timestamp_ms);
+        f->next_offset = s->end.offset;
+    }
+    f->measuring = false;
+    f->target_ms = f->greatest_ms;
+    f->next_offset = f->from_offset;
+    find_search(f);
+}
+
+static void find_start(struct find *f)
+{
+    int64_t start = f->req->log->start_offset;
+    f->from_offset = f->req->from_offset > start ? f->req->from_offset : start;
+    f->next_offset = f->from_offset;
+    f->greatest_ms = -1;
+    f->target_ms = f->req->target_ms;
+    f->measuring = f->target_ms == FIND_MAX_TIMESTAMP;
+    if (f->measuring)
+        find_measure(f);
+    else
+        find_search(f);
+}
+
+static void find_ready(struct log_wait *wait, int status)
+{
+    struct find *f = container_of(wait, struct find, wait);
+
+    if (status != 0)
+        find_finish(f, status);
+    else
+        find_start(f);
+}
+
+int log_find_timestamp(struct log *log, struct log_find_req *req, int64_t target_ms, int64_t from_offset,
+                       int64_t limit_offset, void (*cb)(struct log_find_req *req, int status))
+{
+    if (log->closing)
+        return ERR_CANCELED;
+    struct find *f = memory_zalloc(sizeof(*f));
+    req->cb = cb;
+    req->log = log;
+    req->target_ms = target_ms;
+    req->from_offset = from_offset;
+    req->limit_offset = limit_offset;
+    req->offset = -1;
+    req->timestamp_ms = -1;
+    req->private_ = f;
+    f->req = req;
+    f->wait.ready = find_ready;
+    log_read_begun(log);
+    /* Searches read files only: everything submitted so far has to be there. */
+    log_wait_written(log, &f->wait, log_last_index(log));
+    return 0;
+}

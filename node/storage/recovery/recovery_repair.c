@@ -1,0 +1,238 @@
+#include "node/base/memory.h"
+#include "node/storage/data_dir.h"
+#include "node/storage/recovery/recovery.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { COPY_CHUNK = 1024 * 1024 };
+
+static int repair_failed(struct recovery *r, int status, const char *what, const char *path)
+{
+    if (status != 0)
+        snprintf(r->report.message, sizeof(r->report.message), "cannot %s %.120s: %s%s", what, path,
+                 error_text(status), data_dir_advice(status));
+    r->status = status;
+    return status;
+}
+
+/* ---- damaged files ---- */
+
+/* Copies the bytes [start, end) to the beginning of `to`, and syncs that. */
+static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struct env_file *to)
+{
+    unsigned char *chunk = memory_alloc(COPY_CHUNK);
+    int status = 0;
+
+    for (uint64_t at = start; at < end && status == 0;) {
+        ssize_t n = env_file_read(from, chunk, COPY_CHUNK, at);
+        if (n <= 0) {
+            status = (int)n;
+            break;
+        }
+        struct env_iovec iov = {chunk, (size_t)n};
+        status = env_file_write(to, &iov, 1, at - start);
+        at += (uint64_t)n;
+    }
+    free(chunk);
+    return status == 0 ? env_file_sync(to) : status;
+}
+
+/* What is cut off for damage is kept beside the log, if there is room: somebody may want to know what it was.
+ */
+static int repair_keep_evidence(struct recovery *r, const struct segment *s, struct env_file *file)
+{
+    char suffix[48];
+    char path[FORMAT_PATH_MAX];
+    struct env_file *copy;
+    uint64_t size;
+
+    snprintf(suffix, sizeof(suffix), ".%" PRIu64 ".damaged", s->end.position);
+    format_segment_path(path, r->directory, s->header.base_index, suffix);
+    int status = env_file_size(file, &size);
+    if (status == 0)
+        status = env_file_open(r->env, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &copy);
+    if (status == 0) {
+        status = copy_range(file, s->end.position, size, copy);
+        env_file_close(r->env, copy);
+    }
+    if (status != ERR_NO_SPACE)
+        return status;
+    (void)env_remove(r->env, path);
+    return 0;
+}
+
+/* For an index or a marker: it can be made anew. What is no file at all is kept, somebody may want it. */
+static int repair_discard(struct recovery *r, const char *path)
+{
+    char aside[FORMAT_PATH_MAX + 16];
+    int status = env_remove(r->env, path);
+
+    if (status == ERR_NOT_A_FILE) {
+        snprintf(aside, sizeof(aside), "%s.damaged", path);
+        status = env_rename(r->env, path, aside);
+    }
+    return repair_failed(r, status == ERR_NOT_FOUND ? 0 : status, "remove", path);
+}
+
+static int repair_set_aside(struct recovery *r, uint64_t base_index)
+{
+    char from[FORMAT_PATH_MAX];
+    char to[FORMAT_PATH_MAX];
+
+    format_segment_path(from, r->directory, base_index, ".log");
+    format_segment_path(to, r->directory, base_index, ".log.damaged");
+    int status = env_rename(r->env, from, to);
+    if (status != 0)
+        return repair_failed(r, status, "rename", from);
+    format_segment_path(from, r->directory, base_index, ".idx");
+    return repair_discard(r, from);
+}
+
+/* ---- the segments that stay ---- */
+
+/* Moves `at` over the whole batches in the chunk that begins there. */
+static void pass_batches(const struct recovery *r, struct place *at, const unsigned char *chunk, size_t size)
+{
+    const uint64_t start = at->position;
+    struct batch_header header;
+    size_t from;
+
+    do
+        from = (size_t)(at->position - start);
+    while (place_step(at, chunk + from, size - from, r->max_batch_bytes, true, &header) == PLACE_BATCH);
+}
+
+/* Checked on its way: a bit that is wrong in memory only must not get to the disk. What fails had been right
+ * a moment ago, and is read once more. */
+static int rewrite_batches(const struct recovery *r, struct env_file *file, struct place at, uint64_t end)
+{
+    const size_t capacity = r->max_batch_bytes > COPY_CHUNK ? r->max_batch_bytes : COPY_CHUNK;
+    unsigned char *chunk = memory_alloc(end - at.position < capacity ? end - at.position : capacity);
+    uint64_t doubted = UINT64_MAX;
+    int status = 0;
+
+    while (at.position < end && status == 0) {
+        const uint64_t from = at.position;
+        ssize_t n = env_file_read(file, chunk, end - from < capacity ? end - from : capacity, from);
+        if (n > 0)
+            pass_batches(r, &at, chunk, (size_t)n);
+        struct env_iovec iov = {chunk, (size_t)(at.position - from)};
+        if (iov.size > 0) {
+            status = env_file_write(file, &iov, 1, from);
+        } else if (n >= 0 && doubted != from) {
+            env_file_forget(file, 0, ENV_TO_THE_END);
+            doubted = from;
+        } else {
+            status = n < 0 ? (int)n : ERR_CORRUPT;
+        }
+    }
+    free(chunk);
+    return status;
+}
+
+/* Whatever is not known to have been synced is written once more: after a sync that failed, the kernel shows
+ * to the next process, and takes for clean, what never reached the disk. */
+static int repair_rewrite(const struct recovery *r, const struct segment *s, struct env_file *file,
+                          const struct place *unsynced)
+{
+    const struct place *noted = segment_index_by_index(&s->index, r->floor_index + 1);
+    const struct place *from = noted != NULL && noted->position > unsynced->position ? noted : unsynced;
+    int status = from->position < s->end.position ? rewrite_batches(r, file, *from, s->end.position) : 0;
+
+    return status == 0 ? env_file_sync(file) : status;
+}
+
+static int repair_segment(struct recovery *r, const struct segment *s, const struct place *unsynced,
+                          bool last)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+
+    format_segment_path(path, r->directory, s->header.base_index, ".log");
+    int status = env_file_open(r->env, path, ENV_WRITE, &file);
+    if (status != 0)
+        return repair_failed(r, status, "open", path);
+    if (last && r->cut && r->report.damaged)
+        status = repair_keep_evidence(r, s, file);
+    if (status == 0 && last && r->cut)
+        status = env_file_truncate(file, s->end.position);
+    if (status == 0)
+        status = repair_rewrite(r, s, file, unsynced);
+    env_file_close(r->env, file);
+    return repair_failed(r, status, "cut", path);
+}
+
+static int repair_segments(struct recovery *r)
+{
+    unsigned i = 0;
+
+    if (r->marker_valid)
+        return 0;
+    QUEUE_FOREACH (node, &r->segments) {
+        const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+        const struct place *unsynced = &r->files[i++].unsynced;
+        bool last = &s->node == queue_last(&r->segments);
+        int status = last || s->end.index > r->floor_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
+        if (status != 0)
+            return status;
+    }
+    return 0;
+}
+
+static int repair_index(struct recovery *r, struct segment *s, bool last)
+{
+    int (*write)(struct segment *, const char *) = last ? segment_write_header : segment_write_index;
+    char path[FORMAT_PATH_MAX];
+    int status = write(s, r->directory);
+
+    format_segment_path(path, r->directory, s->header.base_index, ".idx");
+    if (status == ERR_NOT_A_FILE || status == ERR_PERMISSION)
+        status = repair_discard(r, path) != 0 ? r->status : write(s, r->directory);
+    return repair_failed(r, status, "write", path);
+}
+
+static int repair_indexes(struct recovery *r)
+{
+    unsigned i = 0;
+
+    QUEUE_FOREACH (node, &r->segments) {
+        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+        bool last = &s->node == queue_last(&r->segments);
+        if (!r->files[i++].rewrite_index)
+            continue;
+        if (repair_index(r, s, last) != 0)
+            return r->status;
+    }
+    return 0;
+}
+
+static int repair_leftovers(struct recovery *r)
+{
+    char path[FORMAT_PATH_MAX];
+
+    for (unsigned i = 0; i < r->orphan_count; i++) {
+        format_segment_path(path, r->directory, r->orphans[i], ".idx");
+        if (repair_discard(r, path) != 0)
+            return r->status;
+    }
+    if (!r->marker_found || r->marker_valid)
+        return 0;
+    format_path(path, r->directory, "clean");
+    return repair_discard(r, path);
+}
+
+void recovery_repair(struct recovery *r)
+{
+    if (r->directory_missing)
+        return; /* it comes with the first segment */
+    /* The newest first: a crash in between leaves a log without a hole. */
+    for (unsigned i = r->file_count; i > r->kept_count; i--)
+        if (repair_set_aside(r, r->files[i - 1].base_index) != 0)
+            return;
+    if (repair_segments(r) != 0 || repair_indexes(r) != 0 || repair_leftovers(r) != 0)
+        return;
+    if (!r->marker_valid)
+        repair_failed(r, env_dir_sync(r->env, r->directory), "sync", r->directory);
+}

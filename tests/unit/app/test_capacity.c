@@ -1,0 +1,357 @@
+/* The division of file descriptors, and what simulated nodes do when replicas or connections exceed it. */
+#include "proto/util/units.h"
+#include "node/app/node_internal.h"
+#include "proto/error.h"
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/kafka_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, ROOM = 10 };
+
+static struct fleet fleet;
+static struct client client; /* of node 1 */
+
+/* Node 3 has room for ROOM replicas, the others for three times as many. */
+static void limit_replicas(struct node_config *config)
+{
+    config->offsets_partitions = OFFSETS_PARTITIONS;
+    config->max_replicas = OFFSETS_PARTITIONS + (config->node_id == 3 ? ROOM : 3 * ROOM);
+    config->auto_create_topics = true;
+}
+
+static void limit_connections(struct node_config *config)
+{
+    config->file_limit = FILE_LIMIT_MIN;
+}
+
+static bool all_are_ready(void *data)
+{
+    (void)data;
+    char reason[128];
+    for (unsigned i = 0; i < fleet.count; i++)
+        if (!cluster_ready(fleet.nodes[i]->cluster, reason, sizeof reason))
+            return false;
+    return true;
+}
+
+static int open_fleet(void **state, unsigned nodes, void (*adjust)(struct node_config *config))
+{
+    *state = &fleet;
+    fleet_open_simulated(&fleet, 1, nodes, adjust);
+    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
+    fleet_connect(&fleet, 0, &client);
+    return 0;
+}
+
+static int set_up_limited_replicas(void **state)
+{
+    return open_fleet(state, 3, limit_replicas);
+}
+
+static int set_up_limited_connections(void **state)
+{
+    return open_fleet(state, 1, limit_connections);
+}
+
+static int set_up_unlimited(void **state)
+{
+    return open_fleet(state, 3, NULL);
+}
+
+static int tear_down(void **state)
+{
+    client_close(&client);
+    return fleet_tear_down(state);
+}
+
+static uint64_t send_create(const char *name, uint32_t partitions, uint32_t replicas)
+{
+    Flotilla__CreateTopicRequest request = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    request.name = (char *)(uintptr_t)name;
+    request.partitions = partitions;
+    request.replicas = replicas;
+    return client_send(&client, FRAME_CREATE_TOPIC, &request.base, NULL, 0);
+}
+
+static int wait_created(uint64_t correlation)
+{
+    struct received *r = client_wait(&client, correlation);
+    Flotilla__CreateTopicResponse *response =
+        received_unpack(r, &flotilla__create_topic_response__descriptor);
+    int error = response->status->error;
+    snprintf(client.message, sizeof client.message, "%s", response->status->message);
+    flotilla__create_topic_response__free_unpacked(response, NULL);
+    received_free(r);
+    return error;
+}
+
+static int create(const char *name, uint32_t partitions, uint32_t replicas)
+{
+    return wait_created(send_create(name, partitions, replicas));
+}
+
+static int grow(const char *name, uint32_t partitions)
+{
+    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
+    request.name = (char *)(uintptr_t)name;
+    request.partitions = partitions;
+    return client_call_status(&client, FRAME_ALTER_TOPIC, &request.base);
+}
+
+static int delete_topic(const char *name)
+{
+    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
+    request.name = (char *)(uintptr_t)name;
+    return client_call_status(&client, FRAME_DELETE_TOPIC, &request.base);
+}
+
+/* ---- the budget ---- */
+
+static void test_budget_for_any_limit_stays_within_it(void **state)
+{
+    (void)state;
+    struct node_config config;
+    config_defaults(&config);
+    config.peer_count = CONFIG_PEERS_MAX;
+    for (uint64_t limit = FILE_LIMIT_MIN; limit < 3000000; limit += 1 + limit / 50) {
+        config.file_limit = limit;
+        for (uint64_t stored = 0; stored <= limit; stored += limit / 4) {
+            struct file_budget b = file_budget_divide(&config, stored);
+            uint64_t total = (uint64_t)b.http_connections + b.peer_handshakes + b.client_connections +
+                             b.overflow_connections + b.admin_connections + b.open_replicas;
+            assert_true(total + limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX + 32 <= limit);
+            assert_true(b.http_connections >= 2 && b.admin_connections >= 1 && b.client_connections >= 16);
+            assert_in_range(b.replica_capacity, config.offsets_partitions, b.open_replicas);
+        }
+    }
+}
+
+static void test_budget_with_more_stored_replicas_than_capacity_takes_from_clients(void **state)
+{
+    (void)state;
+    struct node_config config;
+    config_defaults(&config);
+    config.file_limit = 1024;
+    struct file_budget usual = file_budget_divide(&config, 0);
+    struct file_budget crowded = file_budget_divide(&config, usual.replica_capacity + 100);
+    assert_int_equal(crowded.open_replicas, usual.replica_capacity + 100);
+    assert_int_equal(crowded.client_connections, usual.client_connections - 100);
+    assert_int_equal(crowded.replica_capacity, usual.replica_capacity);
+}
+
+/* ---- replicas ---- */
+
+static void test_create_and_grow_beyond_the_smallest_node_are_rejected(void **state)
+{
+    (void)state;
+    assert_int_equal(create("t", ROOM + 1, 3), ERR_INVALID_PARTITIONS);
+    assert_non_null(strstr(client.message, "only 10 do: node 3 holds 2 of at most 12 replicas"));
+    assert_int_equal(create("t", ROOM - 1, 3), 0);
+    assert_int_equal(grow("t", ROOM + 1), ERR_INVALID_PARTITIONS);
+    assert_int_equal(grow("t", ROOM), 0);
+    assert_int_equal(create("more", 1, 3), ERR_INVALID_PARTITIONS);
+    assert_int_equal(create("on-the-others", 2 * ROOM, 2), 0);
+    assert_int_equal(create("more", 1, 1), ERR_INVALID_PARTITIONS);
+    assert_int_equal(delete_topic("t"), 0);
+    assert_int_equal(create("more", ROOM, 3), 0);
+}
+
+static void test_concurrent_small_topics_stop_at_the_capacity(void **state)
+{
+    (void)state;
+    uint64_t correlations[3 * ROOM];
+    unsigned created = 0;
+    for (unsigned i = 0; i < 3 * ROOM; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "t%u", i);
+        correlations[i] = send_create(name, 1, 3);
+    }
+    for (unsigned i = 0; i < 3 * ROOM; i++) {
+        int error = wait_created(correlations[i]);
+        assert_true(error == 0 || error == ERR_INVALID_PARTITIONS);
+        created += error == 0;
+    }
+    assert_int_equal(created, ROOM);
+}
+
+static int16_t kafka_validate_create(struct kafka_client *k, int32_t partitions)
+{
+    struct kafka_create_topics_request_topic topic = kafka_create_topics_request_topic_default;
+    struct kafka_create_topics_request request = kafka_create_topics_request_default;
+    struct kafka_create_topics_response response;
+    topic.name = kafka_string_of("new");
+    topic.num_partitions = partitions;
+    topic.replication_factor = 3;
+    request.validate_only = true;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(k, KAFKA_API_CREATE_TOPICS, 7, &request, &response);
+    return response.topics.items[0].error_code;
+}
+
+static int16_t kafka_validate_grow(struct kafka_client *k, const char *name, int32_t partitions)
+{
+    struct kafka_create_partitions_request_topic topic = kafka_create_partitions_request_topic_default;
+    struct kafka_create_partitions_request request = kafka_create_partitions_request_default;
+    struct kafka_create_partitions_response response;
+    topic.name = kafka_string_of(name);
+    topic.count = partitions;
+    request.validate_only = true;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(k, KAFKA_API_CREATE_PARTITIONS, 1, &request, &response);
+    return response.results.items[0].error_code;
+}
+
+static int16_t kafka_auto_create(struct kafka_client *k)
+{
+    struct kafka_metadata_request_topic topic = kafka_metadata_request_topic_default;
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    struct kafka_metadata_response response;
+    topic.name = kafka_string_of("auto");
+    request.allow_auto_topic_creation = true;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(k, KAFKA_API_METADATA, 9, &request, &response);
+    return response.topics.items[0].error_code;
+}
+
+static void test_kafka_validation_and_auto_creation_obey_the_capacity(void **state)
+{
+    (void)state;
+    struct kafka_client k;
+    kafka_client_open(&k, fleet.env, node_kafka_port(fleet.nodes[0]));
+    assert_int_equal(create("t", ROOM - 1, 3), 0);
+    assert_int_equal(kafka_validate_create(&k, 1), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_validate_create(&k, 2), KAFKA_ERR_INVALID_PARTITIONS);
+    assert_int_equal(kafka_validate_grow(&k, "t", ROOM), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_validate_grow(&k, "t", ROOM + 1), KAFKA_ERR_INVALID_PARTITIONS);
+    assert_int_equal(grow("t", ROOM), 0);
+    assert_int_equal(kafka_auto_create(&k), KAFKA_ERR_INVALID_PARTITIONS);
+    kafka_client_close(&k);
+}
+
+static int produce_at_leader(const char *topic, const uint8_t id[16], uint32_t partition)
+{
+    struct client c;
+    fleet_connect(&fleet, find_leader(&client, topic, partition, 0) - 1, &c);
+    int error = produce(&c, id, partition, "r", 1, -1, NULL);
+    client_close(&c);
+    return error;
+}
+
+static void test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_the_large_one(void **state)
+{
+    (void)state;
+    uint8_t large[16], small[16];
+    char reason[128];
+    create_topic(&client, "large", FILE_LIMIT_MIN, 3, large);
+    create_topic(&client, "small", 2, 3, small);
+    client_close(&client);
+    for (unsigned i = 0; i < fleet.count; i++)
+        fleet_stop_node(&fleet, i, false);
+    for (unsigned i = 0; i < fleet.count; i++) {
+        fleet.configs[i].file_limit = FILE_LIMIT_MIN;
+        fleet_start_node(&fleet, i);
+    }
+    sim_run_for(fleet.sim, 5000 * NS_PER_MS);
+    fleet_connect(&fleet, 0, &client);
+
+    for (unsigned i = 0; i < fleet.count; i++) {
+        assert_true(sim_host_open_files(fleet.hosts[i]) < FILE_LIMIT_MIN / 2);
+        assert_false(cluster_ready(fleet.nodes[i]->cluster, reason, sizeof reason));
+        assert_non_null(strstr(reason, "the limit of open files is too low"));
+    }
+    assert_int_equal(produce_at_leader("small", small, 1), 0);
+    assert_int_equal(create("new", 1, 3), ERR_INVALID_PARTITIONS);
+    assert_int_equal(delete_topic("large"), 0);
+    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
+    assert_int_equal(create("new", 1, 3), 0);
+}
+
+/* ---- other users of descriptors ---- */
+
+static void test_reading_segments_keeps_no_descriptors(void **state)
+{
+    (void)state;
+    uint8_t id[16];
+    create_topic(&client, "t", 1, 1, id);
+    assert_int_equal(produce(&client, id, 0, "r", 10, -1, NULL), 0);
+    client_close(&client);
+    fleet_stop_node(&fleet, 0, false); /* empties the cache */
+    fleet_start_node(&fleet, 0);
+    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
+    fleet_connect(&fleet, 0, &client);
+    assert_int_equal(read_back(&client, id, 0, 0, "r"), 10);
+    sim_run_for(fleet.sim, 1000 * NS_PER_MS);
+    enum { LOCK_AND_JOURNAL = 3, METADATA_LOG = 1 };
+    assert_in_range(sim_host_open_files(fleet.hosts[0]), 1,
+                    LOCK_AND_JOURNAL + METADATA_LOG + OFFSETS_PARTITIONS + 1);
+}
+
+static void send_hello(struct client *c, const char *client_id, uint64_t *correlation)
+{
+    Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
+    hello.min_version = FRAME_PROTOCOL_MIN;
+    hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.client_id = (char *)(uintptr_t)client_id;
+    client_open(c, fleet.env, node_client_port(fleet.nodes[0]));
+    *correlation = client_send(c, FRAME_HELLO, &hello.base, NULL, 0);
+}
+
+static void test_connection_flood_leaves_slots_for_administration(void **state)
+{
+    (void)state;
+    static struct client flood[2 * FILE_LIMIT_MIN], admins[FILE_LIMIT_MIN];
+    const struct node *n = fleet.nodes[0];
+    struct client rejected;
+    uint64_t correlation;
+    for (unsigned i = 0; i < 2 * FILE_LIMIT_MIN; i++)
+        client_open(&flood[i], fleet.env, node_client_port(n));
+    sim_run_for(fleet.sim, 10 * NS_PER_MS);
+    assert_int_equal(n->server.connection_count, n->files.client_connections + n->files.overflow_connections);
+
+    send_hello(&rejected, "application", &correlation);
+    client_wait_refusal(&rejected, ERR_OVERLOADED);
+    client_close(&rejected);
+    for (unsigned i = 0; i < n->files.admin_connections; i++) {
+        send_hello(&admins[i], FRAME_ADMIN_CLIENT_ID, &correlation);
+        received_free(client_wait(&admins[i], correlation));
+    }
+    send_hello(&rejected, FRAME_ADMIN_CLIENT_ID, &correlation);
+    client_wait_refusal(&rejected, ERR_OVERLOADED);
+    client_close(&rejected);
+
+    sim_run_for(fleet.sim, 3000 * NS_PER_MS);
+    for (unsigned i = 0; i < n->files.admin_connections; i++) {
+        client_ping(&admins[i]);
+        client_close(&admins[i]);
+    }
+    for (unsigned i = 0; i < 2 * FILE_LIMIT_MIN; i++)
+        client_close(&flood[i]);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_budget_for_any_limit_stays_within_it),
+        cmocka_unit_test(test_budget_with_more_stored_replicas_than_capacity_takes_from_clients),
+        cmocka_unit_test_setup_teardown(test_create_and_grow_beyond_the_smallest_node_are_rejected,
+                                        set_up_limited_replicas, tear_down),
+        cmocka_unit_test_setup_teardown(test_concurrent_small_topics_stop_at_the_capacity,
+                                        set_up_limited_replicas, tear_down),
+        cmocka_unit_test_setup_teardown(test_kafka_validation_and_auto_creation_obey_the_capacity,
+                                        set_up_limited_replicas, tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_the_large_one, set_up_unlimited,
+            tear_down),
+        cmocka_unit_test_setup_teardown(test_reading_segments_keeps_no_descriptors,
+                                        set_up_limited_connections, tear_down),
+        cmocka_unit_test_setup_teardown(test_connection_flood_leaves_slots_for_administration,
+                                        set_up_limited_connections, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

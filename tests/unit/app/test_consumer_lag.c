@@ -1,0 +1,177 @@
+/* The lag that coordinators export, wherever the partitions are. */
+#include "proto/util/units.h"
+#include "node/coordinator/offsets/offsets.h"
+#include "node/app/node_internal.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3 };
+
+static struct fleet fleet;
+static uint8_t topic_id[16];
+
+static int set_up(void **state)
+{
+    *state = &fleet;
+    fleet_open_simulated(&fleet, 1, NODES, NULL);
+    return 0;
+}
+
+static void create_orders(uint32_t partitions, uint32_t replicas)
+{
+    struct client c;
+    fleet_connect(&fleet, 0, &c);
+    create_topic(&c, "orders", partitions, replicas, topic_id);
+    client_close(&c);
+}
+
+/* Returns the id of the node. */
+static uint32_t connect_to_leader(struct client *c, const char *topic, uint32_t partition)
+{
+    fleet_connect(&fleet, fleet.nodes[0] != NULL ? 0 : 1, c);
+    uint32_t leader = find_leader(c, topic, partition, 0);
+    client_close(c);
+    fleet_connect(&fleet, leader - 1, c);
+    return leader;
+}
+
+static void produce_records(uint32_t partition, unsigned count)
+{
+    struct client c;
+    connect_to_leader(&c, "orders", partition);
+    assert_int_equal(produce(&c, topic_id, partition, "order", count, -1, NULL), 0);
+    client_close(&c);
+}
+
+/* Commits `offset` for the first `partitions`; returns the coordinator's id. */
+static uint32_t commit(const char *group, uint32_t partitions, int64_t offset)
+{
+    Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
+    Flotilla__CommitOffset offsets[100], *list[100];
+    struct client c;
+    for (uint32_t i = 0; i < partitions; i++) {
+        flotilla__commit_offset__init(list[i] = &offsets[i]);
+        offsets[i].topic_id = topic_id_field(topic_id);
+        offsets[i].partition = i;
+        offsets[i].offset = offset;
+    }
+    request.group = (char *)(uintptr_t)group;
+    request.offsets = list;
+    request.n_offsets = partitions;
+    uint32_t coordinator = connect_to_leader(
+        &c, OFFSETS_TOPIC, offsets_partition_for(group, fleet.configs[0].offsets_partitions));
+    assert_int_equal(client_call_status(&c, FRAME_COMMIT_OFFSETS, &request.base), 0);
+    client_close(&c);
+    return coordinator;
+}
+
+/* Counts the occurrences of `text` in the metrics of all nodes, after a refresh. */
+static unsigned exported(const char *text)
+{
+    struct bytes page;
+    unsigned count = 0;
+    sim_run_for(fleet.sim, 2 * CONSUMER_LAG_REFRESH_MS * NS_PER_MS);
+    bytes_init(&page);
+    for (unsigned i = 0; i < NODES; i++) {
+        struct metrics_printer printer;
+        if (fleet.nodes[i] == NULL)
+            continue;
+        metrics_print_start(&fleet.nodes[i]->metrics, &printer);
+        while (metrics_print_some(&printer, &page))
+            ;
+    }
+    const char *at = (const char *)page.data, *end = at + page.size;
+    for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != NULL; at++)
+        count++;
+    bytes_close(&page);
+    return count;
+}
+
+static void assert_lag(const char *group, uint32_t partition, unsigned lag)
+{
+    char line[200];
+    snprintf(line, sizeof(line),
+             "flotilla_consumer_lag_records{group=\"%s\",topic=\"orders\",partition=\"%u\"} %u\n", group,
+             partition, lag);
+    if (exported(line) != 1)
+        fail_msg("not exported exactly once: %s", line);
+}
+
+/* Each node has one of the partitions, so the coordinator lacks two. */
+static void test_lag_without_local_replica_follows_produce_and_commit(void **state)
+{
+    (void)state;
+    create_orders(NODES, 1);
+    for (uint32_t i = 0; i < NODES; i++)
+        produce_records(i, 10 + i);
+    commit("billing", NODES, 4);
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_lag("billing", i, 6 + i);
+        produce_records(i, 100);
+        assert_lag("billing", i, 106 + i);
+    }
+    commit("billing", NODES, 111);
+    assert_lag("billing", 0, 0); /* committed beyond the end */
+    assert_lag("billing", 2, 1);
+}
+
+static void test_lag_moves_with_the_coordinator(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 10);
+    uint32_t coordinator = commit("billing", 1, 3);
+    assert_lag("billing", 0, 7);
+    fleet_stop_node(&fleet, coordinator - 1, true);
+    assert_lag("billing", 0, 7);
+    fleet_start_node(&fleet, coordinator - 1);
+    sim_run_for(fleet.sim, 30 * NS_PER_S);
+    assert_lag("billing", 0, 7);
+}
+
+static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    commit("a\"b%\xff", 1, 0);
+    assert_lag("a%22b%25%FF", 0, 0);
+}
+
+static void test_series_are_limited_and_end_with_the_topic(void **state)
+{
+    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
+    struct client c;
+    (void)state;
+    create_orders(100, 1);
+    for (unsigned i = 0, made = 0; made < CONSUMER_LAG_SERIES_MAX / 100 + 5; i++) {
+        char group[32];
+        snprintf(group, sizeof(group), "group-%u", i);
+        if (offsets_partition_for(group, fleet.configs[0].offsets_partitions) == 0) /* all on one node */
+            made += commit(group, 100, 0) != 0;
+    }
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), CONSUMER_LAG_SERIES_MAX);
+    assert_int_equal(exported("\nflotilla_consumer_lag_omitted_groups 5\n"), 1);
+    request.name = (char[]){"orders"};
+    fleet_connect(&fleet, 0, &c);
+    assert_int_equal(client_call_status(&c, FRAME_DELETE_TOPIC, &request.base), 0);
+    client_close(&c);
+    assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_lag_without_local_replica_follows_produce_and_commit),
+        TEST(test_lag_moves_with_the_coordinator),
+        TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
+        TEST(test_series_are_limited_and_end_with_the_topic),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,483 @@
+/* Two of three disks are lost or rolled back: the third node keeps its records, reports the condition, and
+ * the operator's commands end it (decision 28). On simulated hosts. */
+#include "node/cluster/internal.h"
+#include "node/app/node_internal.h"
+#include "node/app/repair_command.h"
+#include "proto/error.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, SURVIVOR = 2, RECORDS = 20, MS = 1000000, TIMEOUT_MS = 20000 };
+
+static struct fleet fleet;
+static struct sim_host *backups[NODES];
+static uint8_t topic_id[16];
+
+static void quiet(struct node_config *config)
+{
+    config->log_level = getenv("FLEET_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
+}
+
+static void run_for(uint64_t ms)
+{
+    sim_run_for(fleet.sim, ms * MS);
+}
+
+static void start(unsigned node)
+{
+    sim_host_restart(fleet.hosts[node]);
+    fleet_start_node(&fleet, node);
+}
+
+static void restart(unsigned node)
+{
+    fleet_kill_node(&fleet, node);
+    start(node);
+}
+
+static void wipe(unsigned node)
+{
+    sim_disk_wipe(fleet.hosts[node]);
+    struct env *env = sim_host_restart(fleet.hosts[node]);
+    assert_int_equal(env_dir_create(env, fleet.directory), 0);
+    assert_int_equal(env_dir_sync(env, "/"), 0);
+    sim_host_kill(fleet.hosts[node]);
+}
+
+static void kill_all(void)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        if (fleet.nodes[i] != NULL)
+            fleet_kill_node(&fleet, i);
+}
+
+static void start_majority(void)
+{
+    for (unsigned i = 0; i < SURVIVOR; i++)
+        start(i);
+}
+
+static int run_command(unsigned node, enum repair_command command)
+{
+    char message[1024];
+    struct env *env = sim_host_restart(fleet.hosts[node]);
+    int rv = repair_command_run(env, &fleet.configs[node], command, message, sizeof message);
+    sim_host_kill(fleet.hosts[node]);
+    return rv;
+}
+
+/* ---- readiness ---- */
+
+struct awaited {
+    unsigned node;
+    const char *text; /* part of the reason; NULL: ready */
+    char reason[256];
+};
+
+static bool reports(void *data)
+{
+    struct awaited *a = data;
+    bool ready = cluster_ready(fleet.nodes[a->node]->cluster, a->reason, sizeof a->reason);
+    return a->text == NULL ? ready : !ready && strstr(a->reason, a->text) != NULL;
+}
+
+static void await_reason(unsigned node, const char *text)
+{
+    struct awaited a = {node, text, ""};
+    if (!sim_run_until(fleet.sim, (uint64_t)TIMEOUT_MS * MS, reports, &a))
+        fail_msg("node %u reports \"%s\", not \"%s\"", node + 1, a.reason, text != NULL ? text : "ready");
+}
+
+static void await_all_ready(void)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        await_reason(i, NULL);
+}
+
+static void assert_no_controller_for_long(void)
+{
+    run_for(10000);
+    for (unsigned i = 0; i < NODES; i++)
+        if (fleet.nodes[i] != NULL)
+            assert_int_equal(cluster_controller(fleet.nodes[i]->cluster), 0);
+}
+
+/* ---- records ---- */
+
+static void create(unsigned node, const char *topic, uint32_t partitions, uint32_t replicas, uint8_t id[16])
+{
+    struct client c;
+    fleet_connect(&fleet, node, &c);
+    create_topic(&c, topic, partitions, replicas, id);
+    client_close(&c);
+}
+
+/* Asks `node` for the leader, once leadership has settled. */
+static void connect_to_leader(unsigned node, const char *topic, uint32_t partition, struct client *c)
+{
+    run_for(3000);
+    fleet_connect(&fleet, node, c);
+    uint32_t leader = find_leader(c, topic, partition, 0);
+    client_close(c);
+    fleet_connect(&fleet, leader - 1, c);
+}
+
+static void write_records(unsigned node, const char *topic, const uint8_t id[16], uint32_t partition,
+                          const char *prefix, unsigned batches)
+{
+    struct client c;
+    connect_to_leader(node, topic, partition, &c);
+    for (unsigned i = 0; i < batches; i++)
+        assert_int_equal(produce(&c, id, partition, prefix, RECORDS, -1, NULL), 0);
+    client_close(&c);
+    run_for(2500); /* until the commit index is saved */
+}
+
+static void assert_records(const char *topic, const uint8_t id[16], uint32_t partition, const char *prefix)
+{
+    struct client c;
+    connect_to_leader(0, topic, partition, &c);
+    assert_int_equal(read_back(&c, id, partition, 0, prefix), RECORDS);
+    client_close(&c);
+}
+
+static int set_up(void **state)
+{
+    *state = &fleet;
+    fleet_open_simulated(&fleet, 7, NODES, quiet);
+    create(0, "kept", 1, NODES, topic_id);
+    await_all_ready();
+    return 0;
+}
+
+static void write_and_kill_all(void)
+{
+    write_records(0, "kept", topic_id, 0, "kept", 1);
+    kill_all();
+}
+
+static void recover_from_survivor(void)
+{
+    kill_all();
+    for (unsigned i = 0; i < SURVIVOR; i++)
+        wipe(i);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
+    start_majority();
+    start(SURVIVOR);
+    await_all_ready();
+    assert_records("kept", topic_id, 0, "kept");
+}
+
+/* ---- empty nodes ---- */
+
+static void test_empty_majority_with_survivor_down_or_up_waits(void **state)
+{
+    (void)state;
+    write_and_kill_all();
+    wipe(0);
+    wipe(1);
+    start_majority();
+    assert_no_controller_for_long();
+    await_reason(0, "waits for its peers: node 3 does not respond");
+    start(SURVIVOR);
+    assert_no_controller_for_long();
+    await_reason(1, "waits for its peers: node 3 holds data");
+    recover_from_survivor();
+}
+
+static void note_mark(void *data, uint64_t group_id)
+{
+    struct journal_group state;
+    journal_get(data, group_id, &state);
+    assert_int_equal(state.mark, JOURNAL_MARK_NONE);
+}
+
+static void test_force_recover_after_success_has_no_further_effect(void **state)
+{
+    (void)state;
+    write_and_kill_all();
+    recover_from_survivor();
+    journal_each(fleet.nodes[SURVIVOR]->journal, note_mark, fleet.nodes[SURVIVOR]->journal);
+    fleet_kill_node(&fleet, SURVIVOR);
+    assert_records("kept", topic_id, 0, "kept"); /* from the refilled nodes alone */
+}
+
+static void test_force_recover_with_a_peer_down_waits(void **state)
+{
+    (void)state;
+    write_and_kill_all();
+    wipe(0);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
+    start(0);
+    start(SURVIVOR);
+    assert_no_controller_for_long();
+}
+
+static void test_force_bootstrap_with_a_peer_down_forms_a_cluster(void **state)
+{
+    (void)state;
+    kill_all();
+    for (unsigned i = 0; i < NODES; i++)
+        wipe(i);
+    assert_int_equal(run_command(1, REPAIR_FORCE_BOOTSTRAP), 0);
+    start_majority();
+    await_reason(0, NULL);
+    start(SURVIVOR);
+    await_all_ready();
+}
+
+static void test_force_bootstrap_with_a_peer_that_holds_data_waits(void **state)
+{
+    (void)state;
+    write_and_kill_all();
+    wipe(0);
+    wipe(1);
+    assert_int_equal(run_command(0, REPAIR_FORCE_BOOTSTRAP), 0);
+    start(SURVIVOR);
+    run_for(1000);
+    start_majority();
+    assert_no_controller_for_long();
+}
+
+static void test_commands_on_the_wrong_directory_are_rejected(void **state)
+{
+    char message[1024];
+    (void)state;
+    assert_int_equal(repair_command_run(fleet_env(&fleet, 0), &fleet.configs[0], REPAIR_FORCE_RECOVER,
+                                        message, sizeof message),
+                     ERR_LOCKED);
+    kill_all();
+    wipe(0);
+    assert_int_equal(run_command(0, REPAIR_FORCE_RECOVER), ERR_NOT_FOUND);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_BOOTSTRAP), ERR_EXISTS);
+}
+
+/* The new cluster uses the survivor's terms and Raft group ids again, and deletes a topic that has them. */
+static void test_survivor_of_a_forced_bootstrap_keeps_its_files(void **state)
+{
+    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
+    struct client c;
+    uint8_t other[16];
+    (void)state;
+    write_and_kill_all();
+    wipe(0);
+    wipe(1);
+    assert_int_equal(run_command(0, REPAIR_FORCE_BOOTSTRAP), 0);
+    start_majority();
+    await_reason(0, NULL);
+    create(0, "other", 4, 2, other);
+    request.name = (char *)(uintptr_t) "other";
+    fleet_connect(&fleet, 0, &c);
+    received_free(client_wait(&c, client_send(&c, FRAME_DELETE_TOPIC, &request.base, NULL, 0)));
+    client_close(&c);
+    for (int starts = 0; starts < 2; starts++) {
+        start(SURVIVOR);
+        await_reason(SURVIVOR, "the metadata replica is stopped");
+        run_for(5000);
+        fleet_kill_node(&fleet, SURVIVOR);
+    }
+    assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), ERR_CLUSTER_MISMATCH);
+    recover_from_survivor();
+}
+
+/* ---- rolled-back nodes ---- */
+
+static void back_up_majority(void)
+{
+    static const char *const names[] = {"backup1", "backup2"};
+    run_for(2500);
+    for (unsigned i = 0; i < SURVIVOR; i++) {
+        backups[i] = sim_host_create(fleet.sim, names[i]);
+        sim_host_kill(backups[i]);
+        sim_disk_copy(backups[i], fleet.hosts[i]);
+    }
+}
+
+static void roll_back_majority(void)
+{
+    for (unsigned i = 0; i < SURVIVOR; i++)
+        sim_disk_copy(fleet.hosts[i], backups[i]);
+    start_majority();
+}
+
+/* The metadata does not change after the backup, so only the partition is contradicted. */
+static void contradict_partition(unsigned other_batches)
+{
+    back_up_majority();
+    write_and_kill_all();
+    roll_back_majority();
+    write_records(0, "kept", topic_id, 0, "other", other_batches);
+    start(SURVIVOR);
+    await_reason(SURVIVOR, "1 replicas are stopped");
+    run_for(100);
+    restart(SURVIVOR);
+    run_for(10000);
+    await_reason(SURVIVOR, "1 replicas are stopped");
+    assert_int_equal(readiness_contradicted(fleet.nodes[SURVIVOR]->cluster), 1);
+}
+
+static void test_restarted_survivor_of_a_rollback_stays_stopped(void **state)
+{
+    (void)state;
+    contradict_partition(0);
+    recover_from_survivor();
+}
+
+/* The leader has compacted the contradicting entries, and sends a snapshot. */
+static void test_snapshot_over_committed_records_stops_the_replica(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < SURVIVOR; i++)
+        fleet.configs[i].entry_memory_bytes = 16 << 10;
+    contradict_partition(200);
+    recover_from_survivor();
+}
+
+static void test_discarded_replica_is_refilled_by_its_leader(void **state)
+{
+    (void)state;
+    contradict_partition(1);
+    fleet_kill_node(&fleet, SURVIVOR);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), 0);
+    start(SURVIVOR);
+    await_all_ready();
+    assert_records("kept", topic_id, 0, "other");
+}
+
+/* Both histories hold an election after the backup, so their entries have the same indexes and terms. */
+static void test_rollback_that_reuses_terms_stops_the_replica(void **state)
+{
+    (void)state;
+    back_up_majority();
+    kill_all();
+    roll_back_majority();
+    start(SURVIVOR);
+    write_and_kill_all();
+    roll_back_majority();
+    write_records(0, "kept", topic_id, 0, "tpek", 3);
+    start(SURVIVOR);
+    await_reason(SURVIVOR, "stopped: a leader contradicts");
+    recover_from_survivor();
+}
+
+/* The rolled-back nodes know nothing of the topic, one partition of which exists only on the survivor. */
+static void test_rolled_back_metadata_erases_no_single_replica(void **state)
+{
+    uint8_t single[16], other[16];
+    (void)state;
+    back_up_majority();
+    create(0, "single", NODES, 1, single);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "single");
+    uint32_t partition = 0;
+    while (topic->partitions[partition].replicas[0] != SURVIVOR + 1)
+        assert_true(++partition < NODES);
+    write_records(0, "single", single, partition, "single", 1);
+    write_and_kill_all();
+    roll_back_majority();
+    create(0, "other", 6, 2, other);
+    start(SURVIVOR);
+    await_reason(SURVIVOR, "the metadata replica is stopped");
+    recover_from_survivor();
+    assert_records("single", single, partition, "single");
+}
+
+/* ---- missing files ---- */
+
+static void test_partition_directory_missing_on_two_nodes_waits(void **state)
+{
+    char path[128];
+    (void)state;
+    uint64_t group =
+        metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "kept")->partitions[0].group_id;
+    write_and_kill_all();
+    for (unsigned i = 0; i < SURVIVOR; i++) {
+        snprintf(path, sizeof path, "%s/%u/groups/%016llx", fleet.directory, i + 1,
+                 (unsigned long long)group);
+        assert_int_equal(env_dir_remove(sim_host_restart(fleet.hosts[i]), path), 0);
+        sim_host_kill(fleet.hosts[i]);
+    }
+    start_majority();
+    run_for(5000);
+    start(SURVIVOR);
+    run_for(5000);
+    assert_int_equal(cluster_leader(fleet.nodes[0]->cluster, group, NULL), 0);
+    fleet_kill_node(&fleet, SURVIVOR);
+    assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
+    start(SURVIVOR);
+    await_all_ready();
+    assert_records("kept", topic_id, 0, "kept");
+}
+
+static bool has_logged(unsigned node, const char *text)
+{
+    char line[2048];
+    bool found = false;
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    logger_dump_recent(node_logger(fleet.nodes[node]), fileno(file));
+    rewind(file);
+    while (!found && fgets(line, sizeof line, file) != NULL)
+        found = strstr(line, text) != NULL;
+    fclose(file);
+    return found;
+}
+
+static void test_single_replica_on_a_wiped_disk_logs_the_loss(void **state)
+{
+    const char *loss = "the only replica of this partition was on the lost disk";
+    uint8_t single[16];
+    (void)state;
+    create(0, "single", NODES, 1, single);
+    restart(0);
+    await_all_ready();
+    assert_false(has_logged(0, loss));
+    fleet_kill_node(&fleet, 0);
+    wipe(0);
+    start(0);
+    await_all_ready();
+    assert_true(has_logged(0, loss));
+}
+
+/* On the real event loop, where nothing else is running that would end a wait. */
+static void test_commands_on_an_idle_loop_return(void **state)
+{
+    struct fleet *f = *state;
+    char message[1024];
+    fleet_stop_node(f, 0, true);
+    struct env *env = env_uv_create(0);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, message, sizeof message),
+                     ERR_EXISTS);
+    assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, message, sizeof message),
+                     0);
+    env_destroy(env);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_empty_majority_with_survivor_down_or_up_waits),
+        TEST(test_force_recover_after_success_has_no_further_effect),
+        TEST(test_force_recover_with_a_peer_down_waits),
+        TEST(test_force_bootstrap_with_a_peer_down_forms_a_cluster),
+        TEST(test_force_bootstrap_with_a_peer_that_holds_data_waits),
+        TEST(test_commands_on_the_wrong_directory_are_rejected),
+        TEST(test_survivor_of_a_forced_bootstrap_keeps_its_files),
+        TEST(test_restarted_survivor_of_a_rollback_stays_stopped),
+        TEST(test_snapshot_over_committed_records_stops_the_replica),
+        TEST(test_discarded_replica_is_refilled_by_its_leader),
+        TEST(test_rollback_that_reuses_terms_stops_the_replica),
+        TEST(test_rolled_back_metadata_erases_no_single_replica),
+        TEST(test_partition_directory_missing_on_two_nodes_waits),
+        TEST(test_single_replica_on_a_wiped_disk_logs_the_loss),
+        cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, fleet_set_up_one,
+                                        fleet_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,90 @@
+/* A state machine whose state is large: a snapshot of it must reach a replica that is behind, and disturb no
+ * other group on the way. On simulated disks. */
+#include "tests/unit/consensus/helper_simulated.h"
+#include "node/consensus/raft_group_internal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, LARGE_BYTES = 12 << 20 };
+
+static struct simulated simulated;
+static struct test_cluster *const cluster = &simulated.cluster;
+
+static int set_up(void **state)
+{
+    *state = &simulated;
+    simulated_init(&simulated, NODES, 1);
+    cluster->entry_memory_bytes = 64 * 1024;
+    simulated_bring_up(&simulated);
+    return 0;
+}
+
+static unsigned leave_one_behind(void)
+{
+    unsigned behind = cluster_leader(cluster, 0)->id % NODES;
+    simulated_kill(&simulated, behind);
+    simulated_propose(&simulated, 100, 1000);
+    return behind;
+}
+
+static void test_it_is_installed(void **state)
+{
+    (void)state;
+    unsigned behind = leave_one_behind();
+    cluster->state_bytes = LARGE_BYTES;
+    simulated_propose(&simulated, 40, 1000);
+    simulated_start(&simulated, behind);
+    assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
+    assert_true(cluster->nodes[behind].consensus->counts.catchups_done > 0);
+}
+
+static void on_snapshot(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int status)
+{
+    assert_null(snapshot);
+    *(int *)req->data = status;
+}
+
+/* With each append the core wants to send it to whoever is behind, dead or alive. */
+static void test_it_is_not_read_for_a_dead_replica(void **state)
+{
+    (void)state;
+    (void)leave_one_behind();
+    struct group *g = cluster_leader(cluster, 0)->groups[0].group;
+    int status = 0;
+    struct raft_io_snapshot_get req = {.data = &status};
+    g->io.snapshot_get(&g->io, &req, on_snapshot);
+    group_after(g);
+    assert_int_equal(status, RAFT_NOCONNECTION);
+}
+
+static void test_what_no_peer_takes_is_not_sent(void **state)
+{
+    (void)state;
+    unsigned behind = leave_one_behind();
+    const struct test_node *leader = cluster_leader(cluster, 0);
+    cluster->state_bytes = MESSAGE_SNAPSHOT_MAX_BYTES + 1;
+    simulated_propose(&simulated, 40, 1000);
+    simulated_start(&simulated, behind);
+    sim_run_for(simulated.sim, 1500ull * MS);
+    assert_false(simulated_is_settled(&simulated));
+    assert_true(consensus_peer_up(leader->consensus, behind + 1));
+    assert_int_equal(cluster->nodes[behind].consensus->counts.messages_corrupt, 0);
+    cluster->state_bytes = 0;
+    simulated_propose(&simulated, 300, 1000); /* after a large snapshot the next one takes longer */
+    assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_it_is_installed),
+        TEST(test_it_is_not_read_for_a_dead_replica),
+        TEST(test_what_no_peer_takes_is_not_sent),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,231 @@
+/* Whom a coordinator refuses: commits of who does not own the partition, strangers, and one too many. */
+#include "proto/error.h"
+#include "tests/unit/coordinator/helper_members.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void on_wait_over(struct engine_waiter *waiter)
+{
+    waiter->cb = NULL;
+}
+
+static void commits_wait_for_a_step(void **state)
+{
+    struct world *w = *state;
+    join_many(w, 2);
+    struct engine_waiter waiter;
+    struct topic_partition mine = w->clients[1].reading.items[0];
+    struct client *c = &w->clients[1];
+    client_disconnect(c);
+    world_pass(w, 1001);
+    assert_int_equal(
+        engine_check_commit(w->engine, GROUP, c->id, c->epoch, &mine, 1, w->time, &waiter, on_wait_over),
+        ENGINE_WAIT);
+    world_commit(w, 0);
+    assert_null(waiter.cb);
+    assert_int_equal(
+        engine_check_commit(w->engine, GROUP, c->id, c->epoch, &mine, 1, w->time, &waiter, on_wait_over),
+        ERR_UNKNOWN_MEMBER);
+    struct client *other = &w->clients[0];
+    assert_int_equal(engine_check_commit(w->engine, GROUP, other->id, other->epoch, &mine, 1, w->time,
+                                         &waiter, on_wait_over),
+                     0);
+    assert_int_equal(engine_check_commit(w->engine, GROUP, "", 0, &mine, 1, w->time, &waiter, on_wait_over),
+                     ERR_GROUP_NOT_EMPTY);
+}
+
+static void commits_of_others_partitions_are_refused(void **state)
+{
+    struct world *w = *state;
+    join_many(w, 2);
+    struct engine_waiter waiter;
+    for (unsigned i = 0; i < 2; i++) {
+        struct topic_partition theirs = w->clients[1 - i].reading.items[0];
+        assert_int_equal(engine_check_commit(w->engine, GROUP, w->clients[i].id, w->clients[i].epoch, &theirs,
+                                             1, w->time, &waiter, NULL),
+                         ERR_FENCED_MEMBER);
+    }
+}
+
+/* It was given up, others had what it had read, and now it is back under the same name. */
+static void commits_of_an_earlier_life_are_refused(void **state)
+{
+    struct world *w = *state;
+    join_many(w, 2);
+    struct engine_waiter waiter;
+    struct client *c = &w->clients[1];
+    int64_t before = c->epoch;
+    client_disconnect(c);
+    world_pass(w, 1001);
+    world_commit(w, 0);
+    world_settle(w, 50);
+    assert_null(world_member(w, c));
+    partition_set_close(&c->reading);
+    partition_set_close(&c->assigned);
+    assert_int_equal(join_one(w, 1)->status, 0);
+    world_settle(w, 50);
+    struct topic_partition mine = c->reading.items[0];
+    assert_int_equal(engine_check_commit(w->engine, GROUP, c->id, before, &mine, 1, w->time, &waiter, NULL),
+                     ERR_FENCED_MEMBER);
+    assert_int_equal(engine_check_commit(w->engine, GROUP, c->id, c->epoch, &mine, 1, w->time, &waiter, NULL),
+                     0);
+    world_fail_over(w, 0);
+    assert_int_equal(engine_check_commit(w->engine, GROUP, c->id, before, &mine, 1, w->time, &waiter, NULL),
+                     ERR_FENCED_MEMBER);
+}
+
+static void strangers_are_refused(void **state)
+{
+    struct world *w = *state;
+    struct client *c = world_client(w, 0, GROUP);
+    client_subscribe(c, "orders");
+    c->epoch = 7; /* from a group that is not there any more */
+    client_join(c);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    assert_int_equal(w->last_answer, ERR_UNKNOWN_MEMBER);
+    assert_int_equal(engine_heartbeat(w->engine, "nobody", "x", 0, NULL, w->time), ERR_UNKNOWN_MEMBER);
+    engine_leave(w->engine, GROUP, "stranger", "", NULL, w->time);
+    world_run(w);
+    assert_int_equal(w->last_answer, ERR_UNKNOWN_MEMBER);
+}
+
+static void a_full_group_takes_nobody(void **state)
+{
+    struct world *w = *state;
+    w->settings.members_max = 2;
+    world_fail_over(w, 0);
+    struct client *c = NULL;
+    for (unsigned i = 0; i < 3; i++)
+        c = join_one(w, i);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    client_read(c, true);
+    assert_int_equal(c->status, ERR_GROUP_FULL);
+}
+
+static struct client *join_group(struct world *w, unsigned number, const char *group)
+{
+    struct client *c = world_client(w, number, group);
+    client_subscribe(c, "orders");
+    client_join(c);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    client_read(c, true);
+    return c;
+}
+
+static void one_group_too_many_is_refused(void **state)
+{
+    struct world *w = *state;
+    w->settings.groups_max = 1;
+    world_fail_over(w, 0);
+    assert_int_equal(join_group(w, 0, GROUP)->status, 0);
+    assert_int_equal(join_group(w, 1, GROUP)->status, 0);
+    assert_int_equal(join_group(w, 2, "another")->status, ERR_INVALID_GROUP);
+}
+
+/* ---- bytes ---- */
+
+enum { ROOM_FOR_ONE = 1000 };
+
+static void bound_table(struct world *w, size_t bytes)
+{
+    w->settings.table_bytes_max = bytes;
+    world_fail_over(w, 0);
+}
+
+static int join_status(struct world *w, struct client *c)
+{
+    client_join(c);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    return w->last_answer;
+}
+
+/* In one step, and in the steps of two groups of which none is in the table yet. */
+static void joins_under_way_take_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, ROOM_FOR_ONE);
+    for (unsigned i = 0; i < 3; i++) {
+        struct client *c = world_client(w, i, i < 2 ? GROUP : "another");
+        client_subscribe(c, "orders");
+        client_join(c);
+    }
+    w->time.now_ms += 10;
+    world_run(w);
+    while (w->step_count > 0)
+        world_commit(w, 0);
+    assert_non_null(world_member(w, &w->clients[0]));
+    assert_null(world_member(w, &w->clients[1]));
+    assert_null(world_member(w, &w->clients[2]));
+}
+
+static void who_leaves_or_fails_to_join_makes_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, ROOM_FOR_ONE);
+    join_one(w, 0);
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, ERR_OVERLOADED);
+    assert_int_equal(join_group(w, 1, GROUP)->status, 0);
+    assert_int_equal(join_group(w, 2, GROUP)->status, ERR_GROUP_FULL);
+    client_leave(&w->clients[1]);
+    world_run(w);
+    world_commit(w, 0);
+    assert_int_equal(join_group(w, 3, GROUP)->status, 0);
+}
+
+static void assigned_partitions_take_room(void **state)
+{
+    struct world *w = *state;
+    bound_table(w, 4 * ROOM_FOR_ONE);
+    world_add_topic(w, "wide", 2000);
+    struct client *c = world_client(w, 0, GROUP);
+    client_subscribe(c, "wide");
+    assert_int_equal(join_status(w, c), 0);
+    assert_int_equal(join_group(w, 1, "another")->status, ERR_GROUP_FULL);
+}
+
+static void a_full_table_takes_who_says_no_more_than_before(void **state)
+{
+    struct world *w = *state;
+    struct client *c = world_client(w, 0, GROUP), *successor = world_client(w, 1, GROUP);
+    c->instance_id = successor->instance_id = "till-1";
+    client_subscribe(c, "orders");
+    client_subscribe(successor, "orders");
+    assert_int_equal(join_status(w, c), 0);
+    bound_table(w, 1);
+    assert_int_equal(join_status(w, c), 0);
+    assert_int_equal(join_status(w, successor), 0);
+    client_subscribe(successor, "more");
+    assert_int_equal(join_status(w, successor), ERR_GROUP_FULL);
+    assert_non_null(world_member(w, successor));
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(commits_wait_for_a_step),
+        TEST(commits_of_others_partitions_are_refused),
+        TEST(commits_of_an_earlier_life_are_refused),
+        TEST(strangers_are_refused),
+        TEST(a_full_group_takes_nobody),
+        TEST(one_group_too_many_is_refused),
+        TEST(joins_under_way_take_room),
+        TEST(who_leaves_or_fails_to_join_makes_room),
+        TEST(assigned_partitions_take_room),
+        TEST(a_full_table_takes_who_says_no_more_than_before),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,93 @@
+/* Static members: a process that comes back under its instance id takes the place of the one before. */
+#include "proto/error.h"
+#include "tests/unit/coordinator/helper_members.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static struct client *join_static(struct world *w, unsigned number, const char *instance_id)
+{
+    struct client *c = world_client(w, number, GROUP);
+    c->instance_id = instance_id;
+    client_subscribe(c, "orders");
+    client_join(c);
+    return c;
+}
+
+static void a_static_member_restarts_unnoticed(void **state)
+{
+    struct world *w = *state;
+    struct client *other = join_static(w, 0, "a"), *before = join_static(w, 1, "b");
+    world_settle(w, 20);
+    struct partition_set had;
+    partition_set_copy(&had, &before->reading);
+    client_disconnect(before);
+    world_settle(w, 5000); /* longer than the grace, shorter than the session */
+    assert_int_equal(w->deaths, 0);
+    unsigned moved = other->moved_in + other->moved_out;
+    struct client *after = join_static(w, 2, "b"); /* a new process, a new id */
+    world_settle(w, 20);
+    world_check_stable(w, GROUP);
+    assert_true(partition_set_equal(&after->reading, &had));
+    assert_int_equal(other->moved_in + other->moved_out, moved);
+    assert_null(world_member(w, before));
+    partition_set_close(&had);
+}
+
+static void a_static_predecessor_is_fenced(void **state)
+{
+    struct world *w = *state;
+    struct client *before = join_static(w, 0, "a");
+    world_settle(w, 20);
+    struct client *after = join_static(w, 1, "a");
+    w->time.now_ms += 10;
+    world_run(w);
+    world_commit(w, 0);
+    client_read(after, true);
+    assert_int_equal(may_commit(w, before, 0), ERR_UNKNOWN_MEMBER);
+    assert_int_equal(may_commit(w, after, 0), 0);
+    client_read(before, true);
+    assert_int_equal(before->lost, 1);
+}
+
+static void of_two_predecessors_in_one_step_the_second_stays(void **state)
+{
+    struct world *w = *state;
+    struct client *first = join_static(w, 0, "a"), *second = join_static(w, 1, "a");
+    world_pass(w, 10);
+    assert_int_equal(w->step_count, 1);
+    world_commit(w, 0);
+    client_read(first, true);
+    client_read(second, true);
+    assert_int_equal(first->status, ERR_FENCED_MEMBER);
+    assert_int_equal(second->status, 0);
+    assert_null(world_member(w, first));
+}
+
+static void an_operator_removes_a_static_member(void **state)
+{
+    struct world *w = *state;
+    struct client *c = join_static(w, 0, "a");
+    world_settle(w, 20);
+    engine_leave(w->engine, GROUP, "", "a", NULL, w->time);
+    world_run(w);
+    world_commit(w, 0);
+    assert_int_equal(w->last_answer, 0);
+    assert_null(world_member(w, c));
+    client_read(c, true);
+    assert_int_equal(c->lost, 1);
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_static_member_restarts_unnoticed),
+        TEST(a_static_predecessor_is_fenced),
+        TEST(of_two_predecessors_in_one_step_the_second_stays),
+        TEST(an_operator_removes_a_static_member),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,626 @@
+/* Committed offsets: commits, the table they lead to, garbage, snapshots. The partition is a stand-in that
+ * validates what is produced to it and hands it to the state machine. */
+#include "node/base/prng.h"
+#include "node/coordinator/coordinator.h"
+#include "node/coordinator/offsets/offsets.h"
+#include "proto/crc32c.h"
+#include "tests/unit/seed.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { HELD_MAX = 200 };
+
+struct partition {
+    struct env *env;
+    void *state;
+    int refuse; /* what produce answers when not 0 */
+    unsigned batches;
+    struct produce_req *req;
+    struct env_task task;
+    bool holds; /* batches stay in flight */
+    struct held {
+        struct produce_req *req;
+        struct slice batch;
+    } held[HELD_MAX];
+    unsigned held_count;
+    size_t held_bytes;
+};
+
+struct env *partition_env(const struct partition *p)
+{
+    return p->env;
+}
+
+int64_t partition_time_ms(const struct partition *p)
+{
+    return env_wall_ms(p->env);
+}
+
+bool partition_clock_trusted(const struct partition *p)
+{
+    (void)p;
+    return true;
+}
+
+void *partition_state(const struct partition *p)
+{
+    return p->state;
+}
+
+/* Asked only about a partition that coordinates, which this one does not. */
+int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch)
+{
+    (void)p;
+    *leader_id = 0;
+    *leader_epoch = 0;
+    return 0;
+}
+
+size_t partition_in_flight_bytes(const struct partition *p)
+{
+    return p->held_bytes;
+}
+
+static void hold(struct partition *p, struct produce_req *req, const struct slice *batch)
+{
+    assert_in_range(p->held_count, 0, HELD_MAX - 1);
+    p->held[p->held_count++] = (struct held){req, slice_ref(*batch)};
+    p->held_bytes += batch->size;
+}
+
+static void commit_held(struct partition *p)
+{
+    for (unsigned i = 0; i < p->held_count; i++) {
+        struct held *h = &p->held[i];
+        struct batch_header header;
+        assert_int_equal(batch_header_decode(h->batch.data, h->batch.size, h->batch.size, &header), 0);
+        offsets_state_machine.apply(p->state, &header, &h->batch);
+        slice_unref(&h->batch);
+        h->req->cb(h->req, 0);
+    }
+    p->held_count = 0;
+    p->held_bytes = 0;
+    p->holds = false;
+}
+
+static void on_produced(struct env_task *task)
+{
+    struct partition *p = (struct partition *)((char *)task - offsetof(struct partition, task));
+    p->req->cb(p->req, p->refuse);
+}
+
+void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
+                       void (*cb)(struct produce_req *req, int status))
+{
+    assert_int_equal(acks, ACKS_ALL);
+    struct batch_header header;
+    char reason[100];
+    assert_int_equal(batch_validate(batch->data, batch->size, &header, reason, sizeof reason), 0);
+    req->cb = cb;
+    if (p->holds) {
+        hold(p, req, batch);
+        return;
+    }
+    if (p->refuse == 0) {
+        offsets_state_machine.apply(p->state, &header, batch);
+        p->batches++;
+    }
+    p->req = req;
+    env_defer(p->env, &p->task, on_produced);
+}
+
+/* ---- fixture ---- */
+
+static int setup(void **state)
+{
+    struct partition *p = calloc(1, sizeof *p);
+    p->env = env_uv_create(1);
+    p->state = offsets_state_machine.create(offsets_state_machine.data, p);
+    *state = p;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct partition *p = *state;
+    offsets_state_machine.destroy(p->state);
+    env_destroy(p->env);
+    free(p);
+    return 0;
+}
+
+struct commit {
+    struct offsets_commit_req req;
+    unsigned answers;
+    int status;
+};
+
+static void on_committed(struct offsets_commit_req *req, int status)
+{
+    struct commit *c = (struct commit *)req;
+    c->answers++;
+    c->status = status;
+}
+
+static int commit(struct partition *p, struct commit *c, const char *group,
+                  const struct offset_commit *commits, size_t count)
+{
+    c->answers = 0;
+    offsets_commit(p, &c->req, group, commits, count, on_committed);
+    assert_int_equal(c->answers, 0); /* never from inside */
+    while (c->answers == 0)
+        env_run_once(p->env, false);
+    assert_int_equal(c->answers, 1);
+    return c->status;
+}
+
+static struct offset_commit one(uint8_t topic, uint32_t partition, int64_t offset, const char *metadata)
+{
+    struct offset_commit c = {
+        .partition = partition, .offset = offset, .leader_epoch = 5, .metadata = metadata};
+    c.metadata_size = metadata != NULL ? strlen(metadata) : 0;
+    memset(c.topic_id, topic, sizeof c.topic_id);
+    return c;
+}
+
+static int commit_one(struct partition *p, const char *group, struct offset_commit commit_)
+{
+    struct commit c;
+    return commit(p, &c, group, &commit_, 1);
+}
+
+struct found {
+    unsigned count;
+    struct offset_commit last;
+    char metadata[OFFSETS_METADATA_MAX_BYTES + 1];
+};
+
+static void on_found(void *data, const struct offset_commit *c)
+{
+    struct found *found = data;
+    found->count++;
+    found->last = *c;
+    memcpy(found->metadata, c->metadata, c->metadata_size);
+    found->metadata[c->metadata_size] = '\0';
+}
+
+static struct found look_up(struct partition *p, const char *group, const uint8_t *topic_id)
+{
+    static struct found found;
+    found = (struct found){0};
+    assert_int_equal(offsets_each(p, group, topic_id, on_found, &found), 0);
+    return found;
+}
+
+/* ---- tests ---- */
+
+static void test_commit_and_read_back(void **state)
+{
+    struct partition *p = *state;
+    assert_int_equal(look_up(p, "email", NULL).count, 0);
+    assert_int_equal(commit_one(p, "email", one(1, 4, 1000, "where I was")), 0);
+    struct found found = look_up(p, "email", NULL);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.last.topic_id[0], 1);
+    assert_int_equal(found.last.partition, 4);
+    assert_int_equal(found.last.offset, 1000);
+    assert_int_equal(found.last.leader_epoch, 5);
+    assert_string_equal(found.metadata, "where I was");
+    assert_int_equal(look_up(p, "audit", NULL).count, 0);
+
+    assert_int_equal(commit_one(p, "email", one(1, 4, 7, NULL)), 0); /* back on purpose */
+    found = look_up(p, "email", NULL);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.last.offset, 7);
+    assert_string_equal(found.metadata, "");
+}
+
+static void test_many_in_one_batch_and_by_topic(void **state)
+{
+    struct partition *p = *state;
+    struct offset_commit commits[] = {one(1, 0, 10, ""), one(1, 1, 11, ""), one(2, 0, 20, "")};
+    struct commit c;
+    assert_int_equal(commit(p, &c, "email", commits, 3), 0);
+    assert_int_equal(p->batches, 1);
+    assert_int_equal(look_up(p, "email", NULL).count, 3);
+    assert_int_equal(look_up(p, "email", commits[0].topic_id).count, 2);
+    assert_int_equal(look_up(p, "email", commits[2].topic_id).last.offset, 20);
+}
+
+static void test_offset_zero_of_partition_zero(void **state)
+{
+    struct partition *p = *state;
+    struct offset_commit c = {.offset = 0};
+    assert_int_equal(commit_one(p, "g", c), 0);
+    assert_int_equal(look_up(p, "g", NULL).count, 1);
+}
+
+static void test_refusals(void **state)
+{
+    struct partition *p = *state;
+    char long_group[OFFSETS_GROUP_MAX + 2];
+    memset(long_group, 'g', sizeof long_group - 1);
+    long_group[sizeof long_group - 1] = '\0';
+    char *long_metadata = calloc(1, OFFSETS_METADATA_MAX + 2);
+    memset(long_metadata, 'm', OFFSETS_METADATA_MAX + 1);
+    struct commit c;
+    assert_int_equal(commit_one(p, long_group, one(1, 0, 1, "")), ERR_INVALID_GROUP);
+    assert_int_equal(commit_one(p, "g", one(1, 0, 1, long_metadata)), ERR_INVALID_ARGUMENT);
+    assert_int_equal(commit(p, &c, "g", NULL, 0), ERR_INVALID_ARGUMENT);
+    assert_string_equal(c.req.message, "a commit has 1 to 10000 offsets, this one 0");
+    struct offset_commit *many = calloc(OFFSETS_COMMIT_MAX + 1, sizeof *many);
+    assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX + 1), ERR_INVALID_ARGUMENT);
+    assert_int_equal(p->batches, 0);
+
+    long_group[OFFSETS_GROUP_MAX] = '\0'; /* the largest are fine */
+    long_metadata[OFFSETS_METADATA_MAX] = '\0';
+    assert_int_equal(commit_one(p, long_group, one(1, 0, 1, long_metadata)), 0);
+    assert_int_equal(look_up(p, long_group, NULL).count, 1);
+    for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++)
+        many[i] = one(3, i, i, NULL);
+    assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), 0);
+    assert_int_equal(look_up(p, "g", NULL).count, OFFSETS_COMMIT_MAX);
+    for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++)
+        many[i] = one(3, i, i, long_metadata);
+    assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), ERR_TOO_LARGE);
+    free(many);
+    free(long_metadata);
+}
+
+static void test_refused_commit_changes_nothing(void **state)
+{
+    struct partition *p = *state;
+    p->refuse = ERR_NOT_LEADER;
+    assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), ERR_NOT_LEADER);
+    assert_int_equal(look_up(p, "g", NULL).count, 0);
+}
+
+/* ---- what else may stand in the log ---- */
+
+static void apply_record(struct partition *p, const void *key, size_t key_size, const void *value,
+                         size_t value_size)
+{
+    struct batch_builder builder;
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, 1, key, key_size, value, value_size, NULL, 0);
+    struct batch_options options = {.producer_id = -1};
+    struct bytes out;
+    bytes_init(&out);
+    assert_int_equal(batch_builder_finish(&builder, &options, &out), 0);
+    struct slice batch = slice_copy(out.data, out.size);
+    struct batch_header header;
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    offsets_state_machine.apply(p->state, &header, &batch);
+    slice_unref(&batch);
+    bytes_close(&out);
+    batch_builder_close(&builder);
+}
+
+static size_t pack_key(const char *group, uint8_t topic, unsigned char *out)
+{
+    Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
+    uint8_t id[TOPIC_ID_SIZE];
+    memset(id, topic, sizeof id);
+    key.group = (char *)group;
+    key.topic_id.data = id;
+    key.topic_id.len = sizeof id;
+    return flotilla__group_key__pack(&key, out);
+}
+
+static void test_null_value_removes(void **state)
+{
+    struct partition *p = *state;
+    assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
+    assert_int_equal(commit_one(p, "g", one(2, 0, 2, "")), 0);
+    unsigned char key[100];
+    apply_record(p, key, pack_key("g", 1, key), NULL, 0);
+    assert_int_equal(look_up(p, "g", NULL).count, 1);
+    apply_record(p, key, pack_key("g", 2, key), NULL, 0);
+    apply_record(p, key, pack_key("nobody", 2, key), NULL, 0);
+    assert_int_equal(look_up(p, "g", NULL).count, 0);
+}
+
+static void test_garbage_is_skipped(void **state)
+{
+    struct partition *p = *state;
+    assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
+    unsigned char key[100];
+    size_t key_size = pack_key("g", 1, key);
+    apply_record(p, NULL, 0, "value", 5);
+    apply_record(p, "\xff\xff\xff", 3, "", 0);
+    apply_record(p, "", 0, "", 0);             /* no group, no topic */
+    apply_record(p, key, key_size, "\xff", 1); /* a value that doesn't parse */
+    static uint8_t metadata[OFFSETS_METADATA_MAX_BYTES + 1], value[sizeof(metadata) + 100];
+    Flotilla__OffsetValue too_large = FLOTILLA__OFFSET_VALUE__INIT;
+    too_large.metadata = (ProtobufCBinaryData){sizeof(metadata), metadata};
+    apply_record(p, key, key_size, value, flotilla__offset_value__pack(&too_large, value));
+    assert_int_equal(look_up(p, "g", NULL).last.offset, 1);
+    assert_int_equal(look_up(p, "g", NULL).count, 1);
+}
+
+/* Else the state of the partition would grow beyond what a replica that is behind can be sent. */
+enum { AT_ONCE = 200, KEPT_MAX = 48 << 20 };
+
+static void assert_kept_in_bounds(struct partition *p)
+{
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    offsets_state_machine.snapshot(p->state, &snapshot);
+    assert_in_range(snapshot.size, KEPT_MAX / 2, KEPT_MAX);
+    bytes_close(&snapshot);
+}
+
+static void test_so_much_is_kept(void **state)
+{
+    struct partition *p = *state;
+    struct commit c;
+    struct offset_commit commits[AT_ONCE];
+    char metadata[OFFSETS_METADATA_MAX + 1] = "";
+    uint32_t count = 0;
+    int status = 0;
+    memset(metadata, 'm', OFFSETS_METADATA_MAX);
+    while (status == 0 && count < KEPT_MAX / OFFSETS_METADATA_MAX) {
+        for (unsigned i = 0; i < AT_ONCE; i++)
+            commits[i] = one(1, count++, 1, metadata);
+        status = commit(p, &c, "g", commits, AT_ONCE);
+    }
+    assert_int_equal(status, ERR_TOO_LARGE);
+    assert_int_equal(commit_one(p, "other", one(1, 0, 1, "")), ERR_TOO_LARGE);
+    assert_int_equal(commit_one(p, "g", one(1, 0, 2, metadata)), 0); /* who is there goes on */
+    assert_kept_in_bounds(p);
+}
+
+static void test_commits_in_flight_count(void **state)
+{
+    enum { COMMITS = 100 };
+    struct partition *p = *state;
+    struct commit commits[COMMITS] = {0};
+    struct offset_commit offsets[AT_ONCE];
+    char metadata[OFFSETS_METADATA_MAX + 1] = "";
+    memset(metadata, 'm', OFFSETS_METADATA_MAX);
+    p->holds = true;
+    for (unsigned c = 0; c < COMMITS; c++) {
+        for (unsigned i = 0; i < AT_ONCE; i++)
+            offsets[i] = one(1, c * AT_ONCE + i, 1, metadata);
+        offsets_commit(p, &commits[c].req, "g", offsets, AT_ONCE, on_committed);
+        env_run_once(p->env, false);
+    }
+    commit_held(p);
+    for (unsigned c = 0; c < COMMITS; c++)
+        assert_int_equal(commits[c].answers, 1);
+    assert_int_equal(commits[COMMITS - 1].status, ERR_OVERLOADED);
+    assert_int_equal(commit_one(p, "other", one(1, 0, 1, "")), ERR_TOO_LARGE);
+    assert_kept_in_bounds(p);
+}
+
+/* ---- snapshot ---- */
+
+static void copy_through_snapshot(struct partition *p)
+{
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    offsets_state_machine.snapshot(p->state, &snapshot);
+    void *copy = offsets_state_machine.create(NULL, p);
+    assert_int_equal(offsets_state_machine.restore(copy, snapshot.data, snapshot.size), 0);
+    offsets_state_machine.destroy(p->state);
+    p->state = copy;
+    bytes_close(&snapshot);
+}
+
+static void test_snapshot_negative_offset_and_binary_metadata_are_kept(void **state)
+{
+    struct partition *p = *state;
+    struct offset_commit c = one(1, 0, -2, NULL);
+    c.metadata = "a\0\xff";
+    c.metadata_size = 3;
+    assert_int_equal(commit_one(p, "", c), 0);
+    copy_through_snapshot(p);
+    struct found found = look_up(p, "", NULL);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.last.offset, -2);
+    assert_int_equal(found.last.metadata_size, 3);
+    assert_memory_equal(found.metadata, c.metadata, 3);
+}
+
+static bool repeated_character_fits(const char *character, size_t count)
+{
+    struct bytes text;
+    bytes_init(&text);
+    for (size_t i = 0; i < count; i++)
+        bytes_append(&text, character, strlen(character));
+    bool fits = offsets_metadata_fits((const char *)text.data, text.size);
+    bytes_close(&text);
+    return fits;
+}
+
+static void test_metadata_limit_counts_utf16_code_units(void **state)
+{
+    static const struct {
+        const char *character;
+        size_t count_max;
+    } limits[] = {{"a", 4096}, {"\u00e9", 4096}, {"\u20ac", 4096}, {"\U0001f600", 2048}, {"\x80", 12288}};
+    (void)state;
+    for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
+        assert_true(repeated_character_fits(limits[i].character, limits[i].count_max));
+        assert_false(repeated_character_fits(limits[i].character, limits[i].count_max + 1));
+    }
+}
+
+static void test_snapshot_round_trip(void **state)
+{
+    struct partition *p = *state;
+    copy_through_snapshot(p); /* the empty one */
+    assert_int_equal(commit_one(p, "email", one(1, 4, 1000, "m")), 0);
+    assert_int_equal(commit_one(p, "audit", one(2, 0, 0, NULL)), 0);
+    copy_through_snapshot(p);
+    struct found found = look_up(p, "email", NULL);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.last.offset, 1000);
+    assert_int_equal(found.last.leader_epoch, 5);
+    assert_string_equal(found.metadata, "m");
+    assert_int_equal(look_up(p, "audit", NULL).count, 1);
+    assert_int_equal(offsets_state_machine.restore(p->state, NULL, 0), 0);
+    assert_int_equal(look_up(p, "email", NULL).count, 0);
+}
+
+static void test_garbage_snapshot_leaves_it_empty(void **state)
+{
+    struct partition *p = *state;
+    assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    offsets_state_machine.snapshot(p->state, &snapshot);
+    for (size_t size = 1; size < snapshot.size; size++) {
+        assert_int_equal(offsets_state_machine.restore(p->state, snapshot.data, size), ERR_CORRUPT);
+        assert_int_equal(look_up(p, "g", NULL).count, 0);
+    }
+    bytes_close(&snapshot);
+}
+
+/* ---- random: table against an array ---- */
+
+enum { GROUPS = 5, TOPICS = 4, PARTITIONS = 6, STEPS = 3000 };
+
+struct wanted {
+    uint32_t partition;
+    int64_t offset;
+};
+
+static void on_wanted(void *data, const struct offset_commit *c)
+{
+    struct wanted *wanted = data;
+    if (c->partition == wanted->partition)
+        wanted->offset = c->offset;
+}
+
+/* -1: none. */
+static int64_t offset_of(struct partition *p, const char *group, uint8_t topic, uint32_t partition)
+{
+    struct offset_commit key = one(topic, partition, 0, NULL);
+    struct wanted wanted = {.partition = partition, .offset = -1};
+    assert_int_equal(offsets_each(p, group, key.topic_id, on_wanted, &wanted), 0);
+    return wanted.offset;
+}
+
+static void test_random_commits(void **state)
+{
+    struct partition *p = *state;
+    struct prng random;
+    prng_init(&random, unit_seed());
+    int64_t model[GROUPS][TOPICS][PARTITIONS];
+    memset(model, 0xff, sizeof model);
+    for (int step = 0; step < STEPS; step++) {
+        unsigned g = (unsigned)prng_below(&random, GROUPS);
+        struct offset_commit commits[8];
+        size_t count = 1 + prng_below(&random, 8);
+        for (size_t i = 0; i < count; i++) {
+            unsigned topic = (unsigned)prng_below(&random, TOPICS),
+                     partition = (unsigned)prng_below(&random, PARTITIONS);
+            commits[i] = one((uint8_t)topic, partition, (int64_t)prng_below(&random, 1u << 30), NULL);
+            model[g][topic][partition] = commits[i].offset;
+        }
+        char name[8];
+        snprintf(name, sizeof name, "g%u", g);
+        struct commit c;
+        assert_int_equal(commit(p, &c, name, commits, count), 0);
+        if (prng_below(&random, 100) == 0)
+            copy_through_snapshot(p);
+    }
+    for (unsigned g = 0; g < GROUPS; g++) {
+        char name[8];
+        snprintf(name, sizeof name, "g%u", g);
+        for (unsigned topic = 0; topic < TOPICS; topic++) {
+            for (unsigned i = 0; i < PARTITIONS; i++)
+                assert_int_equal(offset_of(p, name, (uint8_t)topic, i), model[g][topic][i]);
+        }
+    }
+}
+
+static const struct engine_topics *no_topics(void *data, uint64_t *version)
+{
+    (void)data;
+    *version = 0;
+    return NULL;
+}
+
+static void wait_a_moment(struct partition *p)
+{
+    int64_t now_ms = env_wall_ms(p->env);
+    while (env_wall_ms(p->env) <= now_ms)
+        env_run_once(p->env, false);
+}
+
+/* The table does not know yet that the group is used again. */
+static void test_a_commit_under_way_is_not_expired(void **state)
+{
+    struct partition *p = *state;
+    struct metrics metrics;
+    metrics_init(&metrics);
+    const struct groups_options options = {
+        .env = p->env, .metrics = &metrics, .offsets_retention_ms = 0, .topics = no_topics};
+    struct groups *groups = groups_create(&options);
+    const struct partition_state_machine *machine = groups_state_machine(groups);
+    offsets_state_machine.destroy(p->state);
+    p->state = machine->create(machine->data, p);
+    machine->leading(p->state, true, 1);
+
+    struct commit again;
+    struct offset_commit offset = one(1, 0, 8, "");
+    assert_int_equal(commit_one(p, "rare", one(1, 0, 7, "")), 0);
+    wait_a_moment(p);
+    p->holds = true;
+    again.answers = 0;
+    offsets_commit(p, &again.req, "rare", &offset, 1, on_committed);
+    env_run_once(p->env, false);
+    coordinator_expire(coordinator_of(p));
+    commit_held(p);
+    wait_a_moment(p);
+    assert_int_equal(again.answers, 1);
+    assert_int_equal(look_up(p, "rare", NULL).last.offset, 8);
+    coordinator_expire(coordinator_of(p)); /* nobody uses it now */
+    wait_a_moment(p);
+    assert_int_equal(look_up(p, "rare", NULL).count, 0);
+
+    machine->destroy(p->state);
+    p->state = offsets_state_machine.create(NULL, p);
+    groups_destroy(groups);
+    metrics_close(&metrics);
+}
+
+static void test_partition_of_a_group(void **state)
+{
+    (void)state;
+    assert_int_equal(offsets_partition_for("email", 16), crc32c(0, "email", 5) % 16);
+    assert_int_equal(offsets_partition_for("email", 1), 0);
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_commit_and_read_back),
+        TEST(test_many_in_one_batch_and_by_topic),
+        TEST(test_offset_zero_of_partition_zero),
+        TEST(test_refusals),
+        TEST(test_refused_commit_changes_nothing),
+        TEST(test_so_much_is_kept),
+        TEST(test_commits_in_flight_count),
+        TEST(test_null_value_removes),
+        TEST(test_garbage_is_skipped),
+        TEST(test_snapshot_round_trip),
+        TEST(test_snapshot_negative_offset_and_binary_metadata_are_kept),
+        TEST(test_metadata_limit_counts_utf16_code_units),
+        TEST(test_garbage_snapshot_leaves_it_empty),
+        TEST(test_random_commits),
+        TEST(test_a_commit_under_way_is_not_expired),
+        TEST(test_partition_of_a_group),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,207 @@
+/* The broker and the offsets over real consensus, storage and disk: one node, one replica per partition. What
+ * was acknowledged is there after a restart, repeats are recognised across it, and committed offsets too. */
+#include "tests/unit/coordinator/single_node.h"
+
+#include "node/base/memory.h"
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static int make_directory(void **state)
+{
+    char *directory = memory_strdup("/tmp/flotilla-single-node-XXXXXX");
+    *state = directory;
+    return mkdtemp(directory) != NULL ? 0 : -1;
+}
+
+static int remove_directory(void **state)
+{
+    struct env *env = env_uv_create(1);
+    int status = env_dir_remove(env, *state);
+    env_destroy(env);
+    free(*state);
+    return status;
+}
+
+static void test_restart(void **state)
+{
+    struct node n;
+    node_open(&n, *state);
+    produce_range(&n, 0, 50, ACKS_ALL);
+    produce_range(&n, 50, 55, ACKS_LEADER);
+    produce_range(&n, 55, 60, ACKS_NONE);
+    assert_holds_records(&n, 600);
+    assert_repeat_is_recognised(&n, 59);
+    assert_int_equal(list_offset(&n, OFFSET_END), 600);
+    assert_int_equal(list_offset(&n, OFFSET_START), 0);
+    assert_int_equal(list_offset(&n, 1000000 + 123), 123);
+    assert_int_equal(list_offset(&n, OFFSET_MAX_TIMESTAMP), 599);
+    commit_offsets(&n, "email", 1, 100);
+    commit_offsets(&n, "email", 1, 200);
+    node_close(&n, false);
+
+    for (int restart = 1; restart <= 3;
+         restart++) { /* the first rewrites nothing, later ones add a term each */
+        node_open(&n, *state);
+        assert_holds_records(&n, 600 + (restart - 1) * 10);
+        assert_int_equal(committed_offset(&n, "email"), 200 + restart - 1);
+        assert_repeat_is_recognised(&n, 58 + restart); /* the last batch of the earlier life */
+        assert_repeat_is_recognised(&n, 56 + restart);
+        produce_range(&n, 59 + restart, 60 + restart, ACKS_ALL);
+        commit_offsets(&n, "email", 1, 200 + restart);
+        assert_int_equal(list_offset(&n, OFFSET_END), 600 + restart * 10);
+        node_close(&n, false);
+    }
+}
+
+static void test_many_batches_through_snapshots(void **state)
+{
+    struct node n;
+    node_open(&n, *state);
+    int32_t number = 0;
+    for (int round = 0; round < 3; round++) {
+        produce_range(&n, number, number + 300, ACKS_ALL); /* several times the entries' memory */
+        number += 300;
+        commit_offsets(&n, "email", 1, number);
+        assert_true(group_snapshot_index(partition_group(orders(&n))) > 0);
+        node_close(&n, false);
+        node_open(&n, *state);
+        assert_holds_records(&n, number * RECORDS_PER_BATCH);
+        assert_repeat_is_recognised(&n, number - 1);
+        assert_repeat_is_recognised(&n, number - 5);
+        assert_int_equal(committed_offset(&n, "email"), number);
+    }
+    node_close(&n, false);
+}
+
+static void test_retention_by_size(void **state)
+{
+    struct node n;
+    node_open(&n, *state);
+    produce_range(&n, 0, 600, ACKS_ALL); /* about ten segments */
+    n.orders.config.retention_bytes = 128 * 1024;
+    broker_replica_callbacks.configure(n.broker, &n.orders, &n.orders_partition);
+    uint64_t before = log_size_bytes(group_log(partition_group(orders(&n))));
+    WAIT_FOR(&n, (broker_retain(n.broker), partition_start_offset(orders(&n)) > 0));
+    WAIT_FOR(&n, (broker_retain(n.broker), log_size_bytes(group_log(partition_group(orders(&n)))) < before));
+    int64_t start = partition_start_offset(orders(&n));
+    assert_int_equal(list_offset(&n, OFFSET_START), start);
+    struct fetch f;
+    fetch_from(&n, &f, start - 1);
+    assert_int_equal(f.status, ERR_OFFSET_OUT_OF_RANGE);
+    node_close(&n, false);
+    node_open(&n, *state); /* what was trimmed stays away, the rest stays */
+    WAIT_FOR(&n, partition_high_watermark(orders(&n)) == 6000);
+    assert_int_equal(partition_start_offset(orders(&n)), start);
+    node_close(&n, false);
+}
+
+/* What a group has committed in its life is many times what its offsets are. */
+static void test_offsets_are_compacted(void **state)
+{
+    enum { PARTITIONS = 1000, COMMITS = 100, COMMIT_BYTES_MIN = 50000, LOG_BYTES_MAX = 2500000 };
+    struct node n;
+    node_open(&n, *state);
+    for (int64_t i = 1; i <= COMMITS; i++)
+        commit_offsets(&n, "email", PARTITIONS, i);
+    assert_int_equal(partition_end_offset(coordinator(&n)), PARTITIONS * COMMITS);
+    _Static_assert(LOG_BYTES_MAX * 2 <= COMMIT_BYTES_MIN * COMMITS, "not all of it may be left");
+    WAIT_FOR(&n, (broker_retain(n.broker),
+                  log_size_bytes(group_log(partition_group(coordinator(&n)))) < LOG_BYTES_MAX));
+    assert_true(partition_start_offset(coordinator(&n)) > 0);
+    for (int restart = 0; restart < 2; restart++) {
+        node_close(&n, false);
+        node_open(&n, *state);
+        assert_int_equal(committed_offset(&n, "email"), COMMITS);
+    }
+    node_close(&n, false);
+}
+
+static void test_erased_replica_leaves_nothing(void **state)
+{
+    struct node n;
+    node_open(&n, *state);
+    produce_range(&n, 0, 10, ACKS_ALL);
+    char path[4096];
+    data_dir_group_path(n.data_dir, ORDERS_GROUP, path, sizeof path);
+    assert_int_equal(access(path, F_OK), 0);
+    node_close(&n, true);
+    assert_int_not_equal(access(path, F_OK), 0);
+    node_open(&n, *state);
+    assert_int_equal(partition_high_watermark(orders(&n)), 0);
+    produce_range(&n, 0, 1, ACKS_ALL);
+    node_close(&n, false);
+}
+
+/* ---- kill -9 ---- */
+
+/* In a process of its own: one batch after the other, each reported once it is acknowledged, until killed. */
+static _Noreturn void produce_for_ever(const char *directory, int32_t from, int report)
+{
+    struct node n;
+    node_open(&n, directory);
+    for (int32_t number = from;; number++) {
+        produce_range(&n, number, number + 1, ACKS_ALL);
+        if (write(report, &number, sizeof number) != sizeof number)
+            _exit(1);
+    }
+}
+
+/* Returns the last batch that was acknowledged before the kill. */
+static int32_t run_and_kill(const char *directory, int32_t from, int32_t until)
+{
+    int ends[2];
+    assert_int_equal(pipe(ends), 0);
+    pid_t child = fork();
+    assert_true(child >= 0);
+    if (child == 0) {
+        close(ends[0]);
+        produce_for_ever(directory, from, ends[1]);
+    }
+    close(ends[1]);
+    int32_t acknowledged = -1;
+    while (acknowledged < until && read(ends[0], &acknowledged, sizeof acknowledged) == sizeof acknowledged)
+        ;
+    kill(child, SIGKILL);
+    waitpid(child, NULL, 0);
+    while (read(ends[0], &acknowledged, sizeof acknowledged) == sizeof acknowledged)
+        ;
+    close(ends[0]);
+    assert_true(acknowledged >= until);
+    return acknowledged;
+}
+
+static void test_kill_loses_nothing_and_repeats_nothing(void **state)
+{
+    int32_t next = 0;
+    for (int round = 1; round <= 3; round++) {
+        int32_t acknowledged = run_and_kill(*state, next, round * 100);
+        struct node n;
+        node_open(&n, *state);
+        int64_t high_watermark = partition_high_watermark(orders(&n));
+        assert_true(high_watermark >= (acknowledged + 1) * RECORDS_PER_BATCH);
+        assert_true(high_watermark <= (acknowledged + 2) * RECORDS_PER_BATCH); /* one was on its way */
+        assert_holds_records(&n, high_watermark);
+        assert_repeat_is_recognised(&n, acknowledged);
+        next = (int32_t)(high_watermark / RECORDS_PER_BATCH);
+        produce_range(&n, next, next + 1, ACKS_ALL);
+        next++;
+        node_close(&n, false);
+    }
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, make_directory, remove_directory)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_restart),
+        TEST(test_many_batches_through_snapshots),
+        TEST(test_retention_by_size),
+        TEST(test_offsets_are_compacted),
+        TEST(test_erased_replica_leaves_nothing),
+        TEST(test_kill_loses_nothing_and_repeats_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,217 @@
+/* A Kafka client that asks for much does not keep the others waiting. On a simulated clock. */
+#include "proto/util/units.h"
+#include "node/env/env_ops.h"
+#include "node/frontend/kafka/kafka_frontend.h"
+#include "node/app/node_internal.h"
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/kafka_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum {
+    SEED = 42,
+    LONG_LIST = KAFKA_REQUEST_MAX_COUNT - 1,
+    LIST_VERSION = 7,
+    READ_NS = 100000,
+    WAIT_MS = 20000
+};
+
+static struct kafka_node node;
+static struct kafka_client greedy;
+static struct server *server;
+
+static void adjust(struct node_config *config)
+{
+    config->cache_bytes = 64 * 1024;
+}
+
+static void connect_to_node(struct kafka_client *c)
+{
+    kafka_client_open(c, node.fleet.env, node_kafka_port(node.fleet.nodes[0]));
+}
+
+static int set_up(void **state)
+{
+    *state = &node;
+    fleet_open_simulated(&node.fleet, SEED, 1, adjust);
+    server = &node.fleet.nodes[0]->server;
+    connect_to_node(&node.client);
+    connect_to_node(&greedy);
+    kafka_client_need_topic(&node.client, "t");
+    kafka_node_produce(&node, "t", 1);
+    kafka_node_produce(&node, "t", 10000); /* the first record leaves the cache */
+    sim_disk_read_latency(node.fleet.hosts[0], READ_NS);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    if (!greedy.wire.closed)
+        kafka_client_close(&greedy);
+    return kafka_node_tear_down(state);
+}
+
+/* ---- searches by time ---- */
+
+static int32_t send_searches(struct kafka_client *c, int32_t count)
+{
+    static struct kafka_list_offsets_request_partition partitions[LONG_LIST];
+    struct kafka_list_offsets_request_topic topic = {kafka_string_of("t"), {partitions, count}};
+    struct kafka_list_offsets_request request = kafka_list_offsets_request_default;
+
+    for (int32_t i = 0; i < count; i++)
+        partitions[i] = (struct kafka_list_offsets_request_partition){0, -1, 0};
+    SET_ITEMS(request.topics, &topic, 1);
+    return kafka_client_send(c, KAFKA_API_LIST_OFFSETS, LIST_VERSION, &request);
+}
+
+static void assert_searches(struct kafka_client *c, int32_t correlation, int32_t count, int16_t error)
+{
+    struct kafka_list_offsets_response response;
+
+    kafka_client_wait(c, correlation, KAFKA_API_LIST_OFFSETS, LIST_VERSION, &response);
+    assert_int_equal(response.topics.items[0].partitions.count, count);
+    for (int32_t i = 0; i < count; i++) {
+        assert_int_equal(response.topics.items[0].partitions.items[i].error_code, error);
+        assert_int_equal(response.topics.items[0].partitions.items[i].offset, error == 0 ? 0 : -1);
+    }
+}
+
+static void search(int32_t count, int16_t error)
+{
+    assert_searches(&node.client, send_searches(&node.client, count), count, error);
+}
+
+static bool has_request(void *data)
+{
+    (void)data;
+    return server->live_requests > 0;
+}
+
+static bool has_one_connection(void *data)
+{
+    (void)data;
+    return server->connection_count == 1;
+}
+
+static int32_t begin_long_search(void)
+{
+    int32_t correlation = send_searches(&greedy, LONG_LIST);
+    run_until(node.fleet.env, has_request, NULL, WAIT_MS);
+    return correlation;
+}
+
+static void one_search_passes_a_long_list_of_them(void **state)
+{
+    (void)state;
+    int32_t correlation = begin_long_search();
+    search(1, KAFKA_ERR_NONE);
+    assert_int_equal(server->live_requests, 1);
+    assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
+}
+
+static void nothing_is_searched_for_a_client_that_has_gone(void **state)
+{
+    (void)state;
+    uint64_t from_ns = sim_now_ns(node.fleet.sim);
+    begin_long_search();
+    kafka_client_close(&greedy);
+    run_until(node.fleet.env, has_one_connection, NULL, WAIT_MS);
+    search(1, KAFKA_ERR_NONE);
+    assert_int_equal(server->requests_bytes, 0);
+    assert_in_range((sim_now_ns(node.fleet.sim) - from_ns) / READ_NS, 0, LONG_LIST / 100);
+}
+
+static void a_busy_node_takes_no_further_long_list(void **state)
+{
+    (void)state;
+    int32_t correlation = begin_long_search();
+    node.fleet.nodes[0]->config.clients_bytes = server->requests_bytes * 3 / 2;
+    search(LONG_LIST, KAFKA_ERR_REQUEST_TIMED_OUT);
+    assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
+    search(LONG_LIST, KAFKA_ERR_NONE);
+}
+
+/* ---- requests that have queued up ---- */
+
+enum { QUEUED = 100 };
+
+static const struct env_ops *simulated_ops;
+
+static uint64_t listings(void)
+{
+    return server->kafka->requests[KAFKA_API_LIST_GROUPS];
+}
+
+/* Each ListGroups takes a millisecond. */
+static uint64_t clock_with_listings_ns(struct env *env)
+{
+    return simulated_ops->clock_ns(env) + listings() * NS_PER_MS;
+}
+
+static int32_t send_waiting_fetch(struct kafka_client *c)
+{
+    struct kafka_fetch_request_partition p = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request_topic topic = {.topic = kafka_string_of("t"), .partitions = {&p, 1}};
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+
+    p.fetch_offset = kafka_node_produce(&node, "t", 1) + 1;
+    p.partition_max_bytes = 1024;
+    request.min_bytes = 1;
+    request.max_wait_ms = 500;
+    SET_ITEMS(request.topics, &topic, 1);
+    return kafka_client_send(c, KAFKA_API_FETCH, 11, &request);
+}
+
+struct progress {
+    uint64_t seen, most_in_a_turn;
+};
+
+static bool all_are_listed(void *data)
+{
+    struct progress *p = data;
+    if (listings() - p->seen > p->most_in_a_turn)
+        p->most_in_a_turn = listings() - p->seen;
+    p->seen = listings();
+    return p->seen == QUEUED;
+}
+
+static void requests_behind_one_that_waited_do_not_run_in_one_turn(void **state)
+{
+    (void)state;
+    struct kafka_list_groups_request request = kafka_list_groups_request_default;
+    struct kafka_list_groups_response listed;
+    struct kafka_fetch_response fetched;
+    struct progress progress = {0};
+    static struct env_ops ops;
+
+    int32_t fetch = send_waiting_fetch(&greedy);
+    for (int i = 0; i < QUEUED; i++)
+        kafka_client_send(&greedy, KAFKA_API_LIST_GROUPS, 4, &request);
+    simulated_ops = server->env->ops;
+    ops = *simulated_ops;
+    ops.clock_ns = clock_with_listings_ns;
+    server->env->ops = &ops;
+    run_until(node.fleet.env, all_are_listed, &progress, WAIT_MS);
+    server->env->ops = simulated_ops;
+    assert_in_range(progress.most_in_a_turn, 1, 10);
+    kafka_client_wait(&greedy, fetch, KAFKA_API_FETCH, 11, &fetched);
+    for (int32_t i = 1; i <= QUEUED; i++)
+        kafka_client_wait(&greedy, fetch + i, KAFKA_API_LIST_GROUPS, 4, &listed);
+    kafka_client_call(&greedy, KAFKA_API_LIST_GROUPS, 4, &request, &listed); /* it is read from again */
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(one_search_passes_a_long_list_of_them),
+        TEST(nothing_is_searched_for_a_client_that_has_gone),
+        TEST(a_busy_node_takes_no_further_long_list),
+        TEST(requests_behind_one_that_waited_do_not_run_in_one_turn),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,415 @@
+/* Idempotent producers on the Kafka port: pipelined batches behind a rejection, the first batch of a
+ * producer, expiry, and the memory limit. Nodes run on simulated hosts. */
+#include "proto/util/units.h"
+#include "node/partition/producer_state.h"
+#include "node/frontend/kafka/data/unacked.h"
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/kafka_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum {
+    VERSION = 9,
+    NODES = 3,
+    MINUTE_MS = 60 * 1000,
+    DAY_MS = 24 * 60 * MINUTE_MS,
+    PRODUCER_LIMIT = 256,
+    RETRY_LATER = KAFKA_ERR_NOT_LEADER_OR_FOLLOWER,
+    OUT_OF_ORDER = KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER,
+};
+
+static struct fleet fleet;
+static struct kafka_client clients[NODES]; /* one per node */
+
+struct producer {
+    const char *topic;
+    int64_t id;
+    int16_t epoch;
+    int64_t timestamp_ms;
+    size_t value_size;
+};
+
+struct result {
+    int16_t error;
+    int64_t offset;
+};
+
+static void connect_to(unsigned node)
+{
+    kafka_client_open(&clients[node], fleet_env(&fleet, node), node_kafka_port(fleet.nodes[node]));
+}
+
+static void start(unsigned nodes, void (*adjust)(struct node_config *config))
+{
+    fleet_open_simulated(&fleet, 1, nodes, adjust);
+    for (unsigned i = 0; i < nodes; i++)
+        connect_to(i);
+    kafka_client_create_topic(&clients[0], "t", 1, (int16_t)nodes);
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < fleet.count; i++)
+        if (fleet.nodes[i] != NULL)
+            kafka_client_close(&clients[i]);
+    fleet_close(&fleet);
+    return 0;
+}
+
+static void wait_ms(uint64_t ms)
+{
+    sim_run_for(fleet.sim, ms * NS_PER_MS);
+}
+
+static void stop_node(unsigned node)
+{
+    kafka_client_close(&clients[node]);
+    fleet_stop_node(&fleet, node, true);
+    wait_ms(1000);
+}
+
+static unsigned leader_seen_by(unsigned node)
+{
+    struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of("t")};
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    struct kafka_metadata_response response;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&clients[node], KAFKA_API_METADATA, 12, &request, &response);
+    assert_int_equal(response.topics.items[0].partitions.items[0].error_code, 0);
+    return (unsigned)response.topics.items[0].partitions.items[0].leader_id - 1;
+}
+
+static struct producer new_producer(const char *topic)
+{
+    struct kafka_init_producer_id_request request = kafka_init_producer_id_request_default;
+    struct kafka_init_producer_id_response response;
+    request.transactional_id = kafka_string_null();
+    kafka_client_call(&clients[0], KAFKA_API_INIT_PRODUCER_ID, 4, &request, &response);
+    assert_int_equal(response.error_code, 0);
+    return (struct producer){
+        .topic = topic, .id = response.producer_id, .timestamp_ms = env_wall_ms(fleet.env)};
+}
+
+static struct result send_to(unsigned node, const struct producer *p, int32_t sequence)
+{
+    static const char value[2 << 20];
+    const struct batch_options options = {BATCH_NONE, 0, p->id, p->epoch, sequence};
+    struct batch_builder builder;
+    struct bytes batch;
+    struct kafka_produce_response response;
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, p->timestamp_ms, NULL, 0, value, p->value_size, NULL, 0);
+    bytes_init(&batch);
+    assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
+    int32_t correlation = kafka_client_send_batch(&clients[node], VERSION, p->topic, &batch, -1);
+    batch_builder_close(&builder);
+    bytes_close(&batch);
+    kafka_client_wait(&clients[node], correlation, KAFKA_API_PRODUCE, VERSION, &response);
+    const struct kafka_produce_response_partition *r =
+        &response.responses.items[0].partition_responses.items[0];
+    return (struct result){r->error_code, r->base_offset};
+}
+
+#define assert_rejected(node, producer, sequence, code)                                                      \
+    assert_int_equal(send_to(node, producer, sequence).error, code)
+#define assert_stored(node, producer, sequence, at)                                                          \
+    assert_int_equal(send_to(node, producer, sequence).offset, at)
+
+/* ---- batches behind a rejection ---- */
+
+/* Stores sequence 0. Both followers reject sequence 1; one of them becomes the leader and is returned. */
+static unsigned reject_then_lead(const struct producer *p)
+{
+    unsigned old = leader_seen_by(0);
+    assert_stored(old, p, 0, 0);
+    for (unsigned i = 0; i < NODES; i++)
+        if (i != old)
+            assert_rejected(i, p, 1, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    stop_node(old);
+    return leader_seen_by((old + 1) % NODES);
+}
+
+static void test_batch_behind_not_leader_is_retriable_until_the_gap_closes(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t"), other = new_producer("t");
+    unsigned leader = reject_then_lead(&p);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_rejected(leader, &p, 3, RETRY_LATER);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_stored(leader, &other, 0, 1);
+    assert_stored(leader, &p, 1, 2);
+    assert_rejected(leader, &p, 3, RETRY_LATER);
+    assert_stored(leader, &p, 2, 3);
+    assert_stored(leader, &p, 3, 4);
+    assert_rejected(leader, &p, 5, OUT_OF_ORDER);
+}
+
+static void test_gap_after_a_new_epoch_is_out_of_order(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t");
+    unsigned leader = reject_then_lead(&p);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    p.epoch++;
+    assert_stored(leader, &p, 0, 1);
+    assert_rejected(leader, &p, 2, OUT_OF_ORDER);
+}
+
+static void test_gap_after_a_permanent_rejection_is_out_of_order(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t"), large = p;
+    unsigned leader = reject_then_lead(&p);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_stored(leader, &p, 1, 1);
+    large.value_size = 2 << 20;
+    assert_rejected(leader, &large, 2, KAFKA_ERR_MESSAGE_TOO_LARGE);
+    assert_rejected(leader, &p, 3, OUT_OF_ORDER);
+}
+
+static void test_gap_that_is_never_retried_becomes_out_of_order(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t");
+    unsigned leader = reject_then_lead(&p);
+    wait_ms(UNACKED_ABANDON_MS + 1000);
+    assert_rejected(leader, &p, 2, RETRY_LATER); /* it may have been pipelined long ago */
+    assert_rejected(leader, &p, 2, OUT_OF_ORDER);
+}
+
+static void test_rejected_batch_stored_by_another_leader_lets_the_next_pass(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t");
+    unsigned old = leader_seen_by(0), follower = (old + 1) % NODES;
+    for (unsigned i = follower; i != old; i = (i + 1) % NODES)
+        assert_rejected(i, &p, 0, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_stored(old, &p, 0, 0);
+    stop_node(old);
+    unsigned leader = leader_seen_by(follower);
+    assert_stored(leader, &p, 1, 1);
+    assert_rejected(leader, &p, 3, OUT_OF_ORDER);
+}
+
+static void test_batch_that_overtakes_at_a_failover_is_retriable_once(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t"), gap = new_producer("t");
+    unsigned old = leader_seen_by(0);
+    assert_stored(old, &p, 0, 0);
+    assert_stored(old, &gap, 0, 1);
+    stop_node(old);
+    unsigned leader = leader_seen_by((old + 1) % NODES);
+    assert_rejected(leader, &p, 2, RETRY_LATER);
+    assert_rejected(leader, &p, 3, RETRY_LATER);
+    for (int32_t sequence = 1; sequence <= 3; sequence++)
+        assert_stored(leader, &p, sequence, sequence + 1);
+    assert_rejected(leader, &p, 5, OUT_OF_ORDER);
+    assert_rejected(leader, &gap, 2, RETRY_LATER);
+    assert_rejected(leader, &gap, 2, OUT_OF_ORDER);
+}
+
+/* The other nodes may have elected a leader that has stored sequence 1. */
+static void test_leader_without_a_majority_reports_no_gap(void **state)
+{
+    (void)state;
+    start(NODES, NULL);
+    struct producer p = new_producer("t");
+    unsigned leader = leader_seen_by(0);
+    assert_stored(leader, &p, 0, 0);
+    for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
+        sim_host_freeze(fleet.hosts[i]);
+    assert_rejected(leader, &p, 2, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
+        sim_host_thaw(fleet.hosts[i]);
+}
+
+/* ---- the first batch ---- */
+
+static void test_first_batch_cannot_be_overtaken(void **state)
+{
+    (void)state;
+    start(1, NULL);
+    struct producer p = new_producer("t");
+    assert_int_equal(kafka_client_delete_topic(&clients[0], "t"), 0);
+    kafka_client_create_topic(&clients[0], "other", 1, 1);
+    p.topic = "other";
+    assert_rejected(0, &p, 1, OUT_OF_ORDER);
+    assert_stored(0, &p, 0, 0);
+    assert_stored(0, &p, 1, 1);
+}
+
+/* OUT_OF_ORDER_SEQUENCE_NUMBER for its oldest batch would be fatal to a librdkafka producer. */
+static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
+{
+    (void)state;
+    start(1, NULL);
+    struct producer p = new_producer("t");
+    assert_stored(0, &p, 0, 0);
+    assert_int_equal(kafka_client_delete_topic(&clients[0], "t"), 0);
+    stop_node(0);
+    fleet_start_node(&fleet, 0);
+    wait_ms(2000);
+    connect_to(0);
+    assert_rejected(0, &p, 1, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+    kafka_client_create_topic(&clients[0], "t", 1, 1);
+    assert_rejected(0, &p, 2, RETRY_LATER);
+    assert_stored(0, &p, 1, 0);
+    assert_stored(0, &p, 2, 1);
+}
+
+/* The Java client keeps sending to a new leader while a request to the old one waits for its timeout. It
+ * would retry OUT_OF_ORDER_SEQUENCE_NUMBER until delivery.timeout.ms, and then report stored records as
+ * failed. */
+static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **state)
+{
+    (void)state;
+    start(1, NULL);
+    struct producer p = new_producer("t");
+    for (int32_t sequence = 0; sequence < 7; sequence++)
+        assert_stored(0, &p, sequence, sequence);
+    assert_rejected(0, &p, 1, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
+    stop_node(0);
+    fleet_start_node(&fleet, 0);
+    wait_ms(2000);
+    connect_to(0);
+    assert_rejected(0, &p, 0, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
+    assert_stored(0, &p, 7, 7);
+}
+
+/* ---- expiry and the memory limit ---- */
+
+static void test_record_timestamps_expire_no_producer(void **state)
+{
+    (void)state;
+    start(1, NULL);
+    struct producer replay = new_producer("t"), live = new_producer("t");
+    replay.timestamp_ms -= 3 * (int64_t)DAY_MS;
+    assert_stored(0, &replay, 0, 0);
+    assert_stored(0, &live, 0, 1);
+    wait_ms(2 * MINUTE_MS);
+    assert_stored(0, &replay, 0, 0);
+}
+
+static void expire_after_a_minute(struct node_config *config)
+{
+    config->retention_check_ms = 1000;
+    config->producer_expiry_ms = MINUTE_MS;
+}
+
+static void test_expiry_reaches_followers_and_survives_a_restart(void **state)
+{
+    (void)state;
+    start(NODES, expire_after_a_minute);
+    struct producer idle = new_producer("t"), forgotten = new_producer("t"), active = new_producer("t");
+    unsigned old = leader_seen_by(0), follower = (old + 1) % NODES;
+    assert_stored(old, &idle, 0, 0);
+    assert_stored(old, &forgotten, 0, 1);
+    wait_ms(MINUTE_MS / 2);
+    assert_stored(old, &active, 0, 2);
+    wait_ms(MINUTE_MS / 2 + 3000);
+    for (unsigned i = follower; i != old; i = (i + 1) % NODES) {
+        stop_node(i);
+        fleet_start_node(&fleet, i);
+        wait_ms(2000);
+        connect_to(i);
+    }
+    stop_node(old);
+    unsigned leader = leader_seen_by(follower);
+    assert_stored(leader, &active, 0, 2);
+    assert_stored(leader, &idle, 1, 3);
+    assert_stored(leader, &forgotten, 7, 4);
+}
+
+static void limit_producers(struct node_config *config)
+{
+    config->producer_state_bytes = PRODUCER_LIMIT * PRODUCER_ENTRY_BYTES;
+    config->offsets_partitions = 1;
+}
+
+static void test_memory_limit_rejects_new_producers_and_keeps_the_active_ones(void **state)
+{
+    (void)state;
+    start(1, limit_producers);
+    kafka_client_create_topic(&clients[0], "other", 1, 1);
+    struct producer first = new_producer("t"), last = first;
+    int64_t stored = 0;
+    while (send_to(0, &last, 0).error == KAFKA_ERR_NONE) {
+        assert_true(++stored <= PRODUCER_LIMIT);
+        last = new_producer("t");
+    }
+    assert_true(stored >= PRODUCER_LIMIT / 2);
+    wait_ms(5 * MINUTE_MS);
+    assert_rejected(0, &last, 0, KAFKA_ERR_REQUEST_TIMED_OUT);
+    assert_rejected(0, &last, 1, RETRY_LATER);
+    assert_stored(0, &first, 0, 0);
+    assert_stored(0, &first, 1, stored);
+    struct producer elsewhere = new_producer("other");
+    assert_stored(0, &elsewhere, 0, 0);
+
+    wait_ms(7 * MINUTE_MS);
+    assert_stored(0, &last, 0, stored + 1);
+    assert_stored(0, &first, 1, stored);
+}
+
+/* ---- the tracker alone ---- */
+
+static struct unacked_sequences reject(struct unacked_table *t, int32_t partition, int32_t sequence)
+{
+    const struct batch_header header = {.producer_id = 1, .base_sequence = sequence, .record_count = 1};
+    struct unacked_batch batch = {0};
+    struct unacked_sequences earlier = unacked_begin(t, &batch, kafka_string_of("t"), partition, &header, 0);
+    unacked_end(&batch, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    return earlier;
+}
+
+static void test_tracker_at_its_limit_evicts_the_oldest_entry(void **state)
+{
+    (void)state;
+    struct unacked_pool pool;
+    struct unacked_table t;
+    unacked_pool_init(&pool);
+    unacked_table_init(&t, &pool);
+    for (int32_t partition = 0; partition <= UNACKED_IDLE_MAX; partition++)
+        reject(&t, partition, INT32_MAX);
+    assert_int_equal(pool.idle_count, UNACKED_IDLE_MAX);
+    assert_true(reject(&t, 1, 0).any);
+    struct unacked_sequences wrapped = reject(&t, 1, 1);
+    assert_int_equal(wrapped.first, INT32_MAX);
+    assert_int_equal(wrapped.last, 0);
+    assert_false(reject(&t, 0, 0).any);
+    unacked_table_close(&t);
+    assert_int_equal(pool.idle_count, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_batch_behind_not_leader_is_retriable_until_the_gap_closes, stop),
+        cmocka_unit_test_teardown(test_gap_after_a_new_epoch_is_out_of_order, stop),
+        cmocka_unit_test_teardown(test_gap_after_a_permanent_rejection_is_out_of_order, stop),
+        cmocka_unit_test_teardown(test_gap_that_is_never_retried_becomes_out_of_order, stop),
+        cmocka_unit_test_teardown(test_rejected_batch_stored_by_another_leader_lets_the_next_pass, stop),
+        cmocka_unit_test_teardown(test_batch_that_overtakes_at_a_failover_is_retriable_once, stop),
+        cmocka_unit_test_teardown(test_leader_without_a_majority_reports_no_gap, stop),
+        cmocka_unit_test_teardown(test_first_batch_cannot_be_overtaken, stop),
+        cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
+        cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
+        cmocka_unit_test_teardown(test_record_timestamps_expire_no_producer, stop),
+        cmocka_unit_test_teardown(test_expiry_reaches_followers_and_survives_a_restart, stop),
+        cmocka_unit_test_teardown(test_memory_limit_rejects_new_producers_and_keeps_the_active_ones, stop),
+        cmocka_unit_test(test_tracker_at_its_limit_evicts_the_oldest_entry),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

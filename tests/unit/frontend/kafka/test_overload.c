@@ -1,0 +1,106 @@
+/* A node without room for a Kafka client's batch lets it wait; what the same connection sends behind it waits
+ * as well, however small. */
+#include "proto/batch.h"
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/kafka_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { VERSION = 9, ROOM = 4096, LARGE = 3000, SMALL = 10, BATCHES = 4, NO_PRODUCER = -1 };
+
+static void leave_little_room(struct node_config *config)
+{
+    config->produce_bytes = ROOM;
+}
+
+static int32_t send_batch(struct kafka_client *c, const char *topic, size_t value_size, int64_t producer_id,
+                          int32_t sequence)
+{
+    static const char value[LARGE];
+    const struct batch_options options = {BATCH_NONE, 0, producer_id, producer_id < 0 ? -1 : 0,
+                                          producer_id < 0 ? -1 : sequence};
+    struct batch_builder builder;
+    struct bytes batch;
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, 1000, NULL, 0, value, value_size, NULL, 0);
+    bytes_init(&batch);
+    assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
+    int32_t correlation = kafka_client_send_batch(c, VERSION, topic, &batch, -1);
+    batch_builder_close(&builder);
+    bytes_close(&batch);
+    return correlation;
+}
+
+static void assert_answer(struct kafka_client *c, int32_t correlation, int16_t error, int64_t offset)
+{
+    struct kafka_produce_response response;
+    kafka_client_wait(c, correlation, KAFKA_API_PRODUCE, VERSION, &response);
+    const struct kafka_produce_response_partition *p =
+        &response.responses.items[0].partition_responses.items[0];
+    assert_int_equal(p->error_code, error);
+    assert_int_equal(p->base_offset, offset);
+}
+
+/* The first batch fills the node, so that there is no room for the second. In the second round the partition
+ * knows the producer. */
+static void assert_order_is_kept(struct kafka_client *c, const char *topic, int64_t producer_id,
+                                 int32_t round)
+{
+    static const size_t sizes[BATCHES] = {LARGE, LARGE, SMALL, SMALL};
+    int32_t sent[BATCHES];
+    int32_t sequence = round * (BATCHES - 1);
+    for (int32_t i = 0; i < BATCHES; i++)
+        sent[i] = i == 0 ? send_batch(c, topic, sizes[i], NO_PRODUCER, 0)
+                         : send_batch(c, topic, sizes[i], producer_id, sequence++);
+    for (int32_t i = 0; i < BATCHES; i++)
+        assert_answer(c, sent[i], KAFKA_ERR_NONE, round * BATCHES + i);
+}
+
+static void small_batches_do_not_pass_a_large_one(void **state)
+{
+    (void)state;
+    struct fleet fleet;
+    struct kafka_client c;
+    fleet_open(&fleet, 1, leave_little_room);
+    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
+    kafka_client_need_topic(&c, "plain");
+    kafka_client_need_topic(&c, "idempotent");
+    for (int32_t round = 0; round < 2; round++) {
+        assert_order_is_kept(&c, "plain", NO_PRODUCER, round);
+        assert_order_is_kept(&c, "idempotent", 77, round);
+    }
+    kafka_client_close(&c);
+    fleet_close(&fleet);
+}
+
+/* The name of its topic has gone with the request. */
+static void a_batch_does_not_wait_beyond_its_answer(void **state)
+{
+    (void)state;
+    enum { SYNC_NS = 2 * 1000000 }; /* there is room after the answer, and before it would be tried again */
+    struct fleet fleet;
+    struct kafka_client c;
+    fleet_open_simulated(&fleet, 1, 1, leave_little_room);
+    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
+    kafka_client_need_topic(&c, "t");
+    sim_disk_latency(fleet.hosts[0], SYNC_NS, SYNC_NS);
+    int32_t first = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
+    c.produce_timeout_ms = 1;
+    int32_t impatient = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
+    c.produce_timeout_ms = 0;
+    int32_t last = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
+    assert_answer(&c, first, KAFKA_ERR_NONE, 0);
+    assert_answer(&c, impatient, KAFKA_ERR_REQUEST_TIMED_OUT, -1);
+    assert_answer(&c, last, KAFKA_ERR_NONE, 1);
+    kafka_client_close(&c);
+    fleet_close(&fleet);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(small_batches_do_not_pass_a_large_one),
+                                       cmocka_unit_test(a_batch_does_not_wait_beyond_its_answer)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

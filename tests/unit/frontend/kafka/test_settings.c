@@ -1,0 +1,198 @@
+/* Settings of topics and nodes as Kafka's tools see and change them. */
+#include "node/cluster/metadata/topic_config.h"
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/kafka_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static struct kafka_describe_configs_response_result
+describe_configs(struct kafka_node *n, int16_t version, int8_t type, const char *name, const char *only)
+{
+    struct kafka_describe_configs_request_resource resource = kafka_describe_configs_request_resource_default;
+    struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
+    struct kafka_describe_configs_response response;
+    struct kafka_string key = kafka_string_of(only);
+
+    resource.resource_type = type;
+    resource.resource_name = kafka_string_of(name);
+    SET_ITEMS(resource.configuration_keys, &key, only != NULL ? 1 : KAFKA_NULL);
+    request.include_synonyms = true;
+    request.include_documentation = true;
+    SET_ITEMS(request.resources, &resource, 1);
+    kafka_client_call(&n->client, KAFKA_API_DESCRIBE_CONFIGS, version, &request, &response);
+    assert_int_equal(response.results.count, 1);
+    return response.results.items[0];
+}
+
+static void assert_setting(struct kafka_node *n, const char *topic, const char *name, const char *value,
+                           int8_t source)
+{
+    struct kafka_describe_configs_response_result result = describe_configs(n, 4, 2, topic, name);
+    assert_int_equal(result.error_code, 0);
+    assert_int_equal(result.configs.count, 1);
+    assert_kafka_string(result.configs.items[0].name, name);
+    assert_kafka_string(result.configs.items[0].value, value);
+    assert_int_equal(result.configs.items[0].config_source, source);
+    assert_int_equal(result.configs.items[0].synonyms.count,
+                     (source == 1) + (topic_config_key(name)->broker_name != NULL));
+    assert_true(result.configs.items[0].documentation.size > 0);
+}
+
+static int16_t change(struct kafka_node *n, const char *topic, const char *name, int8_t operation,
+                      const char *value, bool only_check)
+{
+    struct kafka_incremental_alter_configs_request_config config = {kafka_string_of(name), operation,
+                                                                    kafka_string_of(value)};
+    struct kafka_incremental_alter_configs_request_resource resource = {
+        2, kafka_string_of(topic), {&config, 1}};
+    struct kafka_incremental_alter_configs_request request = kafka_incremental_alter_configs_request_default;
+    struct kafka_incremental_alter_configs_response response;
+
+    request.validate_only = only_check;
+    SET_ITEMS(request.resources, &resource, 1);
+    kafka_client_call(&n->client, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, only_check ? 0 : 1, &request,
+                      &response);
+    assert_int_equal(response.responses.count, 1);
+    assert_kafka_string(response.responses.items[0].resource_name, topic);
+    return response.responses.items[0].error_code;
+}
+
+static void settings_change_one_by_one(void **state)
+{
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "set", 1, 1);
+    assert_setting(n, "set", "retention.ms", "604800000", 5);
+    assert_int_equal(change(n, "set", "retention.ms", 0, "60000", true), 0);
+    assert_setting(n, "set", "retention.ms", "604800000", 5); /* only checked */
+    assert_int_equal(change(n, "set", "retention.ms", 0, "60000", false), 0);
+    assert_int_equal(change(n, "set", "segment.ms", 0, "70000", false), 0);
+    assert_setting(n, "set", "retention.ms", "60000", 1);
+    assert_setting(n, "set", "segment.ms", "70000", 1);
+    assert_int_equal(change(n, "set", "retention.ms", 1, NULL, false), 0);
+    assert_setting(n, "set", "retention.ms", "604800000", 5);
+    assert_int_equal(change(n, "set", "retention.ms", 0, "soon", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "set", "retention.ms", 0, NULL, false), KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(change(n, "nowhere", "retention.ms", 0, "1", false),
+                     KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "set"), 0);
+}
+
+static void test_settings_without_effect_are_validated_and_read_back(void **state)
+{
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "inert", 1, 1);
+    assert_setting(n, "inert", "min.cleanable.dirty.ratio", "0.5", 5);
+    assert_int_equal(change(n, "inert", "min.cleanable.dirty.ratio", 0, "0.10", false), 0);
+    assert_setting(n, "inert", "min.cleanable.dirty.ratio", "0.10", 1);
+    assert_int_equal(change(n, "inert", "flush.messages", 0, "0", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "false", false), 0);
+    assert_setting(n, "inert", "unclean.leader.election.enable", "false", 1);
+    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "true", false),
+                     KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "max.compaction.lag.ms", 0, "10", false), 0);
+    assert_int_equal(change(n, "inert", "min.compaction.lag.ms", 0, "11", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "flush.nothing", 0, "1", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "flush.nothing", 1, NULL, false), 0);
+
+    assert_int_equal(describe_configs(n, 4, 2, "inert", "message.format.version").configs.count, 0);
+    assert_int_equal(change(n, "inert", "message.format.version", 0, "2.8-IV1", false), 0);
+    assert_setting(n, "inert", "message.format.version", "2.8-IV1", 1);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "inert"), 0);
+}
+
+static void test_list_settings_append_and_subtract_items(void **state)
+{
+    enum { APPEND = 2, SUBTRACT = 3 };
+    static const char replicas[] = "leader.replication.throttled.replicas";
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "lists", 1, 1);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "compact", false),
+                     KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lists", "cleanup.policy", SUBTRACT, "delete", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "", 1);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "delete", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "delete", 1);
+    assert_int_equal(change(n, "lists", replicas, APPEND, "0:1,1:1,2:1,3:1,4:1,5:1,6:1,7:1,8:1", false), 0);
+    assert_int_equal(change(n, "lists", replicas, SUBTRACT, "1:1,2:1,3:1,4:1,5:1,6:1,7:1", false), 0);
+    assert_setting(n, "lists", replicas, "0:1,8:1", 1);
+    assert_int_equal(change(n, "lists", "retention.ms", APPEND, "1", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lists", "cleanup.policy", 4, "delete", false), KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
+}
+
+static void test_describe_many_topics_in_one_request_succeeds(void **state)
+{
+    enum { COUNT = 15000 };
+    static struct kafka_describe_configs_request_resource resources[COUNT];
+    struct kafka_node *n = *state;
+    struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
+    struct kafka_describe_configs_response response;
+    kafka_client_create_topic(&n->client, "many", 1, 1);
+    for (size_t i = 0; i < COUNT; i++) {
+        resources[i] = kafka_describe_configs_request_resource_default;
+        resources[i].resource_type = 2;
+        resources[i].resource_name = kafka_string_of("many");
+        resources[i].configuration_keys.count = KAFKA_NULL;
+    }
+    SET_ITEMS(request.resources, resources, COUNT);
+    arena_set_limit(&n->client.arena, SIZE_MAX);
+    kafka_client_call(&n->client, KAFKA_API_DESCRIBE_CONFIGS, 4, &request, &response);
+    assert_int_equal(response.results.count, COUNT);
+    assert_true(response.results.items[COUNT - 1].configs.count > 30);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "many"), 0);
+}
+
+/* AlterConfigs says all that is to be set; the rest goes back to its default. */
+static void settings_are_replaced(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_alter_configs_request_config config = {kafka_string_of("retention.bytes"),
+                                                        kafka_string_of("1000000")};
+    struct kafka_alter_configs_request_resource resources[2] = {
+        {2, kafka_string_of("replaced"), {&config, 1}}, {4, kafka_string_of("1"), {&config, 1}}};
+    struct kafka_alter_configs_request request = kafka_alter_configs_request_default;
+    struct kafka_alter_configs_response response;
+
+    kafka_client_create_topic(&n->client, "replaced", 1, 1);
+    assert_int_equal(change(n, "replaced", "segment.ms", 0, "70000", false), 0);
+    assert_setting(n, "replaced", "segment.ms", "70000", 1);
+    SET_ITEMS(request.resources, resources, 2);
+    kafka_client_call(&n->client, KAFKA_API_ALTER_CONFIGS, 2, &request, &response);
+    assert_int_equal(response.responses.items[0].error_code, 0);
+    assert_int_equal(response.responses.items[1].error_code,
+                     KAFKA_ERR_INVALID_REQUEST); /* a node's are in its file */
+    assert_setting(n, "replaced", "retention.bytes", "1000000", 1);
+    assert_setting(n, "replaced", "segment.ms", "604800000", 5);
+    assert_int_equal(kafka_client_delete_topic(&n->client, "replaced"), 0);
+}
+
+static void settings_of_nodes_are_described_too(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_describe_configs_response_result result = describe_configs(n, 1, 4, "1", NULL);
+    assert_int_equal(result.error_code, 0);
+    assert_true(result.configs.count > 10);
+    assert_true(result.configs.items[0].read_only);
+    result = describe_configs(n, 4, 4, "1", "auto.create.topics.enable");
+    assert_int_equal(result.configs.count, 1);
+    assert_kafka_string(result.configs.items[0].value, "true");
+    assert_int_equal(describe_configs(n, 4, 4, "2", NULL).error_code, KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(describe_configs(n, 4, 2, "nowhere", NULL).error_code,
+                     KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+    assert_int_equal(describe_configs(n, 4, 9, "1", NULL).error_code, KAFKA_ERR_INVALID_REQUEST);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(settings_change_one_by_one),
+        cmocka_unit_test(test_settings_without_effect_are_validated_and_read_back),
+        cmocka_unit_test(test_list_settings_append_and_subtract_items),
+        cmocka_unit_test(test_describe_many_topics_in_one_request_succeeds),
+        cmocka_unit_test(settings_are_replaced),
+        cmocka_unit_test(settings_of_nodes_are_described_too),
+    };
+    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
+}

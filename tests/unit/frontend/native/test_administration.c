@@ -1,0 +1,130 @@
+/* What a node is asked for beside records: topics, committed offsets, its own state. */
+#include "proto/error.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static void a_topic_is_created_altered_described_and_deleted(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "life", 1, 1, id);
+    Flotilla__CreateTopicRequest create = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    create.name = (char *)(uintptr_t) "life";
+    assert_int_equal(client_call_status(&c, FRAME_CREATE_TOPIC, &create.base), ERR_TOPIC_EXISTS);
+    create.name = (char *)(uintptr_t) "bad name";
+    assert_int_equal(client_call_status(&c, FRAME_CREATE_TOPIC, &create.base), ERR_INVALID_TOPIC);
+    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
+    entry.name = (char *)(uintptr_t) "retention.mss";
+    entry.value = (char *)(uintptr_t) "1000";
+    Flotilla__AlterTopicRequest alter = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
+    alter.name = (char *)(uintptr_t) "life";
+    alter.n_config = 1;
+    alter.config = &entries;
+    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &alter.base), ERR_INVALID_CONFIG);
+    assert_non_null(strstr(c.message, "retention.ms"));
+    entry.name = (char *)(uintptr_t) "retention.ms";
+    alter.partitions = 2;
+    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &alter.base), 0);
+    Flotilla__DescribeTopicRequest describe = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
+    describe.name = (char *)(uintptr_t) "life";
+    Flotilla__DescribeTopicResponse *d = client_call(&c, FRAME_DESCRIBE_TOPIC, &describe.base, NULL, 0,
+                                                     &flotilla__describe_topic_response__descriptor);
+    assert_int_equal(d->status->error, 0);
+    assert_int_equal(d->n_partitions, 2);
+    assert_int_equal(d->partitions[1]->n_in_sync, 1);
+    bool found = false;
+    for (size_t i = 0; i < d->n_config; i++)
+        if (strcmp(d->config[i]->name, "retention.ms") == 0)
+            found = strcmp(d->config[i]->value, "1000") == 0 && !d->config[i]->is_default;
+    assert_true(found);
+    flotilla__describe_topic_response__free_unpacked(d, NULL);
+    Flotilla__DeleteTopicRequest delete = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
+    delete.name = (char *)(uintptr_t) "life";
+    assert_int_equal(client_call_status(&c, FRAME_DELETE_TOPIC, &delete.base), 0);
+    assert_int_equal(client_call_status(&c, FRAME_DESCRIBE_TOPIC, &describe.base), ERR_UNKNOWN_TOPIC);
+    client_close(&c);
+}
+
+static void committed_offsets_are_given_back(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "groups", 1, 1, id);
+    Flotilla__CommitOffset commit = FLOTILLA__COMMIT_OFFSET__INIT, *commits = &commit;
+    commit.topic_id = topic_id_field(id);
+    commit.offset = 42;
+    commit.metadata = (char *)(uintptr_t) "note";
+    Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
+    request.group = (char *)(uintptr_t) "email";
+    request.n_offsets = 1;
+    request.offsets = &commits;
+    assert_int_equal(client_call_status(&c, FRAME_COMMIT_OFFSETS, &request.base), 0);
+    Flotilla__FetchOffsetsRequest fetch = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
+    fetch.group = (char *)(uintptr_t) "email";
+    Flotilla__FetchOffsetsResponse *response = client_call(&c, FRAME_FETCH_OFFSETS, &fetch.base, NULL, 0,
+                                                           &flotilla__fetch_offsets_response__descriptor);
+    assert_int_equal(response->status->error, 0);
+    assert_int_equal(response->n_offsets, 1);
+    assert_int_equal(response->offsets[0]->offset, 42);
+    assert_string_equal(response->offsets[0]->metadata, "note");
+    assert_memory_equal(response->offsets[0]->topic_id.data, id, 16);
+    flotilla__fetch_offsets_response__free_unpacked(response, NULL);
+    commit.offset = -1;
+    assert_int_equal(client_call_status(&c, FRAME_COMMIT_OFFSETS, &request.base), ERR_INVALID_ARGUMENT);
+    client_close(&c);
+}
+
+static void a_node_tells_its_state_and_takes_a_log_level(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    fleet_connect(f, 0, &c);
+    Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
+    Flotilla__ClusterStatusResponse *s = client_call(&c, FRAME_CLUSTER_STATUS, &request.base, NULL, 0,
+                                                     &flotilla__cluster_status_response__descriptor);
+    assert_int_equal(s->status->error, 0);
+    assert_int_equal(s->answered_by, 1);
+    assert_int_equal(s->n_nodes, 1);
+    assert_true(s->nodes[0]->leads > 0);
+    assert_int_equal(s->nodes[0]->leads, s->partitions);
+    assert_int_equal(s->leaderless, 0);
+    flotilla__cluster_status_response__free_unpacked(s, NULL);
+    Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
+    control.log_level = (char *)(uintptr_t) "loud";
+    assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), ERR_INVALID_ARGUMENT);
+    enum log_level before = logger_level(node_logger(f->nodes[0]));
+    control.log_level = (char *)(uintptr_t) "warn";
+    assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), 0);
+    assert_int_equal(logger_level(node_logger(f->nodes[0])), LOG_WARN);
+    logger_set_level(node_logger(f->nodes[0]), before);
+    client_close(&c);
+}
+
+static void nobody_cuts_a_node_off_unless_it_allows_that(void **state)
+{
+    struct client c;
+    Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
+    control.set_blocked_peers = true;
+    fleet_connect(*state, 0, &c);
+    assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), ERR_PERMISSION);
+    client_close(&c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_topic_is_created_altered_described_and_deleted),
+        cmocka_unit_test(committed_offsets_are_given_back),
+        cmocka_unit_test(a_node_tells_its_state_and_takes_a_log_level),
+        cmocka_unit_test(nobody_cuts_a_node_off_unless_it_allows_that),
+    };
+    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+}

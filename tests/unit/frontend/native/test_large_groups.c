@@ -1,0 +1,235 @@
+/* Groups that take much of their coordinator's room, at one node on a simulated clock. */
+#include "node/coordinator/native/group_table.h"
+#include "proto/error.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { WAIT_MS = 15000, RETENTION_MS = 20000 };
+/* Under the longest name their removals are more than the 16 MiB that a batch may have. */
+enum { OFFSETS = 63000, OFFSETS_PER_COMMIT = 3000 };
+
+static struct fleet fleet;
+static struct client client;
+static uint8_t topic_id[16];
+static char group[GROUP_NAME_MAX + 1];
+
+static void one_coordinator(struct node_config *config)
+{
+    config->offsets_partitions = 1;
+    config->offsets_retention_ms = RETENTION_MS;
+    config->retention_check_ms = 200;
+}
+
+static int describe_status(void)
+{
+    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
+    request.group = group;
+    return client_call_status(&client, FRAME_DESCRIBE_GROUP, &request.base);
+}
+
+static bool group_is_unknown(void *data)
+{
+    (void)data;
+    return describe_status() == ERR_UNKNOWN_GROUP;
+}
+
+static int set_up(void **state)
+{
+    *state = &fleet;
+    memset(group, 'g', GROUP_NAME_MAX);
+    fleet_open_simulated(&fleet, 1, 1, one_coordinator);
+    fleet_connect(&fleet, 0, &client);
+    create_topic(&client, "orders", 1, 1, topic_id);
+    run_until(fleet.env, group_is_unknown, NULL, WAIT_MS);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    client_close(&client);
+    return fleet_tear_down(state);
+}
+
+/* ---- offsets ---- */
+
+static void commit_from(uint32_t first)
+{
+    static Flotilla__CommitOffset offsets[OFFSETS_PER_COMMIT], *list[OFFSETS_PER_COMMIT];
+    for (uint32_t i = 0; i < OFFSETS_PER_COMMIT; i++) {
+        list[i] = &offsets[i];
+        flotilla__commit_offset__init(list[i]);
+        offsets[i].topic_id = topic_id_field(topic_id);
+        offsets[i].partition = first + i;
+    }
+    Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
+    request.group = group;
+    request.offsets = list;
+    request.n_offsets = OFFSETS_PER_COMMIT;
+    assert_int_equal(client_call_status(&client, FRAME_COMMIT_OFFSETS, &request.base), 0);
+}
+
+static void commit_all(void)
+{
+    for (uint32_t first = 0; first < OFFSETS; first += OFFSETS_PER_COMMIT)
+        commit_from(first);
+}
+
+/* Those of the first `count` partitions; 0: the group. */
+static int delete_offsets(uint32_t count)
+{
+    static uint32_t numbers[OFFSETS];
+    Flotilla__GroupPartitions partitions = FLOTILLA__GROUP_PARTITIONS__INIT, *list = &partitions;
+    for (uint32_t i = 0; i < count; i++)
+        numbers[i] = i;
+    partitions.topic_id = topic_id_field(topic_id);
+    partitions.partitions = numbers;
+    partitions.n_partitions = count;
+    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
+    request.group = group;
+    request.offsets = &list;
+    request.n_offsets = count > 0 ? 1 : 0;
+    return client_call_status(&client, FRAME_DELETE_GROUP, &request.base);
+}
+
+static void a_large_group_is_deleted(void **state)
+{
+    (void)state;
+    commit_all();
+    assert_int_equal(delete_offsets(0), 0);
+    assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
+}
+
+static void most_offsets_of_a_large_group_are_deleted(void **state)
+{
+    (void)state;
+    commit_all();
+    assert_int_equal(delete_offsets(OFFSETS - 1), 0);
+    Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
+    request.group = group;
+    Flotilla__FetchOffsetsResponse *left = client_call(&client, FRAME_FETCH_OFFSETS, &request.base, NULL, 0,
+                                                       &flotilla__fetch_offsets_response__descriptor);
+    assert_int_equal(left->n_offsets, 1);
+    assert_int_equal(left->offsets[0]->partition, OFFSETS - 1);
+    flotilla__fetch_offsets_response__free_unpacked(left, NULL);
+}
+
+static uint64_t begin_deletion(void)
+{
+    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
+    request.group = group;
+    return client_send(&client, FRAME_DELETE_GROUP, &request.base, NULL, 0);
+}
+
+static void a_member_that_joins_ends_a_deletion(void **state)
+{
+    (void)state;
+    char *topic = (char *)(uintptr_t) "orders";
+    Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    join.group = group;
+    join.member_id = (char *)(uintptr_t) "late";
+    join.topics = &topic;
+    join.n_topics = 1;
+    commit_all();
+    uint64_t deletion = begin_deletion();
+    assert_int_equal(client_call_status(&client, FRAME_JOIN_GROUP, &join.base), 0);
+    struct received *r = client_wait(&client, deletion);
+    Flotilla__PingResponse *answer = received_unpack(r, &flotilla__ping_response__descriptor);
+    assert_int_equal(answer->status->error, ERR_GROUP_NOT_EMPTY);
+    flotilla__ping_response__free_unpacked(answer, NULL);
+    received_free(r);
+}
+
+static bool is_deleted(void *data)
+{
+    (void)data;
+    return delete_offsets(0) == 0;
+}
+
+static void a_deletion_that_is_cut_short_can_be_repeated(void **state)
+{
+    (void)state;
+    commit_all();
+    begin_deletion();
+    client_ping(&client);
+    fleet_stop_node(&fleet, 0, false);
+    client_close(&client);
+    fleet_start_node(&fleet, 0);
+    fleet_connect(&fleet, 0, &client);
+    run_until(fleet.env, is_deleted, NULL, WAIT_MS);
+    assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
+}
+
+static bool no_group_is_left(void *data)
+{
+    (void)data;
+    Flotilla__ListGroupsRequest request = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
+    Flotilla__ListGroupsResponse *list = client_call(&client, FRAME_LIST_GROUPS, &request.base, NULL, 0,
+                                                     &flotilla__list_groups_response__descriptor);
+    bool none = list->status->error == 0 && list->n_groups == 0;
+    flotilla__list_groups_response__free_unpacked(list, NULL);
+    return none;
+}
+
+static void a_large_group_expires(void **state)
+{
+    (void)state;
+    commit_all();
+    assert_false(no_group_is_left(NULL));
+    run_until(fleet.env, no_group_is_left, NULL, RETENTION_MS + WAIT_MS);
+}
+
+/* ---- members ---- */
+
+enum {
+    NAMES = 250,
+    MEMBER_BYTES = NAMES * TOPIC_NAME_MAX,
+    MEMBERS = 160,
+    MEMBERS_BYTES_MAX = 8 * 1024 * 1024
+};
+
+static int join_with_long_names(unsigned number)
+{
+    char id[16], name[TOPIC_NAME_MAX + 1] = "", *names[NAMES];
+    snprintf(id, sizeof(id), "m-%u", number);
+    memset(name, 't', TOPIC_NAME_MAX);
+    for (unsigned i = 0; i < NAMES; i++)
+        names[i] = name;
+    Flotilla__JoinGroupRequest request = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    request.group = request.member_id = id;
+    request.topics = names;
+    request.n_topics = NAMES;
+    request.session_timeout_ms = 60 * 60 * 1000;
+    return client_call_status(&client, FRAME_JOIN_GROUP, &request.base);
+}
+
+static void members_have_so_much_room(void **state)
+{
+    (void)state;
+    unsigned admitted = 0;
+    while (admitted < MEMBERS && join_with_long_names(admitted) == 0)
+        admitted++;
+    assert_in_range(admitted * MEMBER_BYTES, MEMBERS_BYTES_MAX / 10 * 9, MEMBERS_BYTES_MAX);
+    assert_int_equal(join_with_long_names(admitted), ERR_GROUP_FULL);
+    assert_non_null(strstr(client.message, "no room"));
+    assert_int_equal(join_with_long_names(0), 0);
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_large_group_is_deleted),
+        TEST(most_offsets_of_a_large_group_are_deleted),
+        TEST(a_member_that_joins_ends_a_deletion),
+        TEST(a_deletion_that_is_cut_short_can_be_repeated),
+        TEST(a_large_group_expires),
+        TEST(members_have_so_much_room),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,129 @@
+/* A batch of the largest max.message.bytes goes the whole way: it is committed, fetched from the files by a
+ * replica that was away, and read. On simulated hosts. */
+#include "node/consensus/consensus_internal.h"
+#include "node/app/node_internal.h"
+#include "proto/batch.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum {
+    SEED = 42,
+    NODES = 3,
+    LARGEST_BYTES = 64 << 20,
+    RECORD_BYTES = 13, /* around a value of nearly that size */
+    WAIT_MS = 60000,
+};
+
+static struct fleet fleet;
+static uint8_t topic_id[16];
+
+static int set_up(void **state)
+{
+    *state = &fleet;
+    fleet_open_simulated(&fleet, SEED, NODES, NULL);
+    return 0;
+}
+
+/* Gives the index of its leader. */
+static unsigned create_large_topic(void)
+{
+    char name[] = "large", key[] = "max.message.bytes", value[] = "67108864";
+    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
+    Flotilla__CreateTopicRequest request = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    struct client c;
+    entry.name = key;
+    entry.value = value;
+    request.name = name;
+    request.partitions = 1;
+    request.replicas = NODES;
+    request.n_config = 1;
+    request.config = &entries;
+    request.timeout_ms = 15000;
+    fleet_connect(&fleet, 0, &c);
+    Flotilla__CreateTopicResponse *response = client_call(&c, FRAME_CREATE_TOPIC, &request.base, NULL, 0,
+                                                          &flotilla__create_topic_response__descriptor);
+    assert_int_equal(response->status->error, 0);
+    memcpy(topic_id, response->id.data, sizeof topic_id);
+    flotilla__create_topic_response__free_unpacked(response, NULL);
+    unsigned leader = find_leader(&c, name, 0, 0) - 1;
+    client_close(&c);
+    return leader;
+}
+
+static void make_largest_batch(struct bytes *out)
+{
+    const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    const size_t size = LARGEST_BYTES - BATCH_HEADER_SIZE - RECORD_BYTES;
+    void *value = calloc(1, size);
+    struct batch_builder builder;
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, env_wall_ms(fleet.env), NULL, 0, value, size, NULL, 0);
+    assert_int_equal(batch_builder_finish(&builder, &options, out), 0);
+    assert_int_equal(out->size, LARGEST_BYTES);
+    batch_builder_close(&builder);
+    free(value);
+}
+
+static void produce_largest(unsigned leader)
+{
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    struct bytes batch;
+    struct client c;
+    bytes_init(&batch);
+    make_largest_batch(&batch);
+    request.topic_id = topic_id_field(topic_id);
+    request.acks = -1;
+    request.timeout_ms = 10000;
+    fleet_connect(&fleet, leader, &c);
+    Flotilla__ProduceResponse *response = client_call(&c, FRAME_PRODUCE, &request.base, batch.data,
+                                                      batch.size, &flotilla__produce_response__descriptor);
+    assert_string_equal(error_name(response->status->error), error_name(0));
+    flotilla__produce_response__free_unpacked(response, NULL);
+    client_close(&c);
+    bytes_close(&batch);
+}
+
+static bool has_caught_up(void *data)
+{
+    const struct node *n = data;
+    return n->consensus->counts.catchups_done > 0 && n->consensus->counts.catchup_bytes >= LARGEST_BYTES;
+}
+
+static void fetch_largest(unsigned leader)
+{
+    Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
+    struct batch_header header;
+    struct client c;
+    request.topic_id = topic_id_field(topic_id);
+    fleet_connect(&fleet, leader, &c);
+    struct received *r = client_wait(&c, client_send(&c, FRAME_FETCH, &request.base, NULL, 0));
+    assert_int_equal(r->payload.size, LARGEST_BYTES);
+    assert_int_equal(batch_header_decode(r->payload.data, r->payload.size, LARGEST_BYTES, &header), 0);
+    assert_true(batch_crc_ok(r->payload.data, &header));
+    received_free(r);
+    client_close(&c);
+}
+
+static void test_it_is_committed_caught_up_and_read(void **state)
+{
+    (void)state;
+    unsigned leader = create_large_topic();
+    unsigned away = leader == 1 ? 2 : 1;
+    fleet_stop_node(&fleet, away, false);
+    produce_largest(leader);
+    fleet_start_node(&fleet, away);
+    run_until(fleet.env, has_caught_up, fleet.nodes[away], WAIT_MS);
+    fetch_largest(leader);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_it_is_committed_caught_up_and_read, set_up, fleet_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

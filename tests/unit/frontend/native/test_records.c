@@ -1,0 +1,124 @@
+/* Records over a client's connection: produced, found by time, fetched. */
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static void what_was_produced_is_fetched(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    int64_t offset;
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "records", 1, 1, id);
+    assert_int_equal(produce(&c, id, 0, "value", 1000, -1, &offset), 0);
+    assert_int_equal(offset, 0);
+    assert_int_equal(read_back(&c, id, 0, 0, "value"), 1000);
+    assert_int_equal(produce(&c, id, 0, "more", 5, 1, &offset), 0);
+    assert_int_equal(offset, 1000);
+    assert_int_equal(read_back(&c, id, 0, 1000, "more"), 5);
+    client_close(&c);
+}
+
+/* Many requests before the first answer: offsets must come in the order of the requests. */
+static void requests_in_flight_keep_their_order(void **state)
+{
+    struct fleet *f = *state;
+    enum { REQUESTS = 200 };
+    struct client c;
+    uint8_t id[16];
+    uint64_t first = 0;
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "pipeline", 1, 1, id);
+    struct bytes batch;
+    bytes_init(&batch);
+    make_batch(&batch, "p", 3, env_wall_ms(f->env));
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.acks = -1;
+    for (int i = 0; i < REQUESTS; i++) {
+        uint64_t correlation = client_send(&c, FRAME_PRODUCE, &request.base, batch.data, batch.size);
+        first = first == 0 ? correlation : first;
+    }
+    for (uint64_t i = 0; i < REQUESTS; i++) {
+        struct received *r = client_wait(&c, first + i);
+        Flotilla__ProduceResponse *p = received_unpack(r, &flotilla__produce_response__descriptor);
+        assert_int_equal(p->status->error, 0);
+        assert_int_equal(p->base_offset, 3 * i);
+        flotilla__produce_response__free_unpacked(p, NULL);
+        received_free(r);
+    }
+    bytes_close(&batch);
+    client_close(&c);
+}
+
+static int64_t list_offset(struct client *c, const uint8_t *id, int64_t timestamp_ms)
+{
+    Flotilla__ListOffsetRequest request = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.timestamp_ms = timestamp_ms;
+    Flotilla__ListOffsetResponse *response = client_call(c, FRAME_LIST_OFFSET, &request.base, NULL, 0,
+                                                         &flotilla__list_offset_response__descriptor);
+    assert_int_equal(response->status->error, 0);
+    int64_t offset = response->offset;
+    flotilla__list_offset_response__free_unpacked(response, NULL);
+    return offset;
+}
+
+static void acks_none_is_written_and_not_answered(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "offsets", 1, 1, id);
+    assert_int_equal(list_offset(&c, id, -1), 0);
+    struct bytes batch;
+    bytes_init(&batch);
+    make_batch(&batch, "p", 10, env_wall_ms(f->env));
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.acks = 0;
+    uint64_t unanswered = client_send(&c, FRAME_PRODUCE, &request.base, batch.data, batch.size);
+    bytes_close(&batch);
+    assert_int_equal(produce(&c, id, 0, "q", 2, -1, NULL), 0);
+    assert_int_equal(list_offset(&c, id, -1), 12);
+    assert_int_equal(list_offset(&c, id, -2), 0);
+    assert_int_equal(list_offset(&c, id, 1000), 0);
+    QUEUE_FOREACH (node, &c.received) {
+        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, unanswered);
+    }
+    client_close(&c);
+}
+
+static void every_producer_gets_an_id_of_its_own(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    int64_t ids[2];
+    fleet_connect(f, 0, &c);
+    for (int i = 0; i < 2; i++) {
+        Flotilla__InitProducerRequest request = FLOTILLA__INIT_PRODUCER_REQUEST__INIT;
+        Flotilla__InitProducerResponse *response = client_call(
+            &c, FRAME_INIT_PRODUCER, &request.base, NULL, 0, &flotilla__init_producer_response__descriptor);
+        assert_int_equal(response->status->error, 0);
+        ids[i] = response->producer_id;
+        flotilla__init_producer_response__free_unpacked(response, NULL);
+    }
+    assert_int_not_equal(ids[0], ids[1]);
+    client_close(&c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(what_was_produced_is_fetched),
+        cmocka_unit_test(requests_in_flight_keep_their_order),
+        cmocka_unit_test(acks_none_is_written_and_not_answered),
+        cmocka_unit_test(every_producer_gets_an_id_of_its_own),
+    };
+    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+}

@@ -1,0 +1,168 @@
+/* Push streams over a client's connection: where they begin and end, credit, and several at once. */
+#include "proto/error.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+/* To the topic's first partition. */
+static int subscribe(struct client *c, const uint8_t *id, uint64_t subscription, int64_t offset,
+                     uint64_t credit)
+{
+    Flotilla__SubscribeRequest request = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
+    request.subscription = subscription;
+    request.topic_id = topic_id_field(id);
+    request.offset = offset;
+    request.credit_bytes = credit;
+    return client_call_status(c, FRAME_SUBSCRIBE, &request.base);
+}
+
+/* Takes pushes until all of the stream's first `count` records have come. */
+static void take_pushes(struct client *c, const char *prefix, unsigned count)
+{
+    unsigned next = 0;
+    while (next < count) {
+        struct received *r = client_wait_type(c, FRAME_PUSH);
+        Flotilla__Push *push = received_unpack(r, &flotilla__push__descriptor);
+        assert_int_equal(push->status->error, 0);
+        next = check_batches(&r->payload, prefix, next);
+        assert_int_equal(push->next_offset, next);
+        assert_true(push->high_watermark >= push->next_offset);
+        flotilla__push__free_unpacked(push, NULL);
+        received_free(r);
+    }
+    assert_int_equal(next, count);
+}
+
+static void assert_ends_with(struct client *c, uint64_t subscription, int error)
+{
+    struct received *r = client_wait_type(c, FRAME_PUSH);
+    Flotilla__Push *push = received_unpack(r, &flotilla__push__descriptor);
+    assert_int_equal(push->subscription, subscription);
+    assert_int_equal(push->status->error, error);
+    flotilla__push__free_unpacked(push, NULL);
+    received_free(r);
+}
+
+static void a_subscription_is_served_until_it_ends(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "stream", 1, 1, id);
+    assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), 0);
+    assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), ERR_EXISTS);
+    assert_int_equal(subscribe(&c, id, 6, 100, 1 << 20), 0); /* told once leadership is confirmed: */
+    assert_ends_with(&c, 6, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(subscribe(&c, id, 7, -1, 1 << 20), ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(produce(&c, id, 0, "s", 100, -1, NULL), 0);
+    take_pushes(&c, "s", 100);
+    Flotilla__UnsubscribeRequest request = FLOTILLA__UNSUBSCRIBE_REQUEST__INIT;
+    request.subscription = 5;
+    assert_int_equal(client_call_status(&c, FRAME_UNSUBSCRIBE, &request.base), 0);
+    assert_int_equal(client_call_status(&c, FRAME_UNSUBSCRIBE, &request.base), ERR_NOT_FOUND);
+    client_close(&c);
+}
+
+/* One batch may go beyond it; the next ones come when there is more. */
+static void pushes_go_no_further_than_the_credit(void **state)
+{
+    struct fleet *f = *state;
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "credit", 1, 1, id);
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(produce(&c, id, 0, "c", 10, -1, NULL), 0);
+    assert_int_equal(subscribe(&c, id, 1, 0, 1), 0);
+    take_pushes(&c, "c", 10);
+    client_ping(&c);
+    QUEUE_FOREACH (node, &c.received) {
+        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.type, FRAME_PUSH);
+    }
+    Flotilla__Credit credit = FLOTILLA__CREDIT__INIT;
+    credit.subscription = 1;
+    credit.bytes = UINT64_MAX;
+    client_send(&c, FRAME_CREDIT, &credit.base, NULL, 0);
+    for (int i = 1; i < 20;) { /* the batches all begin at c-0 */
+        struct received *r = client_wait_type(&c, FRAME_PUSH);
+        Flotilla__Push *push = received_unpack(r, &flotilla__push__descriptor);
+        i = (int)push->next_offset / 10;
+        flotilla__push__free_unpacked(push, NULL);
+        received_free(r);
+    }
+    client_close(&c);
+}
+
+/* All in one write: the node sees them before it answers any. Partition i gets subscription `first` + i. */
+static void subscribe_together(struct client *c, const uint8_t *id, uint32_t partitions, uint64_t first)
+{
+    unsigned char bytes[512];
+    size_t used = 0;
+    Flotilla__SubscribeRequest request = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
+    request.topic_id = topic_id_field(id);
+    request.credit_bytes = UINT64_MAX;
+    for (uint32_t i = 0; i < partitions; i++) {
+        request.partition = i;
+        request.subscription = first + i;
+        size_t header_size = flotilla__subscribe_request__get_packed_size(&request);
+        assert_true(used + FRAME_HEAD_SIZE + header_size <= sizeof(bytes));
+        frame_head_encode(bytes + used, FRAME_SUBSCRIBE, 0, ++c->correlation, header_size, 0);
+        used += FRAME_HEAD_SIZE;
+        used += flotilla__subscribe_request__pack(&request, bytes + used);
+    }
+    client_send_bytes(c, bytes, used);
+}
+
+/* Reads both partitions to their `total` records, and returns how far one was when the other was through. */
+static int64_t read_two_streams(struct client *c, const uint8_t *id, uint64_t first, int64_t total)
+{
+    int64_t at[2] = {0, 0}, behind = -1;
+    subscribe_together(c, id, 2, first);
+    while (at[0] < total || at[1] < total) {
+        struct received *r = client_wait_type(c, FRAME_PUSH);
+        Flotilla__Push *push = received_unpack(r, &flotilla__push__descriptor);
+        uint64_t stream = push->subscription - first;
+        assert_int_equal(push->status->error, 0);
+        assert_true(stream < 2);
+        assert_true(r->payload.size <= 1024 * 1024);
+        at[stream] = push->next_offset;
+        if (push->next_offset == total && behind < 0)
+            behind = at[1 - stream];
+        flotilla__push__free_unpacked(push, NULL);
+        received_free(r);
+    }
+    return behind;
+}
+
+/* Two long streams on one connection advance together, in pushes of bounded size: each has its own read
+ * under way, and the end of a log comes faster, from the cache; but neither waits for the other to finish.
+ * On a busy machine one's read may happen to wait as long as all of the other's take, but not each time. */
+static void two_long_streams_advance_together(void **state)
+{
+    struct fleet *f = *state;
+    enum { BATCHES = 80, RECORDS = 5000, TOTAL = BATCHES * RECORDS, ATTEMPTS = 20 };
+    struct client c;
+    uint8_t id[16];
+    fleet_connect(f, 0, &c);
+    create_topic(&c, "turns", 2, 1, id);
+    for (int i = 0; i < 2 * BATCHES; i++)
+        assert_int_equal(produce(&c, id, (uint32_t)i % 2, "a-rather-long-value", RECORDS, -1, NULL), 0);
+    bool together = false;
+    for (uint64_t attempt = 0; attempt < ATTEMPTS && !together; attempt++)
+        together = read_two_streams(&c, id, 2 * attempt, TOTAL) > TOTAL / 8;
+    assert_true(together);
+    client_close(&c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_subscription_is_served_until_it_ends),
+        cmocka_unit_test(pushes_go_no_further_than_the_credit),
+        cmocka_unit_test(two_long_streams_advance_together),
+    };
+    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+}

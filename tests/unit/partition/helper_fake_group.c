@@ -1,0 +1,349 @@
+#include "tests/unit/partition/helper_partition.h"
+
+#include "node/base/memory.h"
+#include <assert.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+/* The functions below have no argument that leads to the test, so it is found through the objects handed
+ * around: a struct consensus is the fixture, a struct cluster too, a struct group and a struct log are a
+ * fake_group. */
+static struct fake_group *of_group(const struct group *g)
+{
+    return (struct fake_group *)g;
+}
+
+/* ---- the group ---- */
+
+struct governor *consensus_governor(struct consensus *c)
+{
+    return &((struct fixture *)c)->governor;
+}
+
+static void on_open(struct env_task *task)
+{
+    struct fake_group *g = container_of(task, struct fake_group, open_task);
+    if (g->open_status == 0) {
+        g->callbacks->restore(g->data, NULL, 0, 0);
+        g->open = true;
+    }
+    g->opened(g->data, (struct group *)g, g->open_status, "the test says so");
+}
+
+int group_open(struct consensus *c, const struct group_options *options, struct group **group,
+               void (*cb)(void *data, struct group *group, int status, const char *message))
+{
+    struct fixture *f = (struct fixture *)c;
+    if (f->cluster.open_status != 0)
+        return f->cluster.open_status;
+    struct fake_group *g = memory_zalloc(sizeof *g);
+    g->env = &f->env;
+    g->callbacks = options->callbacks;
+    g->data = options->data;
+    g->group_id = options->group_id;
+    g->replicas = options->replica_count;
+    g->in_sync = options->replica_count;
+    g->opened = cb;
+    g->open_status = f->cluster.opened_status;
+    f->group = g;
+    *group = (struct group *)g;
+    env_defer(&g->env->env, &g->open_task, on_open);
+    return 0;
+}
+
+static void end_proposals(struct fake_group *g)
+{
+    for (unsigned i = g->committed; i < g->count; i++) {
+        struct proposal *proposal = g->batches[i].proposal;
+        g->batches[i].proposal = NULL;
+        if (proposal != NULL)
+            proposal->cb(proposal, ERR_OUTCOME_UNKNOWN);
+    }
+}
+
+static void on_close(struct env_task *task)
+{
+    struct fake_group *g = container_of(task, struct fake_group, close_task);
+    end_proposals(g);
+    if (g->read_index != NULL)
+        g->read_index->cb(g->read_index, ERR_CANCELED);
+    assert(g->read_count == 0 && g->find_count == 0 && g->range == NULL);
+    env_task_cancel(&g->env->env, &g->read_task);
+    env_task_cancel(&g->env->env, &g->find_task);
+    for (unsigned i = 0; i < g->count; i++)
+        slice_unref(&g->batches[i].bytes);
+    void (*closed)(void *data) = g->closed;
+    void *data = g->closed_data;
+    free(g);
+    closed(data);
+}
+
+void group_close(struct group *group, bool clean, void (*closed)(void *data), void *data)
+{
+    struct fake_group *g = of_group(group);
+    g->closed = closed;
+    g->closed_data = data;
+    g->closed_clean = clean;
+    g->open = false;
+    g->read_status = ERR_CANCELED;
+    g->range_status = ERR_CANCELED;
+    env_defer(&g->env->env, &g->close_task, on_close);
+}
+
+struct log *group_log(const struct group *g)
+{
+    return (struct log *)g;
+}
+bool group_is_ready_leader(const struct group *g)
+{
+    return of_group(g)->ready;
+}
+uint64_t group_term(const struct group *g)
+{
+    return of_group(g)->term;
+}
+uint64_t group_snapshot_index(const struct group *g)
+{
+    (void)g;
+    return 0; /* nothing is compacted here */
+}
+unsigned group_in_sync_count(const struct group *g)
+{
+    return of_group(g)->in_sync;
+}
+bool group_under_replicated(const struct group *g)
+{
+    return group_is_ready_leader(g) && of_group(g)->in_sync < of_group(g)->replicas;
+}
+const uint32_t *group_replicas(const struct group *g, unsigned *count)
+{
+    *count = of_group(g)->replicas;
+    return NULL;
+}
+
+bool group_disk_is_full(const struct group *g)
+{
+    return of_group(g)->disk_is_full;
+}
+
+size_t group_inflight_bytes(const struct group *group)
+{
+    const struct fake_group *g = of_group(group);
+    size_t size = 0;
+    for (unsigned i = g->committed; i < g->count; i++)
+        size += g->batches[i].bytes.size;
+    return size;
+}
+
+static int64_t end_offset(const struct fake_group *g)
+{
+    return g->count > 0 ? batch_next_offset(&g->batches[g->count - 1].header) : 0;
+}
+
+int64_t log_end_offset(const struct log *log)
+{
+    return end_offset((const struct fake_group *)log);
+}
+
+static int refusal(const struct fake_group *g)
+{
+    return g->refuse != 0 || g->ready ? g->refuse : ERR_NOT_LEADER;
+}
+
+/* Takes over the reference. */
+static void add_batch(struct fake_group *g, struct proposal *p, struct slice batch)
+{
+    assert(g->count < FAKE_BATCHES_MAX);
+    struct fake_batch *b = &g->batches[g->count];
+    p->base_offset = end_offset(g);
+    batch_stamp(batch.data, p->base_offset, (int32_t)g->term);
+    int status = batch_header_decode(batch.data, batch.size, batch.size, &b->header);
+    assert(status == 0);
+    assert(batch_crc_ok(batch.data, &b->header));
+    b->bytes = batch;
+    b->proposal = p;
+    b->stored = false;
+    g->count++;
+}
+
+int group_propose(struct group *group, struct proposal *p, const struct slice *batch,
+                  void (*cb)(struct proposal *p, int status))
+{
+    struct fake_group *g = of_group(group);
+    int status = refusal(g);
+    p->cb = cb;
+    if (status == 0)
+        add_batch(g, p, slice_ref(*batch));
+    return status;
+}
+
+int group_propose_command(struct group *group, struct proposal *p, enum batch_control_type type,
+                          int64_t offset, void (*cb)(struct proposal *p, int status))
+{
+    struct fake_group *g = of_group(group);
+    int status = refusal(g);
+    struct bytes encoded;
+    bytes_init(&encoded);
+    batch_command_encode(&encoded, type, g->count + 1, g->term, end_offset(g), offset);
+    p->stored = NULL;
+    p->cb = cb;
+    if (status == 0)
+        add_batch(g, p, slice_copy(encoded.data, encoded.size));
+    bytes_close(&encoded);
+    return status;
+}
+
+int group_read_index(struct group *g, struct read_index_req *req,
+                     void (*cb)(struct read_index_req *req, int status))
+{
+    assert(of_group(g)->read_index == NULL);
+    req->cb = cb;
+    of_group(g)->read_index = req;
+    return 0;
+}
+
+int64_t group_trim(struct group *group, int64_t offset)
+{
+    struct fake_group *g = of_group(group);
+    g->start_offset = offset;
+    return offset;
+}
+
+/* ---- steps ---- */
+
+void fake_group_find(struct fake_group *g, unsigned n)
+{
+    for (; n > 0; n--) {
+        struct proposal nobody = {0};
+        add_batch(g, &nobody, plain_batch(1));
+        g->batches[g->count - 1].proposal = NULL;
+        g->batches[g->count - 1].stored = true;
+    }
+}
+
+void fake_group_store(struct fake_group *g, unsigned n)
+{
+    for (unsigned i = 0; i < g->count && n > 0; i++) {
+        struct fake_batch *b = &g->batches[i];
+        if (b->stored)
+            continue;
+        b->stored = true;
+        n--;
+        if (b->proposal != NULL && b->proposal->stored != NULL)
+            b->proposal->stored(b->proposal);
+    }
+}
+
+static void apply(struct fake_group *g, uint64_t index, const struct fake_batch *b)
+{
+    struct batch_control control;
+    if (!batch_is_control(&b->header)) {
+        g->callbacks->apply(g->data, index, &b->header, &b->bytes);
+        return;
+    }
+    int status = batch_control_decode(b->bytes.data, b->bytes.size, &control);
+    assert(status == 0 && batch_control_is_command(control.type));
+    g->callbacks->command(g->data, control.type, control.offset);
+}
+
+void fake_group_commit(struct fake_group *g, unsigned n)
+{
+    for (; n > 0 && g->committed < g->count; n--) {
+        unsigned at = g->committed++;
+        struct fake_batch *b = &g->batches[at];
+        if (!b->stored && b->proposal != NULL && b->proposal->stored != NULL)
+            b->proposal->stored(b->proposal);
+        b->stored = true;
+        apply(g, at + 1, b);
+        struct proposal *proposal = b->proposal;
+        b->proposal = NULL;
+        if (proposal != NULL)
+            proposal->cb(proposal, 0);
+    }
+}
+
+void fake_group_lose(struct fake_group *g, uint32_t leader, unsigned keep)
+{
+    g->ready = false;
+    g->leader = leader;
+    g->term++;
+    end_proposals(g);
+    while (g->count > g->committed + keep)
+        slice_unref(&g->batches[--g->count].bytes);
+    g->callbacks->role_changed(g->data, GROUP_FOLLOWER, g->term, false);
+}
+
+void fake_group_lead(struct fake_group *g)
+{
+    g->term++;
+    g->leader = FAKE_SELF;
+    g->callbacks->role_changed(g->data, GROUP_LEADER, g->term, false);
+    fake_group_commit(g, FAKE_BATCHES_MAX);
+    g->ready = true;
+    g->callbacks->role_changed(g->data, GROUP_LEADER, g->term, true);
+}
+
+/* ---- cluster, data directory, journal ---- */
+
+void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
+{
+    struct fixture *f = (struct fixture *)c;
+    assert_int_equal(group_id, f->meta.group_id);
+    f->cluster.started++;
+    f->cluster.started_status = status;
+}
+
+void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
+{
+    struct fixture *f = (struct fixture *)c;
+    assert_int_equal(group_id, f->meta.group_id);
+    f->cluster.stopped++;
+    f->group = NULL;
+}
+
+void cluster_replica_failed(struct cluster *c, uint64_t group_id)
+{
+    struct fixture *f = (struct fixture *)c;
+    assert_int_equal(group_id, f->meta.group_id);
+    f->cluster.failed++;
+}
+
+uint32_t cluster_self(const struct cluster *c)
+{
+    (void)c;
+    return FAKE_SELF;
+}
+
+int64_t cluster_time_ms(const struct cluster *c)
+{
+    return ((const struct fixture *)c)->env.wall_ms;
+}
+
+bool cluster_clock_trusted(const struct cluster *c)
+{
+    return !((const struct fixture *)c)->cluster.clock_untrusted;
+}
+
+uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch)
+{
+    const struct fixture *f = (const struct fixture *)c;
+    (void)group_id;
+    *leader_epoch = f->group != NULL ? (int32_t)f->group->term : -1;
+    return f->group != NULL ? f->group->leader : 0;
+}
+
+void data_dir_group_path(const struct data_dir *dir, uint64_t group_id, char *out, size_t out_size)
+{
+    (void)dir;
+    snprintf(out, out_size, "data/groups/%llu", (unsigned long long)group_id);
+}
+
+uint64_t journal_forget(struct journal *j, uint64_t group_id)
+{
+    ((struct fixture *)j)->cluster.forgotten = group_id;
+    return 1;
+}

@@ -1,0 +1,172 @@
+/* Produce: who is answered when, and with what. */
+#include "tests/unit/partition/helper_partition.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static void acks_all_waits_for_the_commit(void **state)
+{
+    struct fixture *f = *state;
+    struct produce p;
+    produce_plain(f, &p, 5, ACKS_ALL);
+    fixture_turn(f);
+    fake_group_store(f->group, 1);
+    fixture_turn(f);
+    assert_int_equal(p.answers, 0); /* on one disk only */
+    assert_int_equal(partition_high_watermark(f->partition), 0);
+    fake_group_commit(f->group, 1);
+    assert_int_equal(p.answers, 0); /* not inside the group's callback */
+    fixture_turn(f);
+    assert_answer(&p, 0, 0);
+    assert_int_equal(p.req.durability, ACKS_ALL);
+    assert_false(p.req.duplicate);
+    assert_int_equal(p.req.log_append_time_ms, -1);
+    assert_int_equal(partition_high_watermark(f->partition), 5);
+}
+
+static void acks_leader_waits_for_the_own_disk(void **state)
+{
+    struct fixture *f = *state;
+    struct produce p;
+    produce_plain(f, &p, 5, ACKS_LEADER);
+    fixture_turn(f);
+    assert_int_equal(p.answers, 0);
+    fake_group_store(f->group, 1);
+    fixture_turn(f);
+    assert_answer(&p, 0, 0);
+    assert_int_equal(p.req.durability, ACKS_LEADER);
+    assert_int_equal(partition_high_watermark(f->partition), 0); /* readers don't see it yet */
+    fake_group_commit(f->group, 1);                              /* the request is long gone */
+    fixture_turn(f);
+    assert_int_equal(p.answers, 1);
+    assert_int_equal(partition_high_watermark(f->partition), 5);
+}
+
+static void acks_none_answers_once_proposed(void **state)
+{
+    struct fixture *f = *state;
+    struct produce *p = malloc(sizeof *p);
+    produce_plain(f, p, 5, ACKS_NONE);
+    fixture_turn(f);
+    assert_answer(p, 0, 0);
+    assert_int_equal(p->req.durability, ACKS_NONE);
+    free(p);
+    fake_group_commit(f->group, 1);
+    fixture_turn(f);
+    assert_int_equal(partition_high_watermark(f->partition), 5);
+}
+
+static void offsets_follow_one_another(void **state)
+{
+    struct fixture *f = *state;
+    struct produce p[3];
+    for (int i = 0; i < 3; i++)
+        produce_plain(f, &p[i], 10, ACKS_ALL);
+    fake_group_commit(f->group, 3);
+    fixture_turn(f);
+    for (int i = 0; i < 3; i++)
+        assert_answer(&p[i], 0, 10 * i);
+}
+
+/* ---- log append time ---- */
+
+/* Retention would take them for the oldest of all, and delete them at once. */
+static void records_without_a_time_get_that_of_their_append(void **state)
+{
+    struct fixture *f = *state;
+    f->env.wall_ms = 1700000123456;
+    struct produce p;
+    produce(f, &p, &(struct batch_spec){.producer_id = -1, .timestamp_ms = -1}, ACKS_ALL);
+    fake_group_commit(f->group, 1);
+    fixture_turn(f);
+    assert_answer(&p, 0, 0);
+    assert_int_equal(p.req.log_append_time_ms, 1700000123456);
+    assert_int_equal(f->group->batches[0].header.max_timestamp_ms, 1700000123456);
+}
+
+static void a_topic_may_have_the_time_of_the_append(void **state)
+{
+    struct fixture *f = *state;
+    f->topic.config.log_append_time = true;
+    broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
+    f->env.wall_ms = 1700000123456;
+    struct produce p;
+    produce(f, &p, &(struct batch_spec){.producer_id = 9, .timestamp_ms = 2000000000000}, ACKS_ALL);
+    fake_group_commit(f->group, 1);
+    fixture_turn(f);
+    assert_answer(&p, 0, 0);
+    assert_int_equal(p.req.log_append_time_ms, 1700000123456);
+    const struct batch_header *h = &f->group->batches[0].header;
+    assert_true(batch_is_log_append_time(h));
+    assert_int_equal(h->max_timestamp_ms, 1700000123456);
+
+    f->env.wall_ms += 5000;
+    produce(f, &p, &(struct batch_spec){.producer_id = 9, .timestamp_ms = 2000000000000}, ACKS_ALL);
+    fixture_turn(f);
+    assert_true(p.req.duplicate);
+    assert_int_equal(p.req.log_append_time_ms, 1700000123456);
+}
+
+/* ---- ends ---- */
+
+static void a_stop_answers_what_is_in_flight(void **state)
+{
+    struct fixture *f = *state;
+    struct produce p;
+    produce_plain(f, &p, 5, ACKS_ALL);
+    fixture_turn(f);
+    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    struct produce late;
+    produce_plain(f, &late, 1, ACKS_ALL);
+    fixture_turn(f);
+    assert_answer(&p, ERR_OUTCOME_UNKNOWN, -1);
+    assert_answer(&late, ERR_NOT_LEADER, -1);
+    assert_int_equal(f->cluster.stopped, 1);
+}
+
+static void metrics_tell_of_records_and_answers(void **state)
+{
+    struct fixture *f = *state;
+    append_committed(f, 5);
+    struct produce p;
+    produce_plain(f, &p, 1, 7);
+    fixture_turn(f);
+    struct metrics_printer printer;
+    struct bytes text;
+    bytes_init(&text);
+    metrics_print_start(&f->metrics, &printer);
+    while (metrics_print_some(&printer, &text))
+        ;
+    bytes_put_u8(&text, 0);
+    const char *lines[] = {
+        "flotilla_partition_records_in_total{topic=\"orders\",partition=\"3\"} 5",
+        "flotilla_partition_high_watermark{topic=\"orders\",partition=\"3\"} 5",
+        "flotilla_partition_leader{topic=\"orders\",partition=\"3\"} 1",
+        "flotilla_produce_acks_total{durability=\"all\"} 1",
+        "flotilla_produce_errors_total{error=\"invalid_argument\"} 1",
+        "flotilla_produce_seconds_count{stage=\"commit\"} 1",
+    };
+    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++)
+        if (strstr((const char *)text.data, lines[i]) == NULL)
+            fail_msg("no %s in\n%s", lines[i], text.data);
+    bytes_close(&text);
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(acks_all_waits_for_the_commit),
+        TEST(acks_leader_waits_for_the_own_disk),
+        TEST(acks_none_answers_once_proposed),
+        TEST(offsets_follow_one_another),
+        TEST(records_without_a_time_get_that_of_their_append),
+        TEST(a_topic_may_have_the_time_of_the_append),
+        TEST(a_stop_answers_what_is_in_flight),
+        TEST(metrics_tell_of_records_and_answers),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

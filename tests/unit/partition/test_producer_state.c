@@ -1,0 +1,471 @@
+/* The rules for idempotent producers, one by one, and against a naive model. */
+#include "node/base/prng.h"
+#include "node/partition/producer_state.h"
+#include "proto/error.h"
+#include "tests/unit/seed.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { IDLE_NS = 1000 };
+
+static size_t node_count;
+
+static struct producer_table *create_table(void)
+{
+    return producer_table_create(0, &node_count);
+}
+
+static struct batch_header header_of(int64_t id, int16_t epoch, int32_t sequence, int32_t count)
+{
+    return (struct batch_header){
+        .producer_id = id,
+        .producer_epoch = epoch,
+        .base_sequence = sequence,
+        .record_count = count,
+        .last_offset_delta = count - 1,
+        .max_timestamp_ms = 100,
+    };
+}
+
+static void apply_at(struct producer_table *t, int64_t id, int16_t epoch, int32_t sequence, int32_t count,
+                     int64_t offset, uint64_t now_ns)
+{
+    struct batch_header h = header_of(id, epoch, sequence, count);
+    h.base_offset = offset;
+    producer_table_apply(t, &h, now_ns);
+}
+
+static int check(struct producer_table *t, int64_t id, int16_t epoch, int32_t sequence, int32_t count,
+                 struct producer_check *found)
+{
+    struct batch_header h = header_of(id, epoch, sequence, count);
+    struct producer_check ignored;
+    return producer_table_check(t, &h, found != NULL ? found : &ignored);
+}
+
+/* ---- rules on committed state ---- */
+
+struct rule {
+    const char *name;
+    int16_t epoch; /* of what is committed: five records from `sequence` on */
+    int32_t sequence;
+    int16_t next_epoch; /* what arrives */
+    int32_t next_sequence;
+    int32_t next_count;
+    int verdict;
+};
+
+static const struct rule rules[] = {
+    {"the next sequence", 0, 10, 0, 15, 3, PRODUCER_APPEND},
+    {"a repeat", 0, 10, 0, 10, 5, PRODUCER_DUPLICATE},
+    {"same begin, other length", 0, 10, 0, 10, 4, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"inside the last batch", 0, 10, 0, 12, 3, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"a gap", 0, 10, 0, 16, 1, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"long ago", 0, 10, 0, 0, 5, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"a lower epoch", 3, 10, 2, 15, 1, ERR_FENCED_PRODUCER},
+    {"a lower epoch's repeat", 3, 10, 2, 10, 5, ERR_FENCED_PRODUCER},
+    {"a new epoch at 0", 3, 10, 4, 0, 5, PRODUCER_APPEND},
+    {"a new epoch elsewhere", 3, 10, 4, 15, 5, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"wrap: last record on the greatest sequence", 0, INT32_MAX - 4, 0, 0, 1, PRODUCER_APPEND},
+    {"wrap: not one further", 0, INT32_MAX - 4, 0, 1, 1, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"wrap inside a batch", 0, INT32_MAX - 2, 0, 2, 1, PRODUCER_APPEND},
+    {"wrap inside a batch, a repeat", 0, INT32_MAX - 2, 0, INT32_MAX - 2, 5, PRODUCER_DUPLICATE},
+    {"a negative epoch", 0, 10, -1, 15, 1, ERR_INVALID_ARGUMENT},
+    {"a negative sequence", 0, 10, 0, -1, 1, ERR_INVALID_ARGUMENT},
+};
+
+static void test_rules(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+        const struct rule *rule = &rules[i];
+        struct producer_table *t = create_table();
+        apply_at(t, 7, rule->epoch, rule->sequence, 5, 1000, 100);
+        struct producer_check found;
+        int verdict = check(t, 7, rule->next_epoch, rule->next_sequence, rule->next_count, &found);
+        if (verdict != rule->verdict)
+            fail_msg("%s: %d instead of %d", rule->name, verdict, rule->verdict);
+        if (verdict == PRODUCER_DUPLICATE)
+            assert_int_equal(found.batch.base_offset, 1000);
+        producer_table_destroy(t);
+    }
+}
+
+static void test_unknown_producer_must_begin_at_zero(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    assert_int_equal(check(t, 1, 4, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 1, 4, 0, 5, NULL), PRODUCER_FIRST);
+    producer_table_destroy(t);
+}
+
+static void test_producer_of_a_deleted_topic_may_begin_anywhere(void **state)
+{
+    (void)state;
+    struct producer_table *t = producer_table_create(100, &node_count);
+    assert_int_equal(check(t, 99, 0, 12345, 5, NULL), PRODUCER_FIRST);
+    assert_int_equal(check(t, 100, 0, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    producer_table_destroy(t);
+}
+
+static void test_remembers_five_batches(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    for (int i = 0; i < 6; i++)
+        apply_at(t, 1, 0, i, 1, 100 + i, 100);
+    assert_int_equal(check(t, 1, 0, 0, 1, NULL), ERR_DUPLICATE_SEQUENCE);
+    for (int i = 1; i < 6; i++) {
+        struct producer_check found;
+        assert_int_equal(check(t, 1, 0, i, 1, &found), PRODUCER_DUPLICATE);
+        assert_int_equal(found.batch.base_offset, 100 + i);
+    }
+    producer_table_destroy(t);
+}
+
+static void test_old_sequence_not_known_to_be_stored_is_out_of_order(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    for (int i = 0; i < 7; i++) {
+        apply_at(t, 1, 0, i, 1, 2 * i, 100);
+        apply_at(t, 2, 0, 10 + i, 1, 2 * i + 1, 100);
+    }
+    assert_int_equal(check(t, 1, 0, 0, 2, NULL), ERR_DUPLICATE_SEQUENCE);
+    assert_int_equal(check(t, 1, 0, 1, 20, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* ends in new sequences */
+    assert_int_equal(check(t, 1, 0, INT32_MAX - 1, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 2, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* began at 10 */
+
+    apply_at(t, 3, 0, 0, INT32_MAX - 10, 20, 100);
+    for (int i = 0; i < 5; i++)
+        apply_at(t, 3, 0, INT32_MAX - 10 + i, 1, (int64_t)INT32_MAX + 10 + i, 100);
+    assert_int_equal(check(t, 3, 0, 2, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* a gap across the wrap */
+    producer_table_destroy(t);
+}
+
+static void test_batches_without_producer_leave_no_trace(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    apply_at(t, -1, -1, -1, 1, 0, 100);
+    assert_int_equal(producer_table_count(t), 0);
+    producer_table_destroy(t);
+}
+
+/* ---- pending ---- */
+
+static void begin(struct producer_table *t, struct producer_pending *pending, int16_t epoch, int32_t sequence,
+                  int32_t count)
+{
+    struct batch_header h = header_of(1, epoch, sequence, count);
+    producer_table_begin(t, &h, pending);
+}
+
+static void test_pending_batches_count(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    struct producer_pending first, second;
+    begin(t, &first, 0, 100, 10);
+    assert_int_equal(check(t, 1, 0, 110, 1, NULL), PRODUCER_APPEND);
+    begin(t, &second, 0, 110, 1);
+    assert_int_equal(check(t, 1, 0, 112, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+
+    struct producer_check found;
+    assert_int_equal(check(t, 1, 0, 100, 10, &found), PRODUCER_REPEAT);
+    assert_ptr_equal(found.pending, &first);
+    assert_int_equal(check(t, 1, 0, 110, 1, &found), PRODUCER_REPEAT);
+    assert_ptr_equal(found.pending, &second);
+    assert_int_equal(producer_table_count(t), 0); /* nothing is committed yet */
+
+    apply_at(t, 1, 0, 100, 10, 5, 100);
+    producer_table_end(t, &first);
+    assert_int_equal(check(t, 1, 0, 100, 10, &found), PRODUCER_DUPLICATE);
+    assert_int_equal(found.batch.base_offset, 5);
+    assert_int_equal(check(t, 1, 0, 111, 1, NULL), PRODUCER_APPEND);
+
+    producer_table_end(t, &second); /* its outcome is unknown: what is committed counts again */
+    assert_int_equal(check(t, 1, 0, 110, 1, NULL), PRODUCER_APPEND);
+    producer_table_destroy(t);
+}
+
+static void test_lost_first_batch_makes_the_producer_unknown_again(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    struct producer_pending pending;
+    begin(t, &pending, 0, 0, 10);
+    producer_table_end(t, &pending);
+    assert_int_equal(check(t, 1, 0, 10, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    assert_int_equal(check(t, 1, 0, 0, 10, NULL), PRODUCER_FIRST);
+    assert_int_equal(node_count, 0);
+    producer_table_destroy(t);
+}
+
+static void test_pending_epoch_fences(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    apply_at(t, 1, 0, 0, 1, 0, 100);
+    struct producer_pending pending;
+    begin(t, &pending, 1, 0, 1);
+    assert_int_equal(check(t, 1, 0, 1, 1, NULL), ERR_FENCED_PRODUCER);
+    assert_int_equal(check(t, 1, 1, 1, 1, NULL), PRODUCER_APPEND);
+    producer_table_end(t, &pending);
+    assert_int_equal(check(t, 1, 0, 1, 1, NULL), PRODUCER_APPEND);
+    producer_table_destroy(t);
+}
+
+/* ---- expiry ---- */
+
+static void test_expiry_removes_only_idle_producers(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    apply_at(t, 2, 0, 0, 1, 0, 5000);
+    apply_at(t, 1, 0, 0, 1, 1, 5000);
+    apply_at(t, 2, 0, 1, 1, 2, 5001);
+    assert_int_equal(producer_table_idle_below(t, 5000 + IDLE_NS - 1, IDLE_NS), 0);
+    int64_t below = producer_table_idle_below(t, 5000 + IDLE_NS, IDLE_NS);
+    assert_int_equal(node_count, 2);
+    assert_int_equal(producer_table_expire(t, below), 1);
+    assert_int_equal(node_count, 1);
+    assert_int_equal(check(t, 1, 0, 9, 1, NULL), PRODUCER_FIRST);
+    assert_int_equal(check(t, 2, 0, 1, 1, NULL), PRODUCER_DUPLICATE);
+    assert_int_equal(check(t, 3, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
+    producer_table_destroy(t);
+}
+
+static void test_expiry_spares_producer_that_wrote_after_the_decision(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    apply_at(t, 1, 0, 0, 1, 0, 0);
+    int64_t below = producer_table_idle_below(t, IDLE_NS, IDLE_NS);
+    apply_at(t, 1, 0, 1, 1, 1, IDLE_NS);
+    assert_int_equal(producer_table_expire(t, below), 0);
+    producer_table_destroy(t);
+}
+
+static void test_forgetting_spares_what_is_pending(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    apply_at(t, 1, 0, 0, 1, 0, 100);
+    struct producer_pending pending;
+    begin(t, &pending, 0, 1, 1);
+    assert_int_equal(producer_table_expire(t, 1), 1);
+    assert_int_equal(check(t, 1, 0, 1, 1, NULL), PRODUCER_REPEAT);
+    assert_int_equal(check(t, 1, 0, 2, 1, NULL), PRODUCER_APPEND);
+    producer_table_end(t, &pending);
+    producer_table_destroy(t);
+}
+
+/* ---- loading: bytes from a disk ---- */
+
+static void test_load_refuses_nonsense(void **state)
+{
+    (void)state;
+    struct producer_table *t = create_table();
+    struct producer_batch good[2] = {{0, 4, 0, 100}, {5, 9, 5, 200}};
+    struct producer_batch negative = {-1, 4, 0, 100};
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 0, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, PRODUCER_BATCHES + 1, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, -1, 0, true, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, -1, true, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, 1, 0, true, &negative, 1, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_count(t), 0);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), 0);
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), ERR_CORRUPT); /* twice the same */
+    producer_table_destroy(t);
+}
+
+/* ---- random: two replicas and a model that remembers everything ---- */
+
+enum { MODEL_PRODUCERS = 6, MODEL_STEPS = 20000 };
+
+struct model_producer {
+    int16_t epoch;
+    bool began_at_zero;
+    unsigned count;
+    struct producer_batch all[PRODUCER_BATCHES];
+};
+
+struct model {
+    struct model_producer producers[MODEL_PRODUCERS];
+    int64_t max_expired_id;
+};
+
+static void model_apply(struct model *m, const struct batch_header *h)
+{
+    struct model_producer *p = &m->producers[h->producer_id];
+    if (p->count > 0 && p->epoch != h->producer_epoch)
+        p->count = 0;
+    p->epoch = h->producer_epoch;
+    if (p->count == 0)
+        p->began_at_zero = h->base_sequence == 0;
+    if (p->count == PRODUCER_BATCHES)
+        memmove(p->all, p->all + 1, --p->count * sizeof p->all[0]);
+    p->all[p->count++] = (struct producer_batch){
+        h->base_sequence,
+        (int32_t)(((uint32_t)h->base_sequence + (uint32_t)h->record_count - 1) % (1u << 31)), h->base_offset,
+        0};
+}
+
+static void model_expire(struct model *m, int64_t offset)
+{
+    for (int i = 0; i < MODEL_PRODUCERS; i++) {
+        struct model_producer *p = &m->producers[i];
+        if (p->count == 0 || p->all[p->count - 1].base_offset >= offset)
+            continue;
+        p->count = 0;
+        if (i > m->max_expired_id)
+            m->max_expired_id = i;
+    }
+}
+
+static int model_check(const struct model *m, const struct batch_header *h, int64_t *offset)
+{
+    const struct model_producer *p = &m->producers[h->producer_id];
+    if (p->count == 0)
+        return h->base_sequence == 0 || h->producer_id <= m->max_expired_id ? PRODUCER_FIRST
+                                                                            : ERR_OUT_OF_ORDER_SEQUENCE;
+    if (h->producer_epoch != p->epoch)
+        return h->producer_epoch < p->epoch
+                   ? ERR_FENCED_PRODUCER
+                   : (h->base_sequence == 0 ? PRODUCER_APPEND : ERR_OUT_OF_ORDER_SEQUENCE);
+    uint32_t last = ((uint32_t)h->base_sequence + (uint32_t)h->record_count - 1) % (1u << 31);
+    for (unsigned i = 0; i < p->count; i++) {
+        if (p->all[i].base_sequence == h->base_sequence && (uint32_t)p->all[i].last_sequence == last) {
+            *offset = p->all[i].base_offset;
+            return PRODUCER_DUPLICATE;
+        }
+    }
+    if (p->began_at_zero && (int64_t)h->base_sequence + h->record_count <= p->all[0].base_sequence)
+        return ERR_DUPLICATE_SEQUENCE; /* no producer gets from 0 to the wrap in this test */
+    uint32_t next = ((uint32_t)p->all[p->count - 1].last_sequence + 1) % (1u << 31);
+    return (uint32_t)h->base_sequence == next ? PRODUCER_APPEND : ERR_OUT_OF_ORDER_SEQUENCE;
+}
+
+static struct batch_header random_header(struct prng *random, const struct model *m)
+{
+    int64_t id = (int64_t)prng_below(random, MODEL_PRODUCERS);
+    const struct model_producer *p = &m->producers[id];
+    int32_t count = 1 + (int32_t)prng_below(random, 3);
+    int16_t epoch = p->epoch;
+    int32_t sequence = prng_below(random, 4) == 0 ? 0 : INT32_MAX - (int32_t)prng_below(random, 3);
+    if (p->count > 0) {
+        const struct producer_batch *known = &p->all[prng_below(random, p->count)];
+        const struct producer_batch *last = &p->all[p->count - 1];
+        switch (prng_below(random, 8)) {
+        case 0: /* a repeat, or nearly one */
+            sequence = known->base_sequence;
+            count =
+                1 + (int32_t)(((uint32_t)known->last_sequence - (uint32_t)known->base_sequence) % (1u << 31));
+            break;
+        case 1: /* anywhere */
+            sequence = (int32_t)prng_below(random, 5);
+            break;
+        case 2: /* another epoch */
+            epoch = (int16_t)(epoch + (int16_t)prng_below(random, 2) * 2 - 1);
+            epoch = epoch < 0 ? 0 : epoch;
+            sequence = (int32_t)prng_below(random, 2);
+            break;
+        default:
+            sequence = (int32_t)(((uint32_t)last->last_sequence + 1) % (1u << 31));
+        }
+    }
+    return header_of(id, epoch, sequence, count);
+}
+
+static void load_copy(void *data, int64_t id, int16_t epoch, bool began_at_zero,
+                      const struct producer_batch *batches, unsigned count)
+{
+    assert_int_equal(producer_table_load(data, id, epoch, began_at_zero, batches, count, 0), 0);
+}
+
+static struct producer_table *copy_of(const struct producer_table *t)
+{
+    struct producer_table *copy = create_table();
+    producer_table_reset(copy, producer_table_max_expired_id(t));
+    producer_table_each(t, load_copy, copy);
+    return copy;
+}
+
+static void compare(struct producer_table *t, const struct model *m, const struct batch_header *h)
+{
+    int64_t offset = -1;
+    struct producer_check found;
+    int verdict = producer_table_check(t, h, &found);
+    assert_int_equal(verdict, model_check(m, h, &offset));
+    if (verdict == PRODUCER_DUPLICATE)
+        assert_int_equal(found.batch.base_offset, offset);
+}
+
+static void test_random_against_a_model(void **state)
+{
+    (void)state;
+    struct prng random;
+    prng_init(&random, unit_seed());
+    struct model m = {.max_expired_id = -1};
+    struct producer_table *leader = create_table();
+    struct producer_table *follower = create_table();
+    int64_t offset = 0;
+    unsigned duplicates = 0;
+    for (int step = 0; step < MODEL_STEPS; step++) {
+        struct batch_header h = random_header(&random, &m);
+        compare(leader, &m, &h);
+        compare(follower, &m, &h); /* might lead by now */
+        int64_t ignored;
+        int verdict = model_check(&m, &h, &ignored);
+        duplicates += verdict == PRODUCER_DUPLICATE;
+        if (verdict == PRODUCER_APPEND || verdict == PRODUCER_FIRST) {
+            h.base_offset = offset;
+            offset += h.record_count;
+            producer_table_apply(leader, &h, 0);
+            producer_table_apply(follower, &h, 0);
+            model_apply(&m, &h);
+        }
+        if (prng_below(&random, 100) == 0) {
+            int64_t below = offset - (int64_t)prng_below(&random, 20);
+            producer_table_expire(leader, below);
+            producer_table_expire(follower, below);
+            model_expire(&m, below);
+        }
+        if (prng_below(&random, 50) == 0) { /* the follower is rebuilt from a snapshot */
+            producer_table_destroy(follower);
+            follower = copy_of(leader);
+        }
+    }
+    assert_true(duplicates > 100);
+    producer_table_destroy(leader);
+    producer_table_destroy(follower);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rules),
+        cmocka_unit_test(test_unknown_producer_must_begin_at_zero),
+        cmocka_unit_test(test_producer_of_a_deleted_topic_may_begin_anywhere),
+        cmocka_unit_test(test_remembers_five_batches),
+        cmocka_unit_test(test_old_sequence_not_known_to_be_stored_is_out_of_order),
+        cmocka_unit_test(test_batches_without_producer_leave_no_trace),
+        cmocka_unit_test(test_pending_batches_count),
+        cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),
+        cmocka_unit_test(test_pending_epoch_fences),
+        cmocka_unit_test(test_expiry_removes_only_idle_producers),
+        cmocka_unit_test(test_expiry_spares_producer_that_wrote_after_the_decision),
+        cmocka_unit_test(test_forgetting_spares_what_is_pending),
+        cmocka_unit_test(test_load_refuses_nonsense),
+        cmocka_unit_test(test_random_against_a_model),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

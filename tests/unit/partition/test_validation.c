@@ -1,0 +1,443 @@
+/* What the broker derives from the records of a batch, and what it rejects. */
+#include "node/base/memory.h"
+#include "node/partition/validation.h"
+#include "proto/codec.h"
+#include "proto/error.h"
+#include <lz4frame.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#define NOW_MS INT64_C(1700000000000)
+
+struct test {
+    struct validation_options options;
+    struct batch_header header; /* of the batch to send; `size` and the codec are filled in */
+    struct bytes records;       /* uncompressed */
+    struct bytes payload;       /* as sent */
+    struct slice sent;
+    struct validation result;
+};
+
+static int set_up(void **state)
+{
+    struct test *t = *state = memory_zalloc(sizeof *t);
+    t->options = (struct validation_options){.now_ms = NOW_MS, .clock_trusted = true};
+    topic_config_defaults(&t->options.config);
+    t->header = (struct batch_header){.base_timestamp_ms = NOW_MS,
+                                      .max_timestamp_ms = NOW_MS,
+                                      .last_offset_delta = -1,
+                                      .producer_id = 9,
+                                      .producer_epoch = 2,
+                                      .base_sequence = 77};
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct test *t = *state;
+    bytes_close(&t->records);
+    bytes_close(&t->payload);
+    slice_unref(&t->sent);
+    slice_unref(&t->result.recompressed);
+    free(t);
+    return 0;
+}
+
+static void configure(struct test *t, const char *name, const char *value)
+{
+    char reason[256];
+    assert_int_equal(topic_config_set(&t->options.config, name, value, reason, sizeof reason), 0);
+}
+
+static void put_varint(struct bytes *out, int64_t value)
+{
+    varint_store(bytes_extend(out, varint_size(value)), value);
+}
+
+/* Appends a record with a null key and a value that compresses well. */
+static void add_record(struct test *t, int64_t timestamp_delta, size_t value_size)
+{
+    int64_t offset_delta = t->header.record_count++;
+    t->header.last_offset_delta++;
+    put_varint(&t->records, (int64_t)(3 + varint_size(timestamp_delta) + varint_size(offset_delta) +
+                                      varint_size((int64_t)value_size) + value_size));
+    bytes_put_u8(&t->records, 0);
+    put_varint(&t->records, timestamp_delta);
+    put_varint(&t->records, offset_delta);
+    put_varint(&t->records, -1);
+    put_varint(&t->records, (int64_t)value_size);
+    memset(bytes_extend(&t->records, value_size), 'v', value_size);
+    put_varint(&t->records, 0);
+}
+
+/* Appends records[from, to) to the payload. */
+static void encode_part(struct test *t, enum batch_codec codec, size_t from, size_t to)
+{
+    struct codec_encoder *encoder = codec_encoder_create();
+    if (codec == BATCH_NONE)
+        bytes_append(&t->payload, t->records.data + from, to - from);
+    else
+        assert_int_equal(codec_compress(encoder, codec, 0, t->records.data + from, to - from, &t->payload),
+                         0);
+    codec_encoder_destroy(encoder);
+}
+
+static void encode(struct test *t, enum batch_codec codec)
+{
+    bytes_clear(&t->payload);
+    encode_part(t, codec, 0, t->records.size);
+}
+
+/* Validates the payload as it is, under a matching CRC. */
+static int send_payload(struct test *t, enum batch_codec codec)
+{
+    struct batch_header header = t->header;
+    struct bytes batch = {0};
+    header.attributes |= (uint16_t)codec;
+    header.size = (uint32_t)(BATCH_HEADER_SIZE + t->payload.size);
+    bytes_extend(&batch, BATCH_HEADER_SIZE);
+    bytes_append(&batch, t->payload.data, t->payload.size);
+    batch_seal(batch.data, &header);
+    slice_unref(&t->sent);
+    slice_unref(&t->result.recompressed);
+    t->sent = slice_copy(batch.data, batch.size);
+    bytes_close(&batch);
+    return validation_run(&t->result, &t->sent, &t->options);
+}
+
+static int send_records(struct test *t, enum batch_codec codec)
+{
+    encode(t, codec);
+    return send_payload(t, codec);
+}
+
+/* Asserts that the batch to store is intact, portable and has the records that were sent. Returns its header.
+ */
+static struct batch_header assert_stored(const struct test *t, enum batch_codec codec)
+{
+    const struct slice *batch = t->result.recompressed.size > 0 ? &t->result.recompressed : &t->sent;
+    struct batch_header header;
+    assert_int_equal(batch_validate(batch->data, batch->size, &header, NULL, 0), 0);
+    assert_int_equal(header.attributes, codec);
+    assert_int_equal(header.size, t->result.header.size);
+    assert_int_equal(header.record_count, t->header.record_count);
+    assert_int_equal(header.base_timestamp_ms, t->header.base_timestamp_ms);
+    assert_int_equal(header.producer_id, t->header.producer_id);
+    assert_int_equal(header.producer_epoch, t->header.producer_epoch);
+    assert_int_equal(header.base_sequence, t->header.base_sequence);
+
+    const unsigned char *payload = batch->data + BATCH_HEADER_SIZE;
+    size_t size = batch->size - BATCH_HEADER_SIZE;
+    struct bytes records = {0};
+    bool portable = true;
+    if (codec == BATCH_NONE)
+        bytes_append(&records, payload, size);
+    else
+        assert_int_equal(codec_decompress(codec, payload, size, BATCH_MAX_SIZE, &records, &portable), 0);
+    assert_true(portable);
+    assert_int_equal(records.size, t->records.size);
+    assert_true(memcmp(records.data, t->records.data, records.size) == 0);
+    bytes_close(&records);
+    return header;
+}
+
+static void assert_reason(const struct test *t, const char *part)
+{
+    if (strstr(t->result.reason, part) == NULL)
+        fail_msg("no \"%s\" in \"%s\"", part, t->result.reason);
+}
+
+/* ---- the header ---- */
+
+static void test_batch_correct_is_stored_as_sent(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 100000);
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        assert_int_equal(send_records(t, codec), 0);
+        assert_false(t->result.header_repaired);
+        assert_int_equal(t->result.recompressed.size, 0);
+        assert_stored(t, codec);
+    }
+}
+
+static void test_max_timestamp_wrong_is_derived_from_records(void **state)
+{
+    static const int64_t claimed[] = {-1, NOW_MS - 500, NOW_MS + 500, INT64_MAX, INT64_MIN};
+    struct test *t = *state;
+    add_record(t, 0, 10);
+    add_record(t, 2000, 10);
+    add_record(t, -500, 10);
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        for (size_t i = 0; i < sizeof claimed / sizeof claimed[0]; i++) {
+            t->header.max_timestamp_ms = claimed[i];
+            assert_int_equal(send_records(t, codec), 0);
+            assert_true(t->result.header_repaired && t->result.has_timestamps);
+            assert_int_equal(assert_stored(t, codec).max_timestamp_ms, NOW_MS + 2000);
+        }
+    }
+}
+
+static void test_attributes_reserved_for_broker_are_cleared(void **state)
+{
+    static const uint16_t bits[] = {0x08, 0x40, 0xff80};
+    struct test *t = *state;
+    add_record(t, 0, 10);
+    for (size_t i = 0; i < sizeof bits / sizeof bits[0]; i++) {
+        t->header.attributes = bits[i];
+        assert_int_equal(send_records(t, BATCH_LZ4), 0);
+        assert_stored(t, BATCH_LZ4);
+    }
+}
+
+/* ---- timestamps ---- */
+
+static void test_timestamp_of_any_record_beyond_limit_is_rejected(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 10);
+    add_record(t, 1000, 10);
+    add_record(t, -2000, 10);
+    add_record(t, -1 - NOW_MS, 10); /* no timestamp */
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        configure(t, "message.timestamp.after.max.ms", "1000");
+        configure(t, "message.timestamp.before.max.ms", "2000");
+        assert_int_equal(send_records(t, codec), 0);
+        configure(t, "message.timestamp.before.max.ms", "1999");
+        assert_int_equal(send_records(t, codec), ERR_INVALID_TIMESTAMP);
+        assert_reason(t, "message.timestamp.before.max.ms=1999");
+        configure(t, "message.timestamp.after.max.ms", "999");
+        assert_int_equal(send_records(t, codec), ERR_INVALID_TIMESTAMP);
+        assert_reason(t, "message.timestamp.after.max.ms=999");
+    }
+    t->options.clock_trusted = false;
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+    t->options.clock_trusted = true;
+    configure(t, "message.timestamp.type", "LogAppendTime");
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+}
+
+static void test_timestamp_extremes_without_limit_are_accepted(void **state)
+{
+    struct test *t = *state;
+    t->header.base_timestamp_ms = 0;
+    add_record(t, INT64_MIN, 10);
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+    assert_true(t->result.has_timestamps);
+    assert_int_equal(assert_stored(t, BATCH_NONE).max_timestamp_ms, BATCH_NO_TIMESTAMP);
+    add_record(t, INT64_MAX, 10);
+    assert_int_equal(send_records(t, BATCH_NONE), ERR_INVALID_TIMESTAMP);
+    configure(t, "message.timestamp.after.max.ms", "9223372036854775807");
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+}
+
+/* ---- records ---- */
+
+static void test_records_malformed_are_rejected_in_every_codec(void **state)
+{
+    static const struct {
+        int32_t count;
+        size_t size;
+        unsigned char bytes[20];
+        const char *reason;
+    } cases[] = {
+        {2, 7, {12, 0, 0, 0, 1, 1, 0}, "record 1 of 2 is missing"},
+        {1, 8, {12, 0, 0, 0, 1, 1, 0, 0}, "1 bytes follow"},
+        {1, 7, {12, 0, 0, 2, 1, 1, 0}, "offset delta"},
+        {1, 7, {14, 0, 0, 0, 1, 1, 0}, "malformed"},                               /* longer than the batch */
+        {1, 7, {12, 0, 0, 0, 3, 1, 0}, "malformed"},                               /* key length -2 */
+        {1, 7, {12, 0, 0, 0, 1, 1, 1}, "malformed"},                               /* header count -1 */
+        {1, 9, {16, 0, 0, 0, 1, 1, 2, 1, 1}, "malformed headers"},                 /* null header key */
+        {1, 12, {0x8c, 0x80, 0x80, 0x80, 0x80, 0, 0, 0, 0, 1, 1, 0}, "malformed"}, /* six-byte length */
+    };
+    struct test *t = *state;
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+            bytes_clear(&t->records);
+            bytes_append(&t->records, cases[i].bytes, cases[i].size);
+            t->header.record_count = cases[i].count;
+            t->header.last_offset_delta = cases[i].count - 1;
+            assert_int_equal(send_records(t, codec), ERR_INVALID_ARGUMENT);
+            assert_reason(t, cases[i].reason);
+        }
+    }
+}
+
+static void test_stream_truncated_or_extended_is_rejected(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 1000);
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        encode(t, codec);
+        bytes_append(&t->payload, "junk", 4);
+        size_t intact = t->payload.size - 4;
+        for (size_t size = intact + 5; size-- > 0;) {
+            t->payload.size = size;
+            assert_int_equal(send_payload(t, codec), size == intact ? 0 : ERR_INVALID_ARGUMENT);
+        }
+    }
+}
+
+static void test_records_over_decompression_limit_are_rejected(void **state)
+{
+    enum { RECORD_OVERHEAD = 13 };
+    struct test *t = *state;
+    add_record(t, 0, BATCH_MAX_SIZE - RECORD_OVERHEAD);
+    assert_int_equal(t->records.size, BATCH_MAX_SIZE);
+    assert_int_equal(send_records(t, BATCH_ZSTD), 0);
+    add_record(t, 0, 1);
+    assert_int_equal(send_records(t, BATCH_ZSTD), ERR_TOO_LARGE);
+    assert_reason(t, "after decompression");
+}
+
+/* ---- framings that some consumers cannot read ---- */
+
+static void assert_made_portable(struct test *t, enum batch_codec codec)
+{
+    assert_int_equal(send_payload(t, codec), 0);
+    assert_true(t->result.recompressed.size > 0);
+    assert_stored(t, codec);
+}
+
+static void test_framing_several_frames_become_one(void **state)
+{
+    static const enum batch_codec codecs[] = {BATCH_GZIP, BATCH_LZ4, BATCH_ZSTD};
+    static const unsigned char skippable_frame[] = {0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0};
+    struct test *t = *state;
+    add_record(t, 0, 1000);
+    for (size_t i = 0; i < sizeof codecs / sizeof codecs[0]; i++) {
+        bytes_clear(&t->payload);
+        encode_part(t, codecs[i], 0, 500);
+        encode_part(t, codecs[i], 500, t->records.size);
+        assert_made_portable(t, codecs[i]);
+        if (codecs[i] == BATCH_GZIP)
+            continue;
+        bytes_clear(&t->payload);
+        bytes_append(&t->payload, skippable_frame, sizeof skippable_frame);
+        encode_part(t, codecs[i], 0, t->records.size);
+        assert_made_portable(t, codecs[i]);
+    }
+}
+
+static void encode_lz4(struct test *t, LZ4F_frameInfo_t frame)
+{
+    const LZ4F_preferences_t preferences = {.frameInfo = frame};
+    size_t capacity = LZ4F_compressFrameBound(t->records.size, &preferences);
+    bytes_clear(&t->payload);
+    bytes_reserve(&t->payload, capacity);
+    t->payload.size =
+        LZ4F_compressFrame(t->payload.data, capacity, t->records.data, t->records.size, &preferences);
+    assert_false(LZ4F_isError(t->payload.size));
+}
+
+static void test_framing_lz4_linked_blocks_become_independent(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 200000);
+    encode_lz4(t, (LZ4F_frameInfo_t){.blockMode = LZ4F_blockLinked});
+    assert_made_portable(t, BATCH_LZ4);
+    encode_lz4(t, (LZ4F_frameInfo_t){.blockMode = LZ4F_blockIndependent,
+                                     .contentSize = t->records.size,
+                                     .contentChecksumFlag = LZ4F_contentChecksumEnabled,
+                                     .blockChecksumFlag = LZ4F_blockChecksumEnabled});
+    assert_int_equal(send_payload(t, BATCH_LZ4), 0);
+    assert_int_equal(t->result.recompressed.size, 0);
+}
+
+static void test_framing_snappy_unknown_version_is_replaced(void **state)
+{
+    enum { VERSION_AT = 8 };
+    struct test *t = *state;
+    add_record(t, 0, 1000);
+    encode(t, BATCH_SNAPPY);
+    store_le32(t->payload.data + VERSION_AT, 1);
+    assert_made_portable(t, BATCH_SNAPPY);
+}
+
+static void test_framing_zstd_huge_window_is_replaced(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 10);
+    /* A frame with a content size and a window of 1 GiB, then one last, raw block. */
+    unsigned char head[] = {0x28, 0xb5, 0x2f, 0xfd, 0x80, 20 << 3, 0, 0, 0, 0, 0, 0, 0};
+    head[6] = (unsigned char)t->records.size;
+    head[10] = (unsigned char)(t->records.size << 3 | 1);
+    bytes_append(&t->payload, head, sizeof head);
+    bytes_append(&t->payload, t->records.data, t->records.size);
+    assert_made_portable(t, BATCH_ZSTD);
+}
+
+/* ---- compression.type ---- */
+
+static void test_compression_type_converts_every_codec(void **state)
+{
+    static const char *const types[] = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
+    struct test *t = *state;
+    add_record(t, 5, 1); /* too small to shrink, and converted all the same */
+    for (enum batch_codec stored = BATCH_NONE; stored <= BATCH_ZSTD; stored++) {
+        configure(t, "compression.type", types[stored]);
+        for (enum batch_codec sent = BATCH_NONE; sent <= BATCH_ZSTD; sent++) {
+            assert_int_equal(send_records(t, sent), 0);
+            assert_int_equal(t->result.recompressed.size > 0, sent != stored);
+            assert_int_equal(assert_stored(t, stored).max_timestamp_ms, NOW_MS + 5);
+        }
+    }
+}
+
+static void test_compression_level_higher_stores_less(void **state)
+{
+    static const char *const cases[][4] = {{"gzip", "compression.gzip.level", "1", "-1"},
+                                           {"lz4", "compression.lz4.level", "9", "17"},
+                                           {"zstd", "compression.zstd.level", "-131072", "22"}};
+    struct test *t = *state;
+    for (size_t i = 0; i < 2000; i++)
+        add_record(t, (int64_t)(i * i % 7), i * 31 % 53);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        configure(t, "compression.type", cases[i][0]);
+        configure(t, cases[i][1], cases[i][2]);
+        assert_int_equal(send_records(t, BATCH_NONE), 0);
+        size_t fast_size = t->result.recompressed.size;
+        configure(t, cases[i][1], cases[i][3]);
+        assert_int_equal(send_records(t, BATCH_NONE), 0);
+        assert_true(t->result.recompressed.size < fast_size);
+        assert_stored(t, (enum batch_codec)t->options.config.compression);
+    }
+}
+
+static void test_max_message_bytes_applies_after_recompression(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 10000);
+    configure(t, "max.message.bytes", "5000");
+    assert_int_equal(send_records(t, BATCH_GZIP), 0);
+    configure(t, "compression.type", "uncompressed");
+    assert_int_equal(send_records(t, BATCH_GZIP), ERR_TOO_LARGE);
+    assert_reason(t, "after recompression");
+}
+
+#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_batch_correct_is_stored_as_sent),
+        TEST(test_max_timestamp_wrong_is_derived_from_records),
+        TEST(test_attributes_reserved_for_broker_are_cleared),
+        TEST(test_timestamp_of_any_record_beyond_limit_is_rejected),
+        TEST(test_timestamp_extremes_without_limit_are_accepted),
+        TEST(test_records_malformed_are_rejected_in_every_codec),
+        TEST(test_stream_truncated_or_extended_is_rejected),
+        TEST(test_records_over_decompression_limit_are_rejected),
+        TEST(test_framing_several_frames_become_one),
+        TEST(test_framing_lz4_linked_blocks_become_independent),
+        TEST(test_framing_snappy_unknown_version_is_replaced),
+        TEST(test_framing_zstd_huge_window_is_replaced),
+        TEST(test_compression_type_converts_every_codec),
+        TEST(test_compression_level_higher_stores_less),
+        TEST(test_max_message_bytes_applies_after_recompression),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,293 @@
+/* The journal: what is durable survives, and many who write at once share few syncs. */
+#include "node/storage/journal/journal_format.h"
+#include "proto/crc32c.h"
+#include "tests/unit/storage/helper_journal.h"
+#include <stdio.h>
+#include <string.h>
+
+static struct slice text_slice(const char *text)
+{
+    return slice_copy(text, strlen(text));
+}
+
+static void count_group(void *data, uint64_t group_id)
+{
+    (void)group_id;
+    ++*(int *)data;
+}
+
+static void state_survives(void **state)
+{
+    struct fixture *f = *state;
+    struct slice snapshot = text_slice("a snapshot");
+    int groups = 0;
+
+    fixture_expect_group(f, 7, 0, 0, 0, false, "");
+    uint64_t first = journal_put_hard_state(f->journal, 7, 3, 1);
+    fixture_expect_group(f, 7, 3, 1, 0, false, ""); /* at once; durable later */
+    assert_true(journal_durable(f->journal) < first);
+    journal_put_snapshot(f->journal, 7, snapshot);
+    journal_put_floor_lazy(f->journal, 7, 55);
+    journal_put_hard_state(f->journal, 8, 1, 2);
+    journal_put_hard_state(f->journal, 9, 1, 2);
+    journal_forget(f->journal, 9);
+    fixture_sync_journal(f, journal_put_damaged(f->journal, 8, true));
+    slice_unref(&snapshot);
+    for (int i = 0; i < 2; i++) {
+        fixture_reopen_journal(f);
+        fixture_expect_group(f, 7, 3, 1, 55, false, "a snapshot");
+        fixture_expect_group(f, 8, 1, 2, 0, true, "");
+        fixture_expect_group(f, 9, 0, 0, 0, false, "");
+        groups = 0;
+        journal_each(f->journal, count_group, &groups);
+        assert_int_equal(groups, 2);
+    }
+    fixture_sync_journal(f, journal_put_damaged(f->journal, 8, false));
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 8, 1, 2, 0, false, "");
+}
+
+static void expect_fetched(struct fixture *f, uint64_t from, uint64_t after_term)
+{
+    struct journal_group g;
+
+    journal_get(f->journal, 7, &g);
+    assert_int_equal(g.fetched_from, from);
+    assert_int_equal(g.fetched_after_term, after_term);
+}
+
+static void what_was_fetched_survives(void **state)
+{
+    struct fixture *f = *state;
+
+    expect_fetched(f, 0, 0);
+    fixture_sync_journal(f, journal_put_fetched(f->journal, 7, 812, 3));
+    fixture_reopen_journal(f);
+    expect_fetched(f, 812, 3);
+    fixture_sync_journal(f, journal_put_fetched(f->journal, 7, 0, 0));
+    fixture_reopen_journal(f);
+    expect_fetched(f, 0, 0);
+}
+
+static uint32_t file_version(struct fixture *f)
+{
+    unsigned char header[JOURNAL_HEADER_SIZE];
+    struct journal_header decoded;
+    FILE *in = fopen(f->journal_path, "rb");
+
+    assert_int_equal(fread(header, 1, sizeof(header), in), sizeof(header));
+    fclose(in);
+    assert_int_equal(journal_header_decode(header, sizeof(header), &decoded), 0);
+    return decoded.version;
+}
+
+static void make_version_1(struct fixture *f)
+{
+    unsigned char header[JOURNAL_HEADER_SIZE] = {'F', 'L', 'J', 'L', 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1};
+
+    store_be32(header + sizeof(header) - 4, crc32c(0, header, sizeof(header) - 4));
+    helper_fill(f->journal_path, 0, header, sizeof(header));
+    assert_int_equal(file_version(f), 1);
+    assert_int_equal(remove(fixture_journal_copy(f, 1)), 0); /* there was one only */
+}
+
+/* What an older version cannot read must not stand in a file that looks as if it could. */
+static void an_older_version_s_file_is_rewritten_first(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 7, 3, 1));
+    fixture_close_journal(f);
+    make_version_1(f);
+    fixture_open_journal(f);
+    fixture_expect_group(f, 7, 3, 1, 0, false, "");
+    assert_int_equal(file_version(f), 1);
+    fixture_sync_journal(f, journal_put_fetched(f->journal, 7, 812, 3));
+    assert_int_equal(file_version(f), JOURNAL_VERSION);
+    assert_true(helper_file_exists(fixture_journal_copy(f, 1)));
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 7, 4, 2));
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 7, 4, 2, 0, false, "");
+    expect_fetched(f, 812, 3);
+}
+
+/* The view that get handed out may be put back. */
+static void a_snapshot_may_be_put_back(void **state)
+{
+    struct fixture *f = *state;
+    struct slice snapshot = text_slice("the snapshot");
+    struct journal_group g;
+
+    journal_put_snapshot(f->journal, 7, snapshot);
+    slice_unref(&snapshot);
+    journal_get(f->journal, 7, &g);
+    fixture_sync_journal(f, journal_put_snapshot(f->journal, 7, g.snapshot));
+    fixture_expect_group(f, 7, 0, 0, 0, false, "the snapshot");
+}
+
+static void a_thousand_groups_cost_a_few_syncs(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t last = 0;
+
+    f->faults.syncs = 0;
+    for (uint64_t id = 0; id < 1000; id++)
+        last = journal_put_hard_state(f->journal, id, id, id % 3);
+    fixture_sync_journal(f, last);
+    assert_in_range(f->faults.syncs, JOURNAL_COPIES, 3 * JOURNAL_COPIES);
+    fixture_reopen_journal(f);
+    for (uint64_t id = 0; id < 1000; id++)
+        fixture_expect_group(f, id, id, id % 3, 0, false, "");
+}
+
+/* With the next one that somebody needs. False: that took so long, on a busy disk, that the lazy one may have
+ * come by itself. */
+static bool lazy_put_comes_with_the_next(struct fixture *f)
+{
+    f->faults.syncs = 0;
+    uint64_t start_ns = env_clock_ns(f->env);
+    uint64_t lazy = journal_put_snapshot_lazy(f->journal, 7, slice_none());
+    for (int i = 0; i < 10; i++)
+        helper_turn(f->env);
+    unsigned before = f->faults.syncs;
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 8, 1, 1));
+    assert_true(journal_durable(f->journal) > lazy);
+    if (env_clock_ns(f->env) - start_ns >= 900 * MS)
+        return false;
+    assert_int_equal(before, 0);
+    assert_int_equal(f->faults.syncs, JOURNAL_COPIES);
+    return true;
+}
+
+static void lazy_puts_need_no_sync_of_their_own(void **state)
+{
+    struct fixture *f = *state;
+    int attempts = 1;
+
+    while (!lazy_put_comes_with_the_next(f))
+        assert_true(++attempts < 20);
+    /* Or by itself, after about a second. */
+    uint64_t start_ns = env_clock_ns(f->env);
+    fixture_sync_journal(f, journal_put_snapshot_lazy(f->journal, 7, slice_none()));
+    assert_true(env_clock_ns(f->env) - start_ns >= 500 * MS);
+}
+
+static void closing_writes_lazy_puts(void **state)
+{
+    struct fixture *f = *state;
+
+    journal_put_floor_lazy(f->journal, 7, 99);
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 7, 0, 0, 99, false, "");
+}
+
+struct ordered {
+    struct journal_wait wait;
+    int *counter;
+    int order;
+};
+
+static void on_waited(struct journal_wait *wait, int status)
+{
+    assert_int_equal(status, 0);
+    struct ordered *o = (struct ordered *)wait;
+
+    o->order = ++*o->counter;
+}
+
+static void waits_end_in_order(void **state)
+{
+    struct fixture *f = *state;
+    int counter = 0;
+    struct ordered a = {.counter = &counter}, b = {.counter = &counter}, c = {.counter = &counter};
+
+    uint64_t first = journal_put_hard_state(f->journal, 1, 1, 1);
+    uint64_t second = journal_put_hard_state(f->journal, 2, 1, 1);
+    journal_wait(f->journal, &b.wait, second, on_waited);
+    journal_wait(f->journal, &a.wait, first, on_waited);
+    journal_wait(f->journal, &c.wait, second, on_waited);
+    journal_wait_cancel(&c.wait);
+    assert_int_equal(counter, 0);
+    RUN_UNTIL(f->env, counter == 2);
+    assert_int_equal(a.order, 1);
+    assert_int_equal(b.order, 2);
+    assert_int_equal(c.order, 0);
+    journal_wait(f->journal, &c.wait, second, on_waited);
+    assert_int_equal(c.order, 3);
+}
+
+static void a_grown_journal_is_rewritten(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t term = 0;
+    uint64_t before = 0;
+    struct slice snapshot = slice_copy("0123456789", 10);
+
+    journal_put_emptied(f->journal, 7);
+    journal_put_damaged_at_rest(f->journal, 998, 3, 100);
+    journal_put_snapshot(f->journal, 999, snapshot);
+    slice_unref(&snapshot);
+    for (;;) {
+        term++;
+        for (uint64_t id = 1; id <= 500; id++)
+            journal_put_hard_state(f->journal, id, term, id);
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, term, 1));
+        uint64_t size = helper_file_size(f->journal_path);
+        if (size < before)
+            break;
+        assert_true(size < 4 << 20);
+        before = size;
+    }
+    assert_true(before >= 768 << 10);
+    assert_true(helper_file_size(f->journal_path) < before / 4);
+    /* It goes on in the new file. */
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 500, term + 7, 500));
+    fixture_reopen_journal(f);
+    for (uint64_t id = 1; id < 500; id++)
+        fixture_expect_group(f, id, term, id, 0, id == 7, "");
+    fixture_expect_group(f, 500, term + 7, 500, 0, false, "");
+    fixture_expect_group(f, 999, 0, 0, 0, false, "0123456789");
+    struct journal_group g;
+    journal_get(f->journal, 7, &g);
+    assert_true(g.damaged && g.emptied);
+    assert_int_equal(g.known_end_index, 0);
+    journal_get(f->journal, 998, &g);
+    assert_true(g.damaged && g.at_rest && !g.emptied);
+    assert_int_equal(g.known_end_index, 100);
+}
+
+/* More of them than fit into the size at which an empty journal would have been rewritten. */
+static void a_journal_that_has_come_to_hold_many_groups_is_rewritten(void **state)
+{
+    struct fixture *f = *state;
+    enum { GROUPS = 6000, MOST_BYTES = 8 << 20 };
+    uint64_t written = 0;
+
+    for (uint64_t term = 1; written < 2 * MOST_BYTES; term++) {
+        for (uint64_t id = 1; id <= GROUPS; id++)
+            journal_put_hard_state(f->journal, id, term, id);
+        written += GROUPS * (JOURNAL_RECORD_HEADER_SIZE + 16);
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, term, 1));
+        assert_true(helper_file_size(f->journal_path) < MOST_BYTES);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(state_survives),
+        TEST(what_was_fetched_survives),
+        TEST(an_older_version_s_file_is_rewritten_first),
+        TEST(a_snapshot_may_be_put_back),
+        TEST(a_thousand_groups_cost_a_few_syncs),
+        TEST(lazy_puts_need_no_sync_of_their_own),
+        TEST(closing_writes_lazy_puts),
+        TEST(waits_end_in_order),
+        TEST(a_grown_journal_is_rewritten),
+        TEST(a_journal_that_has_come_to_hold_many_groups_is_rewritten),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

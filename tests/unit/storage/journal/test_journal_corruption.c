@@ -1,0 +1,348 @@
+/* Harm to the journal's files: torn tails are cut, damage to one copy heals, to both is refused. */
+#include "node/storage/journal/journal_format.h"
+#include "tests/unit/storage/helper_journal.h"
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* Three frames: terms 1, 2, 3. Returns where each ends. */
+static void three_frames(struct fixture *f, uint64_t ends[4])
+{
+    ends[0] = JOURNAL_HEADER_SIZE;
+    for (uint64_t term = 1; term <= 3; term++) {
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, term, 1));
+        ends[term] = ends[term - 1] + JOURNAL_FRAME_HEADER_SIZE + JOURNAL_RECORD_HEADER_SIZE + 16;
+    }
+    fixture_close_journal(f);
+}
+
+static void read_file(const char *path, uint64_t position, unsigned char *data, size_t size)
+{
+    FILE *in = fopen(path, "rb");
+
+    assert_non_null(in);
+    fseek(in, (long)position, SEEK_SET);
+    assert_int_equal(fread(data, 1, size, in), size);
+    fclose(in);
+}
+
+/* Only the first `copies` of them: what the other one has is good. */
+static void tear_tail(struct fixture *f, unsigned copies)
+{
+    static unsigned char zeros[64];
+    unsigned char frame[64];
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    size_t size = ends[3] - ends[2];
+    read_file(f->journal_path, ends[2], frame, size);
+    for (size_t kept = 0; kept < size - 1; kept++) {
+        for (unsigned i = 0; i < copies; i++) {
+            helper_fill(fixture_journal_copy(f, i), ends[2], frame, kept);
+            helper_fill(fixture_journal_copy(f, i), ends[2] + kept, zeros, size - kept);
+        }
+        fixture_open_journal(f);
+        fixture_expect_group(f, 1, copies == JOURNAL_COPIES ? 2 : 3, 1, 0, false, "");
+        fixture_close_journal(f);
+    }
+    fixture_open_journal(f);
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, 9, 1));
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 1, 9, 1, 0, false, "");
+}
+
+static void a_tail_torn_at_any_byte_is_cut(void **state)
+{
+    tear_tail(*state, JOURNAL_COPIES);
+}
+
+static void a_tail_torn_in_one_copy_is_in_the_other(void **state)
+{
+    tear_tail(*state, 1);
+}
+
+/* ---- damage to one copy ---- */
+
+enum { WAYS = 7 };
+
+/* Another node's, valid to the last byte, and with more in it. */
+static void put_foreign(const char *path)
+{
+    struct bytes file, body, frame;
+
+    bytes_init(&file);
+    bytes_init(&body);
+    bytes_init(&frame);
+    journal_header_encode(&file, 1, 8);
+    for (uint64_t round = 1; round < 9; round++) {
+        journal_frame_encode(&frame, round, &body);
+        bytes_append(&file, frame.data, frame.size);
+    }
+    helper_truncate(path, 0);
+    helper_fill(path, 0, file.data, file.size);
+    bytes_close(&frame);
+    bytes_close(&body);
+    bytes_close(&file);
+}
+
+static void harm(const char *path, unsigned way, uint64_t at, uint64_t end)
+{
+    static const unsigned char zeros[256];
+
+    switch (way) {
+    case 0:
+        helper_flip(path, at, 16);
+        return;
+    case 1:
+        helper_truncate(path, at);
+        return;
+    case 2:
+        helper_fill(path, at, zeros, (size_t)(end - at));
+        return;
+    case 3:
+        helper_fill(path, at, zeros, 1 + (size_t)(end - at) / 2);
+        return;
+    case 4:
+        helper_fill(path, 0, "hello hello hello hello hello hello hello", 40);
+        return;
+    case 5:
+        put_foreign(path);
+        return;
+    default:
+        assert_int_equal(remove(path), 0);
+    }
+}
+
+static void open_owned(struct fixture *f)
+{
+    struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = 7};
+    char message[512] = "";
+
+    if (journal_open(&options, &f->journal, message, sizeof(message)) != 0)
+        fail_msg("%s", message);
+}
+
+/* Then the other copy is gone: what the first one was given again is all there is. */
+static void heal(struct fixture *f, unsigned copy, unsigned way, uint64_t at, uint64_t end)
+{
+    struct journal_group g;
+    uint64_t term;
+
+    harm(fixture_journal_copy(f, copy), way, at, end);
+    open_owned(f);
+    journal_get(f->journal, 1, &g);
+    if (g.term < 3)
+        fail_msg("copy %u, way %u, byte %llu: a vote is forgotten", copy, way, (unsigned long long)at);
+    term = g.term;
+    fixture_sync_journal(f,
+                         journal_put_hard_state(f->journal, 2, 1, 1)); /* not before both are whole again */
+    fixture_close_journal(f);
+    assert_int_equal(remove(fixture_journal_copy(f, !copy)), 0);
+    open_owned(f);
+    fixture_expect_group(f, 1, term, 1, 0, false, "");
+    fixture_expect_group(f, 2, 1, 1, 0, false, "");
+    for (uint64_t i = 1; i <= 3; i++)
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, term + i, 1));
+    fixture_close_journal(f);
+}
+
+static void damage_to_one_copy_heals(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    for (unsigned way = 0; way < WAYS; way++)
+        for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
+            for (uint64_t at = 0; at < ends[3]; at += way < 4 ? 5 : ends[3])
+                heal(f, copy, way, at, ends[3]);
+    open_owned(f);
+}
+
+/* No round is lost while one of them has it. */
+static void damage_to_both_heals_where_one_has_what_the_other_lacks(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    helper_flip(fixture_journal_copy(f, 0), ends[1] - 1, 1);
+    helper_truncate(fixture_journal_copy(f, 1), ends[1]);
+    fixture_open_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+}
+
+/* The last round may be in the damaged copy alone, because there was no room for it in the other. That is no
+ * reason not to start: nothing is durable before there is some. */
+static void damage_heals_once_there_is_room(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    helper_truncate(fixture_journal_copy(f, 0), ends[2]);
+    helper_flip(fixture_journal_copy(f, 1), ends[0] + 1, 1);
+    f->faults.write_error = ERR_NO_SPACE;
+    fixture_open_journal(f);
+    fixture_reopen_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+    uint64_t sequence = journal_put_hard_state(f->journal, 2, 7, 1);
+    RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+    assert_true(journal_durable(f->journal) < sequence);
+    f->faults.write_error = 0;
+    fixture_sync_journal(f, sequence);
+    fixture_close_journal(f);
+    assert_int_equal(remove(fixture_journal_copy(f, 1)), 0);
+    fixture_open_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+}
+
+/* As from a backup: it is whole, and its votes are old. */
+static void an_old_copy_is_not_taken(void **state)
+{
+    struct fixture *f = *state;
+    unsigned char old[JOURNAL_HEADER_SIZE];
+    char message[512];
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    read_file(f->journal_path, 0, old, sizeof(old));
+    for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++) {
+        helper_truncate(fixture_journal_copy(f, copy), 0);
+        helper_fill(fixture_journal_copy(f, copy), 0, old, sizeof(old));
+        fixture_open_journal(f);
+        fixture_expect_group(f, 1, 3, 1, 0, false, "");
+        fixture_sync_journal(f, journal_put_hard_state(f->journal, 2, 1, 1));
+        fixture_close_journal(f);
+    }
+    helper_truncate(fixture_journal_copy(f, 0), 0);
+    helper_fill(fixture_journal_copy(f, 0), 0, old, sizeof(old));
+    helper_flip(fixture_journal_copy(f, 1), JOURNAL_HEADER_SIZE, 1);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_non_null(strstr(message, "is older"));
+    f->journal = NULL;
+}
+
+/* Nothing can be written in its place, and whose it is only a person can tell. */
+static void a_directory_in_place_of_a_copy_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    char message[512];
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++) {
+        assert_int_equal(remove(fixture_journal_copy(f, copy)), 0);
+        assert_int_equal(mkdir(fixture_journal_copy(f, copy), 0755), 0);
+        assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_NOT_A_FILE);
+        assert_non_null(strstr(message, fixture_journal_copy(f, copy)));
+        assert_non_null(strstr(message, "not a regular file: move it away"));
+        f->journal = NULL;
+        assert_int_equal(remove(fixture_journal_copy(f, copy)), 0);
+        fixture_open_journal(f);
+        fixture_expect_group(f, 1, 3, 1, 0, false, "");
+        fixture_close_journal(f);
+    }
+    fixture_open_journal(f);
+}
+
+/* ---- damage to both ---- */
+
+static void damage_before_the_tail_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+    char message[512];
+
+    three_frames(f, ends);
+    for (uint64_t at = 0; at < ends[2]; at++) {
+        unsigned char mask = (unsigned char)(1u << prng_below(&f->prng, 8));
+        for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
+            helper_flip(fixture_journal_copy(f, copy), at, mask);
+        int status = fixture_try_journal(f, message, sizeof(message));
+        if (status == 0)
+            print_error("flip at %llu was not seen\n", (unsigned long long)at);
+        assert_int_equal(status, ERR_CORRUPT);
+        assert_non_null(strstr(message, fixture_journal_copy(f, 0)));
+        assert_non_null(strstr(message, fixture_journal_copy(f, 1)));
+        assert_non_null(strstr(message, "byte"));
+        for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
+            helper_flip(fixture_journal_copy(f, copy), at, mask);
+    }
+    f->journal = NULL;
+    fixture_open_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+}
+
+static void a_wrong_bit_in_memory_forgets_no_vote(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t ends[4];
+
+    three_frames(f, ends);
+    for (uint64_t at = 0; at < ends[3]; at++) {
+        f->faults.misread = (struct misread){.countdown = 1 + at % JOURNAL_COPIES, .place = at};
+        fixture_open_journal(f);
+        fixture_expect_group(f, 1, 3, 1, 0, false, "");
+        fixture_close_journal(f);
+        assert_false(f->faults.misread.in_memory);
+    }
+    fixture_open_journal(f);
+    fixture_expect_group(f, 1, 3, 1, 0, false, "");
+}
+
+static void files_that_are_no_journals_are_refused(void **state)
+{
+    struct fixture *f = *state;
+    char message[512];
+
+    fixture_close_journal(f);
+    for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
+        helper_truncate(fixture_journal_copy(f, copy), 0);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    helper_fill(fixture_journal_copy(f, 0), 0, "hello hello hello hello hello hello hello", 40);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    assert_int_equal(remove(fixture_journal_copy(f, 0)), 0);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    f->journal = NULL;
+}
+
+static void another_nodes_journal_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = UINT64_C(2) << 32 | 5};
+    char message[512];
+
+    fixture_close_journal(f);
+    for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
+        put_foreign(fixture_journal_copy(f, copy)); /* node 0, cluster 8 */
+    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), ERR_NODE_MISMATCH);
+    assert_non_null(strstr(message, "journal belongs to node 0,"));
+    options.owner = 9;
+    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), ERR_NODE_MISMATCH);
+    assert_non_null(strstr(message, "another cluster"));
+    f->journal = NULL;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_tail_torn_at_any_byte_is_cut),
+        TEST(a_tail_torn_in_one_copy_is_in_the_other),
+        TEST(damage_to_one_copy_heals),
+        TEST(damage_to_both_heals_where_one_has_what_the_other_lacks),
+        TEST(damage_heals_once_there_is_room),
+        TEST(an_old_copy_is_not_taken),
+        TEST(a_directory_in_place_of_a_copy_is_refused),
+        TEST(damage_before_the_tail_is_refused),
+        TEST(a_wrong_bit_in_memory_forgets_no_vote),
+        TEST(files_that_are_no_journals_are_refused),
+        TEST(another_nodes_journal_is_refused),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

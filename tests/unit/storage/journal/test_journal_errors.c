@@ -1,0 +1,287 @@
+/* The journal on a disk that is full or fails, and the logs that wait for it. */
+#include "node/storage/log/flusher.h"
+#include "tests/unit/storage/helper_journal.h"
+#include <stdio.h>
+
+struct journal_outcome {
+    int failures;
+    int status;
+};
+
+static void on_journal_failed(void *data, int status)
+{
+    struct journal_outcome *o = data;
+
+    o->failures++;
+    o->status = status;
+}
+
+static void reopen_journal(struct fixture *f, struct journal_outcome *o)
+{
+    struct journal_options options = {
+        .env = f->env, .path = f->journal_path, .failed = on_journal_failed, .data = o};
+    char message[256];
+
+    if (f->journal != NULL)
+        fixture_close_journal(f);
+    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
+}
+
+static void a_journal_on_a_full_disk_waits(void **state)
+{
+    struct fixture *f = *state;
+    struct journal_outcome o = {0};
+    struct journal_group g;
+
+    reopen_journal(f, &o);
+    f->faults.write_error = ERR_NO_SPACE;
+    uint64_t first = journal_put_hard_state(f->journal, 1, 5, 2);
+    for (int i = 0; i < 10; i++)
+        helper_turn(f->env);
+    uint64_t second = journal_put_hard_state(f->journal, 2, 6, 3);
+    for (int i = 0; i < 10; i++)
+        helper_turn(f->env);
+    assert_true(journal_durable(f->journal) < first);
+    assert_int_equal(o.failures, 0);
+    f->faults.write_error = 0;
+    fixture_sync_journal(f, second);
+    reopen_journal(f, &o);
+    journal_get(f->journal, 1, &g);
+    assert_int_equal(g.term, 5);
+    journal_get(f->journal, 2, &g);
+    assert_int_equal(g.vote, 3);
+}
+
+static const char *journal_path(const struct fixture *f, const char *suffix)
+{
+    static char path[HELPER_PATH_MAX + 16];
+
+    snprintf(path, sizeof(path), "%s%s", f->journal_path, suffix);
+    return path;
+}
+
+static uint64_t journal_term(const struct fixture *f, uint64_t group_id)
+{
+    struct journal_group g;
+
+    journal_get(f->journal, group_id, &g);
+    return g.term;
+}
+
+/* Nothing is durable before there is room for both copies; and what could not be finished takes no room from
+ * the partitions. */
+static void a_lost_copy_of_the_journal_waits_for_room(void **state)
+{
+    static const char *const copies[] = {"", ".copy"};
+    struct fixture *f = *state;
+    struct journal_outcome o = {0};
+
+    for (unsigned copy = 0; copy < 2; copy++) {
+        uint64_t sequence = journal_put_hard_state(f->journal, 1, 5 + copy, 2);
+        fixture_sync_journal(f, sequence);
+        fixture_close_journal(f);
+        assert_int_equal(remove(journal_path(f, copies[copy])), 0);
+        f->faults.only = ".new";
+        f->faults.write_error = ERR_NO_SPACE;
+        fixture_open_journal(f);
+        assert_int_equal(journal_term(f, 1), 5 + copy);
+        sequence = journal_put_hard_state(f->journal, 2, 6, 3);
+        RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+        assert_true(journal_durable(f->journal) < sequence);
+        assert_false(helper_file_exists(journal_path(f, ".new")));
+        assert_false(helper_file_exists(journal_path(f, ".copy.new")));
+        f->faults.write_error = 0;
+        fixture_sync_journal(f, sequence);
+        fixture_close_journal(f);
+        assert_int_equal(remove(journal_path(f, copies[!copy])), 0);
+        reopen_journal(f, &o);
+        assert_int_equal(journal_term(f, 1), 5 + copy);
+        assert_int_equal(journal_term(f, 2), 6);
+    }
+    assert_int_equal(o.failures, 0);
+}
+
+static void on_waited(struct journal_wait *wait, int status)
+{
+    *(int *)wait->data = status;
+}
+
+static void a_failed_journal_sync_is_fatal(void **state)
+{
+    struct fixture *f = *state;
+    struct journal_outcome o = {0};
+    int waited[2] = {1, 1};
+    struct journal_wait waits[2] = {{.data = &waited[0]}, {.data = &waited[1]}};
+
+    reopen_journal(f, &o);
+    f->faults.sync_error = ERR_IO;
+    uint64_t sequence = journal_put_hard_state(f->journal, 1, 5, 2);
+    journal_wait(f->journal, &waits[0], sequence, on_waited);
+    RUN_UNTIL(f->env, o.failures > 0);
+    assert_int_equal(o.status, ERR_IO);
+    assert_int_equal(waited[0], ERR_IO);
+    journal_wait(f->journal, &waits[1], sequence, on_waited);
+    assert_int_equal(waited[1], ERR_IO);
+    f->faults.sync_error = 0;
+    journal_put_hard_state(f->journal, 1, 6, 2);
+    for (int i = 0; i < 20; i++)
+        helper_turn(f->env);
+    assert_true(journal_durable(f->journal) < sequence);
+    assert_int_equal(o.failures, 1);
+}
+
+/* Whichever of the copies it was of: what the other one has counts for nothing by itself. */
+static void a_failed_sync_of_one_copy_is_fatal(void **state)
+{
+    static const char *const copies[] = {"/journal", "/journal.copy"};
+    struct fixture *f = *state;
+
+    for (unsigned copy = 0; copy < 2; copy++) {
+        struct journal_outcome o = {0};
+        int waited = 1;
+        struct journal_wait wait = {.data = &waited};
+        reopen_journal(f, &o);
+        uint64_t term = journal_term(f, 1) + 1;
+        uint64_t before = journal_put_hard_state(f->journal, 1, term, 2);
+        fixture_sync_journal(f, before);
+        f->faults.only = copies[copy];
+        f->faults.sync_error = ERR_IO;
+        uint64_t sequence = journal_put_hard_state(f->journal, 1, term + 1, 3);
+        journal_wait(f->journal, &wait, sequence, on_waited);
+        RUN_UNTIL(f->env, o.failures > 0);
+        assert_int_equal(o.status, ERR_IO);
+        assert_int_equal(waited, ERR_IO);
+        assert_int_equal(journal_durable(f->journal), before);
+        f->faults.sync_error = 0;
+        reopen_journal(f, &o);
+        assert_in_range(journal_term(f, 1), term, term + 1);
+    }
+}
+
+/* Where a full disk is told of so late (NFS, thin volumes), the kernel may have dropped what was written. So
+ * all goes into new files, once there is room. */
+static void a_journal_whose_sync_finds_no_room_heals(void **state)
+{
+    static const char *const copies[] = {"/journal", "/journal.copy", NULL};
+    struct fixture *f = *state;
+    struct journal_outcome o = {0};
+
+    for (unsigned i = 0; i < 3; i++) {
+        reopen_journal(f, &o);
+        f->faults.only = copies[i];
+        f->faults.sync_error = ERR_NO_SPACE;
+        uint64_t first = journal_put_hard_state(f->journal, 1, 5 + i, 2);
+        if (copies[i] == NULL)
+            RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+        if (copies[i] == NULL)
+            assert_true(journal_durable(f->journal) < first);
+        uint64_t second = journal_put_hard_state(f->journal, 2, 6 + i, 3);
+        if (copies[i] == NULL)
+            f->faults.sync_error = 0;
+        RUN_UNTIL(f->env, journal_durable(f->journal) >= second || o.failures > 0);
+        assert_int_equal(o.failures, 0);
+        f->faults.sync_error = 0;
+        reopen_journal(f, &o);
+        assert_int_equal(journal_term(f, 1), 5 + i);
+        assert_int_equal(journal_term(f, 2), 6 + i);
+    }
+}
+
+/* A cut waits until the journal knows of it: with the journal, the log is lost, but it can be closed. */
+static void a_failed_journal_stops_a_log_that_waits_for_it(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_open_with(f, 20);
+    fixture_reopen(f, true); /* leaves a floor */
+    f->faults.hold_syncs = true;
+    f->faults.sync_error = ERR_IO;
+    fixture_truncate(f, log_last_index(f->log) - 3);
+    f->faults.hold_syncs = false;
+    RUN_UNTIL(f->env, f->append_status == ERR_IO);
+    assert_int_equal(f->failures, 1);
+    fixture_close(f, true);
+    f->faults.sync_error = 0;
+}
+
+/* Nor does a journal without room, for as long as the disk stays full. */
+static void a_log_that_waits_for_a_full_journal_can_be_closed(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_open_with(f, 20);
+    fixture_reopen(f, true);
+    f->faults.write_error = ERR_NO_SPACE;
+    fixture_truncate(f, log_last_index(f->log) - 3);
+    fixture_close(f, true);
+    f->faults.write_error = 0;
+    fixture_open(f);
+}
+
+static void keep_the_turn(struct flusher_client *client)
+{
+    (void)client;
+}
+
+static void note_closed(void *data)
+{
+    *(bool *)data = true;
+}
+
+static void also_when_it_has_waited_for_its_turn_first(void **state)
+{
+    enum { OTHERS = 2 }; /* all turns that there are for logs that have had none */
+    struct fixture *f = *state;
+    struct flusher_client others[OTHERS];
+    bool closed = false;
+
+    fixture_open_with(f, 20);
+    fixture_reopen(f, true);
+    f->faults.write_error = ERR_NO_SPACE;
+    for (unsigned i = 0; i < OTHERS; i++) {
+        flusher_client_init(&others[i], keep_the_turn);
+        flusher_submit(f->flusher, &others[i]);
+    }
+    fixture_truncate(f, log_last_index(f->log) - 3);
+    log_close(f->log, true, note_closed, &closed);
+    f->log = NULL;
+    helper_turn(f->env);
+    for (unsigned i = 0; i < OTHERS; i++)
+        flusher_finished(f->flusher, NULL);
+    RUN_UNTIL(f->env, closed);
+}
+
+/* Shutting down in the same moment does not cancel it. */
+static void closing_waits_for_a_cut_that_waits_for_the_journal(void **state)
+{
+    struct fixture *f = *state;
+
+    fixture_open_with(f, 20);
+    fixture_reopen(f, true);
+    fixture_truncate(f, log_last_index(f->log) - 3);
+    helper_turn(f->env);
+    fixture_close(f, true);
+    assert_int_equal(f->append_status, 0);
+    fixture_open(f);
+    assert_true(f->recovery.clean);
+    fixture_check(f);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_journal_on_a_full_disk_waits),
+        TEST(a_lost_copy_of_the_journal_waits_for_room),
+        TEST(a_failed_journal_sync_is_fatal),
+        TEST(a_failed_sync_of_one_copy_is_fatal),
+        TEST(a_journal_whose_sync_finds_no_room_heals),
+        TEST(a_failed_journal_stops_a_log_that_waits_for_it),
+        TEST(a_log_that_waits_for_a_full_journal_can_be_closed),
+        TEST(also_when_it_has_waited_for_its_turn_first),
+        TEST(closing_waits_for_a_cut_that_waits_for_the_journal),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,131 @@
+/* What a node has written it reads again, however much it is; and no file takes more memory than there is. */
+#include "node/storage/inspect/inspect.h"
+#include "node/storage/journal/journal_format.h"
+#include "tests/unit/storage/helper_journal.h"
+#include <stdlib.h>
+#include <string.h>
+
+static const uint64_t gib = 1 << 30;
+
+static void close_with_size(struct fixture *f, uint64_t file_bytes, uint64_t memory_bytes)
+{
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 7, 3, 1));
+    fixture_close_journal(f);
+    f->faults.claimed_size = file_bytes;
+    f->faults.memory_bytes = memory_bytes;
+}
+
+static void a_journal_that_fits_into_memory_is_read(void **state)
+{
+    struct fixture *f = *state;
+    char message[512];
+
+    close_with_size(f, gib + 1, 4 * gib);
+    int status = fixture_try_journal(f, message, sizeof(message));
+    assert_string_equal(message, "");
+    assert_int_equal(status, 0);
+    fixture_expect_group(f, 7, 3, 1, 0, false, "");
+}
+
+static void and_can_be_inspected(void **state)
+{
+    struct fixture *f = *state;
+    const struct inspect_callbacks callbacks = {0};
+    struct inspect_summary summary;
+    char message[512];
+
+    close_with_size(f, gib + 1, 4 * gib);
+    int status = inspect_path(f->env, f->journal_path, &callbacks, NULL, &summary, message, sizeof(message));
+    assert_string_equal(message, "");
+    assert_int_equal(status, 0);
+    assert_int_equal(summary.journal_records, 1);
+}
+
+static void one_that_does_not_is_refused_with_advice(void **state)
+{
+    struct fixture *f = *state;
+    char message[512];
+
+    close_with_size(f, 2 * gib, 4 * gib);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_TOO_LARGE);
+    assert_non_null(strstr(message, "has 2048 MiB"));
+    assert_non_null(strstr(message, "6144 MiB of memory"));
+    f->faults.claimed_size = 0;
+    fixture_open_journal(f);
+    fixture_expect_group(f, 7, 3, 1, 0, false, "");
+}
+
+/* ---- more than a frame holds ---- */
+
+enum { FRAME_BYTES = 200, GROUPS = 20 };
+
+static void put_in_one_round(struct fixture *f)
+{
+    struct journal_options options = {.env = f->env, .path = f->journal_path, .frame_bytes = FRAME_BYTES};
+    char message[512];
+    uint64_t sequence = 0;
+
+    fixture_close_journal(f);
+    assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
+    for (uint64_t id = 1; id <= GROUPS; id++)
+        sequence = journal_put_hard_state(f->journal, id, 3, id);
+    fixture_sync_journal(f, sequence);
+}
+
+/* Gives where the last frame that has records ends. */
+static size_t check_frames(const struct fixture *f)
+{
+    size_t size = (size_t)helper_file_size(f->journal_path), at = JOURNAL_HEADER_SIZE, end = 0;
+    unsigned char *content = helper_content(f->journal_path, size);
+    struct reader body;
+    uint64_t round;
+
+    while (journal_frame_decode(content + at, size - at, &round, &body) == 0) {
+        assert_in_range(reader_left(&body), 0, 2 * FRAME_BYTES);
+        at += JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
+        end = reader_left(&body) > 0 ? at : end;
+    }
+    free(content);
+    return end;
+}
+
+static void what_a_frame_cannot_hold_goes_into_several(void **state)
+{
+    struct fixture *f = *state;
+
+    put_in_one_round(f);
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, GROUPS + 1, 3, GROUPS + 1));
+    check_frames(f);
+    fixture_reopen_journal(f);
+    for (uint64_t id = 1; id <= GROUPS + 1; id++)
+        fixture_expect_group(f, id, 3, id, 0, false, "");
+}
+
+static void damage_in_the_last_of_them_is_no_torn_tail(void **state)
+{
+    struct fixture *f = *state;
+    char message[512];
+
+    put_in_one_round(f);
+    fixture_close_journal(f);
+    size_t end = check_frames(f);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        helper_flip(fixture_journal_copy(f, i), end - 1, 1);
+    assert_int_equal(fixture_try_journal(f, message, sizeof(message)), ERR_CORRUPT);
+    for (unsigned i = 0; i < JOURNAL_COPIES; i++)
+        helper_flip(fixture_journal_copy(f, i), end - 1, 1);
+    fixture_open_journal(f);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_journal_that_fits_into_memory_is_read),    TEST(and_can_be_inspected),
+        TEST(one_that_does_not_is_refused_with_advice),   TEST(what_a_frame_cannot_hold_goes_into_several),
+        TEST(damage_in_the_last_of_them_is_no_torn_tail),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
