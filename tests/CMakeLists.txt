@@ -2,7 +2,7 @@
 # helper_*.c files at the top of its folder.
 find_library(CMOCKA_LIBRARY cmocka REQUIRED)
 
-function(unit_tests room)
+function(unit_tests layer)
   set(directory ${CMAKE_CURRENT_SOURCE_DIR}/unit/${layer})
   file(GLOB_RECURSE programs CONFIGURE_DEPENDS RELATIVE ${directory} ${directory}/test_*.c)
   file(GLOB helpers CONFIGURE_DEPENDS ${directory}/helper_*.c)

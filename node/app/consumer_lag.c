@@ -1,9 +1,9 @@
 #include "node/app/consumer_lag.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/coordinator/coordinator.h"
 #include "proto/error.h"
 #include "proto/peer.pb-c.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -125,7 +125,7 @@ void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, u
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     for (size_t i = 0; i < m->n_group_ids; i++) {
         const struct partition *p = broker_partition(lag->server->broker, m->group_ids[i]);
-        if (p == NULL || !group_is_ready_leader(partition_group(p)))
+        if (p == NULL || !raft_group_is_ready_leader(partition_group(p)))
             continue;
         response.group_ids[response.n_group_ids++] = m->group_ids[i];
         response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
@@ -208,7 +208,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
             "High watermark minus the committed offset, for the consumer groups that this node coordinates.",
             labels, read_lag, series);
     }
-    series->watermark = need_watermark(lag, topic->partitions[commit->partition].group_id);
+    series->watermark = need_watermark(lag, topic->partitions[commit->partition].raft_group_id);
     series->committed = commit->offset;
     series->round = lag->round;
 }
@@ -251,7 +251,7 @@ static void on_refresh(struct env_timer *timer)
     lag->round++;
     lag->omitted_groups = 0;
     for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++) {
-        walk.coordinator = broker_partition(s->broker, offsets->partitions[i].group_id);
+        walk.coordinator = broker_partition(s->broker, offsets->partitions[i].raft_group_id);
         const struct coordinator *c = walk.coordinator != NULL ? coordinator_of(walk.coordinator) : NULL;
         if (c != NULL)
             coordinator_each_group(c, visit_group, &walk);

@@ -174,7 +174,8 @@ bool group_front_can_list(const struct server *s)
     uint32_t self = cluster_self(s->cluster);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++) {
         const struct partition_meta *p = &topic->partitions[i];
-        bool has_coordinator = cluster_node_alive(s->cluster, cluster_leader(s->cluster, p->group_id, NULL));
+        bool has_coordinator =
+            cluster_node_alive(s->cluster, cluster_leader(s->cluster, p->raft_group_id, NULL));
         for (unsigned k = 0; k < p->replica_count && !has_coordinator; k++)
             if (p->replicas[k] == self)
                 return false;

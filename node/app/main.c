@@ -1,10 +1,10 @@
 /* flotillad: flags, signals, and one node on a real environment. */
-#include "proto/util/units.h"
-#include "node/env/env.h"
-#include "node/env/heap_trim_timer.h"
-#include "node/config/config.h"
 #include "node/app/node.h"
 #include "node/app/repair_command.h"
+#include "node/config/config.h"
+#include "node/env/env.h"
+#include "node/env/heap_trim_timer.h"
+#include "proto/util/units.h"
 #include <malloc.h>
 #include <signal.h>
 #include <stddef.h>

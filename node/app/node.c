@@ -1,7 +1,7 @@
-#include "node/base/memory.h"
-#include "node/config/cluster_id.h"
 #include "node/app/coordinator_wiring.h"
 #include "node/app/node_internal.h"
+#include "node/base/memory.h"
+#include "node/config/cluster_id.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>

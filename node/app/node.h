@@ -4,8 +4,8 @@
 #define APP_NODE_H
 
 #include "node/base/logger.h"
-#include "node/env/env.h"
 #include "node/config/config.h"
+#include "node/env/env.h"
 
 struct node;
 

@@ -2,13 +2,13 @@
 #ifndef APP_NODE_INTERNAL_H
 #define APP_NODE_INTERNAL_H
 
-#include "node/partition/partition.h"
-#include "node/consensus/consensus.h"
 #include "node/app/consumer_lag.h"
-#include "node/frontend/common/file_budget.h"
-#include "node/frontend/http/endpoints.h"
 #include "node/app/node.h"
+#include "node/consensus/consensus.h"
+#include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
+#include "node/frontend/http/endpoints.h"
+#include "node/partition/partition.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 

@@ -1,6 +1,6 @@
 /* Metrics of what the rooms below count but do not register: the flusher, the guards, the node itself. */
-#include "node/base/memory.h"
 #include "node/app/node_internal.h"
+#include "node/base/memory.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,8 +6,8 @@
 #ifndef APP_REPAIR_COMMAND_H
 #define APP_REPAIR_COMMAND_H
 
-#include "node/env/env.h"
 #include "node/config/config.h"
+#include "node/env/env.h"
 
 /* Runs `command` on config->data_dir, which it locks. Blocks, and runs the loop of `env` until the journal is
  * durable. Returns 0 or an error. Either way `message` tells the operator the result and the next step. */

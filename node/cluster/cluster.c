@@ -297,9 +297,9 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
 
 /* ---- events ---- */
 
-void cluster_leader_changed(struct cluster *c, uint64_t group_id, uint32_t node_id, uint64_t term)
+void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
 {
-    (void)group_id;
+    (void)raft_group_id;
     (void)node_id;
     (void)term;
     cluster_wake(c);
@@ -347,10 +347,10 @@ uint32_t cluster_controller(const struct cluster *c)
     return consensus_leader_of(c->options.consensus, METADATA_GROUP_ID, NULL);
 }
 
-uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch)
+uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch)
 {
     uint64_t term = 0;
-    uint32_t leader = consensus_leader_of(c->options.consensus, group_id, &term);
+    uint32_t leader = consensus_leader_of(c->options.consensus, raft_group_id, &term);
     if (leader_epoch != NULL) {
         *leader_epoch = (int32_t)term;
     }
@@ -376,12 +376,13 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
                          uint32_t ids[PARTITION_REPLICAS_MAX])
 {
     unsigned count = 0;
-    if (!cluster_node_alive(c, cluster_leader(c, partition->group_id, NULL))) {
+    if (!cluster_node_alive(c, cluster_leader(c, partition->raft_group_id, NULL))) {
         return 0;
     }
     for (unsigned i = 0; i < partition->replica_count; i++) {
         uint32_t id = partition->replicas[i];
-        if (cluster_node_alive(c, id) && consensus_in_sync(c->options.consensus, partition->group_id, id)) {
+        if (cluster_node_alive(c, id) &&
+            consensus_in_sync(c->options.consensus, partition->raft_group_id, id)) {
             ids[count++] = id;
         }
     }

@@ -19,16 +19,16 @@ struct replica_start {
 };
 
 struct cluster_replica_callbacks {
-    /* Opens the replica; calls cluster_replica_started(cluster, group_id, status) exactly once, later or from
-     * inside. */
+    /* Opens the replica; calls cluster_replica_started(cluster, raft_group_id, status) exactly once, later or
+     * from inside. */
     void (*start)(void *data, const struct topic_meta *topic, const struct partition_meta *partition,
                   struct replica_start start);
     /* The topic's configuration or the partition's start offset changed. */
     void (*configure)(void *data, const struct topic_meta *topic, const struct partition_meta *partition);
     /* Closes the replica and, when `erase`, removes its files; calls cluster_replica_stopped once. */
-    void (*stop)(void *data, uint64_t group_id, bool erase);
+    void (*stop)(void *data, uint64_t raft_group_id, bool erase);
     /* The Raft group of a running replica (for leadership policy), or NULL. */
-    struct group *(*group)(void *data, uint64_t group_id);
+    struct raft_group *(*group)(void *data, uint64_t raft_group_id);
     /* When a record was last stored in any of them, by env_now_ns; 0: not yet. */
     uint64_t (*written_ns)(void *data);
 };
@@ -71,12 +71,12 @@ void cluster_hand_over(struct cluster *c, uint64_t timeout_ms, void (*cb)(void *
 /* Stops the reconciler, closes all replicas through the callbacks, then group 0. */
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);
 
-void cluster_replica_started(struct cluster *c, uint64_t group_id, int status);
-void cluster_replica_stopped(struct cluster *c, uint64_t group_id);
+void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status);
+void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
 /* A running replica has stopped by itself, and opening it again helps: it is closed, and opened soon. */
-void cluster_replica_failed(struct cluster *c, uint64_t group_id);
+void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);
 /* Forwarded by the owner of the consensus options. */
-void cluster_leader_changed(struct cluster *c, uint64_t group_id, uint32_t node_id, uint64_t term);
+void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
 void cluster_peer_changed(struct cluster *c, uint32_t node_id, bool up);
 void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms);
 
@@ -86,7 +86,7 @@ uint32_t cluster_self(const struct cluster *c);
 /* The node that leads group 0; 0: nobody at the moment. */
 uint32_t cluster_controller(const struct cluster *c);
 /* The leader of a partition and its epoch, as far as this node knows; 0: nobody. */
-uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch);
+uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch);
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id); /* itself, or its link is up */
 /* Returns true if the node is known to have been down for at least `for_ns`. A node that is cut off from the
  * controller cannot know this, and neither can one whose peers still reach the node. */

@@ -18,14 +18,14 @@ struct hand_over_round {
 };
 
 /* In sync and not draining, the first in replica order; else any in sync; 0: nobody. */
-static uint32_t best_target(const struct cluster *c, struct group *group)
+static uint32_t best_target(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
-    const uint32_t *replicas = group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_replicas(group, &count);
     uint32_t second_best = 0;
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == c->self.id || !cluster_node_alive(c, replicas[i]) ||
-            !group_replica_can_take_over(group, replicas[i])) {
+            !raft_group_replica_can_take_over(group, replicas[i])) {
             continue;
         }
         if (!cluster_node_draining(c, replicas[i])) {
@@ -36,10 +36,10 @@ static uint32_t best_target(const struct cluster *c, struct group *group)
     return second_best;
 }
 
-static bool has_live_peer(const struct cluster *c, struct group *group)
+static bool has_live_peer(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
-    const uint32_t *replicas = group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_replicas(group, &count);
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != c->self.id && cluster_node_alive(c, replicas[i])) {
             return true;
@@ -48,14 +48,14 @@ static bool has_live_peer(const struct cluster *c, struct group *group)
     return false;
 }
 
-static void visit(struct hand_over_round *round, struct group *group, struct led *led)
+static void visit(struct hand_over_round *round, struct raft_group *group, struct led *led)
 {
     struct cluster *c = round->cluster;
-    if (group == NULL || group_role(group) == GROUP_FAILED) {
+    if (group == NULL || raft_group_role(group) == RAFT_GROUP_FAILED) {
         return;
     }
-    if (group_role(group) != GROUP_LEADER) {
-        round->settling += (led->is_moving || led->was_moved) && !group_caught_up(group);
+    if (raft_group_role(group) != RAFT_GROUP_LEADER) {
+        round->settling += (led->is_moving || led->was_moved) && !raft_group_caught_up(group);
         return;
     }
     round->leads++;
@@ -64,7 +64,7 @@ static void visit(struct hand_over_round *round, struct group *group, struct led
         return;
     }
     round->movable++;
-    if (led->is_moving || c->leadership.transfer_count >= MOVES_MAX || !group_is_ready_leader(group)) {
+    if (led->is_moving || c->leadership.transfer_count >= MOVES_MAX || !raft_group_is_ready_leader(group)) {
         return;
     }
     uint32_t target = best_target(c, group);
@@ -80,7 +80,7 @@ static void visit_all(struct hand_over_round *round)
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
-            visit(round, c->options.replicas->group(c->options.replicas_data, replica->group_id),
+            visit(round, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
                   &replica->led);
         }
     }

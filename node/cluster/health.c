@@ -69,8 +69,9 @@ static void check_in_sync(const struct cluster *c, struct problem_list *list)
 {
     unsigned count = 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
-        count += r->state == REPLICA_RUNNING && cluster_node_alive(c, cluster_leader(c, r->group_id, NULL)) &&
-                 !consensus_in_sync(c->options.consensus, r->group_id, c->self.id);
+        count += r->state == REPLICA_RUNNING &&
+                 cluster_node_alive(c, cluster_leader(c, r->raft_group_id, NULL)) &&
+                 !consensus_in_sync(c->options.consensus, r->raft_group_id, c->self.id);
     }
     if (count > 0) {
         problem_add(list, PROBLEM_OUT_OF_SYNC, "%u replica%s not in sync", count,

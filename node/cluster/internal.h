@@ -1,18 +1,18 @@
-/* What the files behind cluster.h share. Reading order: cluster.c (life and queries), metadata_log.c, reconciler.c,
- * leadership.c, then the way of an operation: operations.c, forward.c, controller.c. */
+/* What the files behind cluster.h share. Reading order: cluster.c (life and queries), metadata_log.c,
+ * reconciler.c, leadership.c, then the way of an operation: operations.c, forward.c, controller.c. */
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
 
 #include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
-#include "proto/util/units.h"
 #include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/health.h"
+#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/pace.h"
 #include "node/cluster/retry.h"
+#include "proto/util/units.h"
 
 enum {
     STATIC_NODES_MAX = 7,
@@ -42,7 +42,7 @@ enum replica_state {
 };
 
 struct replica {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     enum replica_state state;
     /* Opened, not created: when this node had caught up with the tables; or it has caught up since. */
     bool was_there;
@@ -215,7 +215,7 @@ void clock_stop(struct cluster *c);
 
 enum { REPLICA_NAME_SIZE = TOPIC_NAME_MAX + 16 };
 /* Writes "orders/3" to `name` and returns it. */
-const char *replica_name(const struct cluster *c, uint64_t group_id, char name[REPLICA_NAME_SIZE]);
+const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE]);
 void reconciler_init(struct reconciler *r);
 /* Compares the tables with what runs and does the next steps. While the cluster closes it stops everything
  * instead, and calls cluster_replicas_closed when nothing runs any more. */
@@ -223,7 +223,7 @@ void reconciler_run(struct cluster *c);
 /* Returns how many replicas are not open because of open_replicas_max. */
 unsigned reconciler_over_limit(const struct cluster *c);
 /* Returns true if the journal records that a leader contradicted this replica's committed entries. */
-bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t group_id);
+bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id);
 /* This node's disk was replaced, and the tables show what it had. */
 void reconciler_distrust_all(struct cluster *c);
 
@@ -233,7 +233,7 @@ void leadership_start(struct cluster *c);
 void leadership_stop(struct cluster *c);
 void leadership_step(struct cluster *c);
 /* Starts a transfer; false when the core refuses. `led` is the group's. */
-bool leadership_move(struct cluster *c, struct group *group, struct led *led, uint32_t target);
+bool leadership_move(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target);
 void hand_over_step(struct cluster *c);
 
 /* ---- controller.c ---- */

@@ -23,16 +23,16 @@ static const uint64_t failed_pause_ns = 3000 * NS_PER_MS;
 struct transfer {
     struct queue node;
     struct cluster *cluster; /* NULL: gone */
-    uint64_t group_id;
+    uint64_t raft_group_id;
 };
 
-static struct led *led_of(struct cluster *c, uint64_t group_id)
+static struct led *led_of(struct cluster *c, uint64_t raft_group_id)
 {
-    if (group_id == METADATA_GROUP_ID) {
+    if (raft_group_id == METADATA_GROUP_ID) {
         return &c->leadership.group0;
     }
     struct replica *replica = NULL;
-    HASH_FIND(hh, c->reconciler.replicas, &group_id, sizeof group_id, replica);
+    HASH_FIND(hh, c->reconciler.replicas, &raft_group_id, sizeof raft_group_id, replica);
     return replica == NULL ? NULL : &replica->led;
 }
 
@@ -40,7 +40,7 @@ static void on_transferred(void *data, int status)
 {
     struct transfer *t = data;
     struct cluster *c = t->cluster;
-    uint64_t id = t->group_id;
+    uint64_t id = t->raft_group_id;
     queue_remove(&t->node);
     free(t);
     if (c == NULL) {
@@ -63,15 +63,15 @@ static void on_transferred(void *data, int status)
     cluster_wake(c);
 }
 
-bool leadership_move(struct cluster *c, struct group *group, struct led *led, uint32_t target)
+bool leadership_move(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target)
 {
     struct transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
-    t->group_id = group_id(group);
+    t->raft_group_id = raft_group_id(group);
     queue_push(&c->leadership.transfers, &t->node);
     c->leadership.transfer_count++;
     led->is_moving = true;
-    if (group_transfer(group, target, on_transferred, t) == 0) {
+    if (raft_group_transfer(group, target, on_transferred, t) == 0) {
         c->leadership.transfers_total++;
         return true;
     }
@@ -86,22 +86,22 @@ bool leadership_move(struct cluster *c, struct group *group, struct led *led, ui
 
 /* On a full disk it leads nothing but refusals, while the others can go on without it. Two replicas cannot.
  */
-static bool must_leave(const struct cluster *c, const struct group *group)
+static bool must_leave(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
-    (void)group_replicas(group, &count);
-    return cluster_node_draining(c, c->self.id) || (count > 2 && group_disk_is_full(group));
+    (void)raft_group_replicas(group, &count);
+    return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
 }
 
 /* The first of the nodes that is alive and not draining; this node when there is none. Who must leave does
  * not wait for the first one: any other that is in sync will do. */
-static uint32_t who_should_lead(const struct cluster *c, const struct group *group, const uint32_t *nodes,
-                                unsigned count)
+static uint32_t who_should_lead(const struct cluster *c, const struct raft_group *group,
+                                const uint32_t *nodes, unsigned count)
 {
     bool leaves = must_leave(c, group);
     for (unsigned i = 0; i < count; i++) {
         if (cluster_node_alive(c, nodes[i]) && !cluster_node_draining(c, nodes[i]) &&
-            (!leaves || (nodes[i] != c->self.id && group_replica_can_take_over(group, nodes[i])))) {
+            (!leaves || (nodes[i] != c->self.id && raft_group_replica_can_take_over(group, nodes[i])))) {
             return nodes[i];
         }
     }
@@ -120,12 +120,13 @@ static void not_leading(struct led *led)
 }
 
 /* Keeps `led` up to date; true when the group should be moved to `target` now. */
-static bool is_due(struct cluster *c, struct group *group, struct led *led, uint32_t target, uint64_t now)
+static bool is_due(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target,
+                   uint64_t now)
 {
     if (led->since_ns == 0) {
         led->since_ns = now;
     }
-    bool in_sync = target != c->self.id && group_replica_in_sync(group, target);
+    bool in_sync = target != c->self.id && raft_group_replica_in_sync(group, target);
     if (led->target != target || !in_sync || led->target_in_sync_ns == 0) {
         led->target = target;
         led->target_in_sync_ns = in_sync ? now : 0;
@@ -142,16 +143,16 @@ static bool is_due(struct cluster *c, struct group *group, struct led *led, uint
 
 static void check_replica(struct cluster *c, struct replica *replica, uint64_t now)
 {
-    struct group *group = c->options.replicas->group(c->options.replicas_data, replica->group_id);
+    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
     if (group == NULL) {
         return;
     }
-    if (!group_is_ready_leader(group)) {
+    if (!raft_group_is_ready_leader(group)) {
         not_leading(&replica->led);
         return;
     }
     unsigned count;
-    const uint32_t *replicas = group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_replicas(group, &count);
     uint32_t target = who_should_lead(c, group, replicas, count);
     if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < MOVES_MAX) {
         (void)leadership_move(c, group, &replica->led, target);
@@ -167,7 +168,7 @@ static void check_group0(struct cluster *c, uint64_t now)
         return;
     }
     unsigned count;
-    const uint32_t *voters = group_replicas(c->group0.group, &count);
+    const uint32_t *voters = raft_group_replicas(c->group0.group, &count);
     uint32_t target = c->self.id;
     if (must_leave(c, c->group0.group)) {
         target = who_should_lead(c, c->group0.group, voters, count);

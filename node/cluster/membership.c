@@ -74,7 +74,7 @@ bool cluster_metadata_loaded(const struct cluster *c)
 
 bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition)
 {
-    return c->membership.is_loaded && partition->group_id >= c->membership.first_new_group_id;
+    return c->membership.is_loaded && partition->raft_group_id >= c->membership.first_new_group_id;
 }
 
 void membership_step(struct cluster *c)

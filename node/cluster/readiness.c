@@ -15,27 +15,28 @@ struct tally {
     unsigned total;
     unsigned not_running;
     unsigned behind;
-    struct group_backlog backlog; /* of all replicas together */
+    struct raft_group_backlog backlog; /* of all replicas together */
 };
 
 /* On a full disk it may fall behind at any moment; where nobody has room, nobody does. */
-static bool keeps_up(const struct group *group, bool *has_caught_up)
+static bool keeps_up(const struct raft_group *group, bool *has_caught_up)
 {
-    bool stays = *has_caught_up && !group_disk_is_full(group);
-    *has_caught_up = !group_catching_up(group) && (stays || group_caught_up(group));
+    bool stays = *has_caught_up && !raft_group_disk_is_full(group);
+    *has_caught_up = !raft_group_catching_up(group) && (stays || raft_group_caught_up(group));
     return *has_caught_up;
 }
 
-static bool replica_failed(const struct replica *r, const struct group *group)
+static bool replica_failed(const struct replica *r, const struct raft_group *group)
 {
     return r->state == REPLICA_FAILED || r->is_reopened ||
-           (group != NULL && group_role(group) == GROUP_FAILED);
+           (group != NULL && raft_group_role(group) == RAFT_GROUP_FAILED);
 }
 
-static struct group *running_group(const struct cluster *c, const struct replica *r)
+static struct raft_group *running_group(const struct cluster *c, const struct replica *r)
 {
-    return r->state == REPLICA_RUNNING ? c->options.replicas->group(c->options.replicas_data, r->group_id)
-                                       : NULL;
+    return r->state == REPLICA_RUNNING
+               ? c->options.replicas->group(c->options.replicas_data, r->raft_group_id)
+               : NULL;
 }
 
 unsigned readiness_failed(const struct cluster *c)
@@ -49,11 +50,11 @@ unsigned readiness_failed(const struct cluster *c)
 
 unsigned readiness_without_room(const struct cluster *c)
 {
-    const struct group *metadata = c->group0.group;
-    unsigned without_room = metadata != NULL && group_disk_is_full(metadata) ? 1 : 0;
+    const struct raft_group *metadata = c->group0.group;
+    unsigned without_room = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
-        struct group *group = running_group(c, r);
-        without_room += group != NULL && group_disk_is_full(group) ? 1 : 0;
+        struct raft_group *group = running_group(c, r);
+        without_room += group != NULL && raft_group_disk_is_full(group) ? 1 : 0;
     }
     return without_room;
 }
@@ -63,10 +64,10 @@ struct contradicted_count {
     unsigned replicas;
 };
 
-static void count_contradicted(void *data, uint64_t group_id)
+static void count_contradicted(void *data, uint64_t raft_group_id)
 {
     struct contradicted_count *count = data;
-    count->replicas += cluster_replica_is_contradicted(count->cluster, group_id) ? 1 : 0;
+    count->replicas += cluster_replica_is_contradicted(count->cluster, raft_group_id) ? 1 : 0;
 }
 
 unsigned readiness_contradicted(const struct cluster *c)
@@ -78,7 +79,7 @@ unsigned readiness_contradicted(const struct cluster *c)
 
 bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size)
 {
-    return c->group0.group != NULL && group_awaits_bootstrap(c->group0.group, peers, peers_size);
+    return c->group0.group != NULL && raft_group_awaits_bootstrap(c->group0.group, peers, peers_size);
 }
 
 /* Returns true if it added a problem. */
@@ -122,10 +123,10 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
     } else if (first != NULL) {
         char name[REPLICA_NAME_SIZE];
         const char *reason = "";
-        const struct group *group = running_group(c, first);
-        int error = group != NULL ? group_failure(group, &reason) : first->failure;
+        const struct raft_group *group = running_group(c, first);
+        int error = group != NULL ? raft_group_failure(group, &reason) : first->failure;
         problem_add(list, kind_of_failure(error), "%u of %u replicas failed%s; %s: %s", failed, total,
-                    error == ERR_IO ? " after a disk error" : "", replica_name(c, first->group_id, name),
+                    error == ERR_IO ? " after a disk error" : "", replica_name(c, first->raft_group_id, name),
                     reason[0] != '\0' ? reason : error_text(error != 0 ? error : ERR_UNKNOWN));
     }
 }
@@ -136,12 +137,12 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
         return;
     }
     tally->total++;
-    const struct group *group = running_group(c, r);
+    const struct raft_group *group = running_group(c, r);
     if (replica_failed(r, group)) {
         return;
     }
     if (group != NULL) {
-        group_add_backlog(group, &tally->backlog);
+        raft_group_add_backlog(group, &tally->backlog);
     }
     if (group == NULL) {
         tally->not_running += r->was_there ? 1 : 0;
@@ -165,7 +166,7 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     } else if (tally.not_running > 0) {
         problem_add(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running, tally.total);
     }
-    const struct group_backlog *b = &tally.backlog;
+    const struct raft_group_backlog *b = &tally.backlog;
     if (tally.behind > 0 && b->missing > 0) {
         problem_add(list, PROBLEM_CATCHING_UP,
                     "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64 " batches to go",
@@ -230,7 +231,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
                     peers);
     } else if (2 * reached <= c->peer_count) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is not in reach");
-    } else if (!group_joined(c->group0.group) && group_catching_up(c->group0.group)) {
+    } else if (!raft_group_joined(c->group0.group) && raft_group_catching_up(c->group0.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {

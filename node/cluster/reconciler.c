@@ -26,19 +26,19 @@ static bool reconciler_is_empty(const struct reconciler *r)
     return r->replicas == NULL;
 }
 
-static struct replica *find(struct reconciler *r, uint64_t group_id)
+static struct replica *find(struct reconciler *r, uint64_t raft_group_id)
 {
     struct replica *replica = NULL;
-    HASH_FIND(hh, r->replicas, &group_id, sizeof group_id, replica);
+    HASH_FIND(hh, r->replicas, &raft_group_id, sizeof raft_group_id, replica);
     return replica;
 }
 
-static struct replica *add(struct reconciler *r, uint64_t group_id)
+static struct replica *add(struct reconciler *r, uint64_t raft_group_id)
 {
     struct replica *replica = memory_zalloc(sizeof *replica);
-    replica->group_id = group_id;
+    replica->raft_group_id = raft_group_id;
     queue_init(&replica->node);
-    HASH_ADD(hh, r->replicas, group_id, sizeof replica->group_id, replica);
+    HASH_ADD(hh, r->replicas, raft_group_id, sizeof replica->raft_group_id, replica);
     return replica;
 }
 
@@ -50,14 +50,14 @@ static void drop(struct reconciler *r, struct replica *replica)
 }
 
 /* As all lines name it: "orders/3"; or, once its topic is gone, by the number that its directory has. */
-const char *replica_name(const struct cluster *c, uint64_t group_id, char name[REPLICA_NAME_SIZE])
+const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, group_id, &partition);
+    const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, raft_group_id, &partition);
     if (topic != NULL) {
         snprintf(name, REPLICA_NAME_SIZE, "%s/%" PRIu32, topic->name, partition->index);
     } else {
-        snprintf(name, REPLICA_NAME_SIZE, "%016" PRIx64, group_id);
+        snprintf(name, REPLICA_NAME_SIZE, "%016" PRIx64, raft_group_id);
     }
     return name;
 }
@@ -115,7 +115,7 @@ static int compare_ranks(const void *a, const void *b)
     if (left->rank != right->rank) {
         return left->rank < right->rank ? -1 : 1;
     }
-    return left->replica->group_id < right->replica->group_id ? -1 : 1;
+    return left->replica->raft_group_id < right->replica->raft_group_id ? -1 : 1;
 }
 
 /* Moves internal topics to the front, then small ones, so that as many topics as possible work. All nodes use
@@ -127,7 +127,8 @@ static void prioritize_waiting(struct cluster *c)
     size_t count = 0;
     QUEUE_FOREACH (node, &r->waiting) {
         struct replica *replica = QUEUE_ENTRY(node, struct replica, node);
-        const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, replica->group_id, NULL);
+        const struct topic_meta *topic =
+            metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, NULL);
         uint32_t rank = topic == NULL ? UINT32_MAX : topic->internal ? 0 : topic->partition_count;
         all[count++] = (struct ranked_replica){rank, replica};
     }
@@ -151,19 +152,19 @@ static void report_over_limit(struct cluster *c)
     r->logged_over_limit = waiting > 0;
 }
 
-bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t group_id)
+bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id)
 {
     struct journal_group state;
-    journal_get(c->options.journal, group_id, &state);
+    journal_get(c->options.journal, raft_group_id, &state);
     return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
 /* Files are erased only for a deletion that the metadata records. A partition that is merely missing from it
  * may be the last copy of what a rolled-back majority has forgotten, and so may a contradicted replica. */
-static bool may_erase(const struct cluster *c, uint64_t group_id)
+static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
-    return metadata_group_was_deleted(c->group0.metadata, group_id) &&
-           !cluster_replica_is_contradicted(c, group_id) &&
+    return metadata_group_was_deleted(c->group0.metadata, raft_group_id) &&
+           !cluster_replica_is_contradicted(c, raft_group_id) &&
            !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
 
@@ -186,13 +187,13 @@ static void stop_next(struct cluster *c)
         replica->state = REPLICA_STOPPING;
         r->stopping++;
         /* May report the stop from inside, after which the replica is gone. */
-        c->options.replicas->stop(c->options.replicas_data, replica->group_id, replica->is_erased);
+        c->options.replicas->stop(c->options.replicas_data, replica->raft_group_id, replica->is_erased);
     }
 }
 
-void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
+void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, group_id);
+    struct replica *replica = find(&c->reconciler, raft_group_id);
     if (replica == NULL || replica->state != REPLICA_STOPPING) {
         return;
     }
@@ -203,7 +204,7 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
         char name[REPLICA_NAME_SIZE];
         uint64_t pause_ms = fail(c, replica, reopen_pause_ns);
         LOG(c->logger, LOG_WARN, "a replica that stopped is opened again soon",
-            "group=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, group_id, name), pause_ms,
+            "group=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name), pause_ms,
             replica->retry.failures);
         c->reconciler.has_run = false; /* it may have been deleted meanwhile */
     } else {
@@ -212,14 +213,14 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
     cluster_wake(c);
 }
 
-void cluster_replica_failed(struct cluster *c, uint64_t group_id)
+void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
 {
-    struct replica *replica = find(&c->reconciler, group_id);
+    struct replica *replica = find(&c->reconciler, raft_group_id);
     if (replica == NULL || replica->state != REPLICA_RUNNING || c->phase != CLUSTER_RUNNING) {
         return;
     }
-    const struct group *group = c->options.replicas->group(c->options.replicas_data, group_id);
-    replica->failure = group != NULL ? group_failure(group, NULL) : 0;
+    const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
+    replica->failure = group != NULL ? raft_group_failure(group, NULL) : 0;
     replica->is_reopened = true;
     leave(&c->reconciler, replica, false);
     cluster_wake(c);
@@ -265,7 +266,7 @@ static void make_next(struct cluster *c)
         struct replica *replica = QUEUE_ENTRY(queue_first(&r->created), struct replica, node);
         queue_remove(&replica->node);
         replica->state = REPLICA_MAKING;
-        make->ids[make->n] = replica->group_id;
+        make->ids[make->n] = replica->raft_group_id;
     }
     r->is_making = true;
     data_dir_make_groups(c->options.data_dir, make, on_made);
@@ -278,7 +279,7 @@ static void make_next(struct cluster *c)
 static bool should_campaign(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->group_id, &state);
+    journal_get(c->options.journal, partition->raft_group_id, &state);
     return state.term == 0 && !state.damaged && partition->replicas[0] == c->self.id;
 }
 
@@ -286,16 +287,16 @@ static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->group0.metadata, replica->group_id, &partition);
+        metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, &partition);
     if (topic == NULL) { /* deleted while it waited: the next reconciliation sees to it */
         (void)fail(c, replica, retry_pause_ns);
         return;
     }
-    if (cluster_replica_is_contradicted(c, replica->group_id)) {
+    if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
         char name[REPLICA_NAME_SIZE];
         LOG(c->logger, LOG_ERROR,
             "a contradicted replica stays stopped; see 'A lost majority' in docs/operations.md", "group=%s",
-            replica_name(c, replica->group_id, name));
+            replica_name(c, replica->raft_group_id, name));
         replica->state = REPLICA_FAILED;
         replica->retry_ns = UINT64_MAX;
         return;
@@ -355,15 +356,15 @@ static void check_after_start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->group0.metadata, replica->group_id, &partition);
+        metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, &partition);
     if (topic == NULL || !is_current(replica, topic, partition)) {
         c->reconciler.has_run = false;
     }
 }
 
-void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
+void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
-    struct replica *replica = find(&c->reconciler, group_id);
+    struct replica *replica = find(&c->reconciler, raft_group_id);
     if (replica == NULL || replica->state != REPLICA_STARTING) {
         return;
     }
@@ -381,7 +382,7 @@ void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
         set_open(&c->reconciler, replica, false);
         uint64_t pause_ms = fail(c, replica, retry_pause_ns);
         LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
-            "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, group_id, name),
+            "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name),
             error_name(status), pause_ms, replica->retry.failures);
     }
     check_after_start(c, replica);
@@ -414,9 +415,9 @@ static void retry_failed(struct cluster *c)
 static void want(struct cluster *c, const struct topic_meta *topic, const struct partition_meta *partition)
 {
     struct reconciler *r = &c->reconciler;
-    struct replica *replica = find(r, partition->group_id);
+    struct replica *replica = find(r, partition->raft_group_id);
     if (replica == NULL) {
-        replica = add(r, partition->group_id);
+        replica = add(r, partition->raft_group_id);
         replica->was_there = !r->orphans_checked;
         queue_push(replica->was_there ? &r->waiting : &r->created, &replica->node);
         if (!replica->was_there) {
@@ -450,9 +451,9 @@ static void want_topic(void *data, const struct topic_meta *topic)
     }
 }
 
-static bool was_deleted(const void *metadata, uint64_t group_id)
+static bool was_deleted(const void *metadata, uint64_t raft_group_id)
 {
-    return metadata_group_was_deleted(metadata, group_id);
+    return metadata_group_was_deleted(metadata, raft_group_id);
 }
 
 static void leave_deleted(struct cluster *c)
@@ -463,8 +464,8 @@ static void leave_deleted(struct cluster *c)
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         bool is_on_its_way = replica->state == REPLICA_MAKING || replica->state == REPLICA_STARTING ||
                              replica->state == REPLICA_STOPPING || replica->state == REPLICA_LEAVING;
-        if (!is_on_its_way && metadata_topic_by_group(m, replica->group_id, NULL) == NULL) {
-            leave(&c->reconciler, replica, may_erase(c, replica->group_id));
+        if (!is_on_its_way && metadata_topic_by_group(m, replica->raft_group_id, NULL) == NULL) {
+            leave(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
         }
     }
     consensus_forget_deleted(c->options.consensus, was_deleted, m);
@@ -490,16 +491,16 @@ static void compare(struct cluster *c)
 /* ---- orphans ---- */
 
 /* Files of a group that was deleted while this node was away. Anything else is kept. */
-static void check_orphan(void *data, uint64_t group_id)
+static void check_orphan(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;
-    if (!may_erase(c, group_id) || find(&c->reconciler, group_id) != NULL) {
+    if (!may_erase(c, raft_group_id) || find(&c->reconciler, raft_group_id) != NULL) {
         return;
     }
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_INFO, "erasing the files of a deleted partition", "group=%s",
-        replica_name(c, group_id, name));
-    leave(&c->reconciler, add(&c->reconciler, group_id), true);
+        replica_name(c, raft_group_id, name));
+    leave(&c->reconciler, add(&c->reconciler, raft_group_id), true);
 }
 
 /* Once, when this node has caught up with the metadata. */
@@ -523,19 +524,19 @@ static void check_orphans(struct cluster *c)
 static void distrust(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, partition->group_id, &state);
+    journal_get(c->options.journal, partition->raft_group_id, &state);
     if (state.term != 0 || state.damaged) {
         return;
     }
     if (partition->replica_count > 1) {
-        journal_put_emptied(c->options.journal, partition->group_id);
+        journal_put_emptied(c->options.journal, partition->raft_group_id);
         return;
     }
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_ERROR,
         "the only replica of this partition was on the lost disk: its records are lost, and it restarts "
         "empty",
-        "group=%s", replica_name(c, partition->group_id, name));
+        "group=%s", replica_name(c, partition->raft_group_id, name));
 }
 
 static void distrust_topic(void *data, const struct topic_meta *topic)

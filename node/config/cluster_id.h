@@ -3,8 +3,8 @@
 #ifndef CONFIG_CLUSTER_ID_H
 #define CONFIG_CLUSTER_ID_H
 
-#include "node/env/env.h"
 #include "node/config/config.h"
+#include "node/env/env.h"
 
 /* Fills config->cluster_id when it is empty. */
 void cluster_id_derive(struct node_config *config);

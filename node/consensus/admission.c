@@ -5,10 +5,10 @@
  * elect. */
 #include "node/consensus/raft_group_internal.h"
 
-bool streak_is_confirmed(const struct group *g, struct streak *s)
+bool streak_is_confirmed(const struct raft_group *g, struct streak *s)
 {
     enum { MESSAGES = 3, GAP_MIN_MS = 3000, GAP_TIMEOUTS = 4 };
-    uint64_t now_ms = env_now_ms(group_env(g));
+    uint64_t now_ms = env_now_ms(raft_group_env(g));
     uint64_t timeout_ms = g->consensus->options.election_timeout_ms;
     if (s->count == 0 || now_ms - s->last_ms > GAP_MIN_MS + GAP_TIMEOUTS * timeout_ms)
         *s = (struct streak){.first_ms = now_ms};
@@ -22,18 +22,18 @@ bool streak_is_confirmed(const struct group *g, struct streak *s)
 
 /* ---- configurations ---- */
 
-static bool has_own_voters(const struct group *g, const struct raft_configuration *configuration)
+static bool has_own_voters(const struct raft_group *g, const struct raft_configuration *configuration)
 {
     bool same = configuration->n == g->replica_count;
     for (unsigned i = 0; i < configuration->n && same; i++) {
         const struct raft_server *server = &configuration->servers[i];
         same = server->role == RAFT_VOTER && server->id <= UINT32_MAX &&
-               group_replica_position(g, (uint32_t)server->id) >= 0;
+               raft_group_replica_position(g, (uint32_t)server->id) >= 0;
     }
     return same;
 }
 
-bool admission_configuration_is_valid(const struct group *g, const void *encoded, size_t size)
+bool admission_configuration_is_valid(const struct raft_group *g, const void *encoded, size_t size)
 {
     struct raft_configuration configuration;
     if (configuration_decode(encoded, size, &configuration) != 0)
@@ -43,7 +43,7 @@ bool admission_configuration_is_valid(const struct group *g, const void *encoded
     return valid;
 }
 
-static bool changes_voters(const struct group *g, const struct raft_message *m)
+static bool changes_voters(const struct raft_group *g, const struct raft_message *m)
 {
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT)
         return !has_own_voters(g, &m->install_snapshot.conf);
@@ -58,7 +58,7 @@ static bool changes_voters(const struct group *g, const struct raft_message *m)
 
 /* ---- terms ---- */
 
-static bool term_jumps(const struct group *g, const struct message *message)
+static bool term_jumps(const struct raft_group *g, const struct message *message)
 {
     return message->m.type < MESSAGE_READ_INDEX &&
            message_term(message) > g->raft.current_term + MESSAGE_TERM_JUMP_MAX;
@@ -67,20 +67,21 @@ static bool term_jumps(const struct group *g, const struct message *message)
 /* Moves the term towards that of a peer which really is far ahead. An empty AppendEntries is the only message
  * that raises libraft's term in every role without casting a vote, and it passes the guards like any other.
  */
-static void raise_term(struct group *g, uint64_t from)
+static void raise_term(struct raft_group *g, uint64_t from)
 {
-    struct message heartbeat = {.group_id = g->id, .m = {.type = RAFT_IO_APPEND_ENTRIES, .server_id = from}};
+    struct message heartbeat = {.raft_group_id = g->id,
+                                .m = {.type = RAFT_IO_APPEND_ENTRIES, .server_id = from}};
     queue_init(&heartbeat.node);
     heartbeat.m.append_entries.term = g->raft.current_term + MESSAGE_TERM_JUMP_MAX;
-    group_receive(g, &heartbeat);
+    raft_group_receive(g, &heartbeat);
 }
 
 /* ---- the leader ---- */
 
-const char *admission_check_as_leader(struct group *g, const struct message *message)
+const char *admission_check_as_leader(struct raft_group *g, const struct message *message)
 {
     const struct raft_message *m = &message->m;
-    if (!group_leads(g) || message_term(message) != g->raft.current_term)
+    if (!raft_group_leads(g) || message_term(message) != g->raft.current_term)
         return NULL;
     /* libraft would write its follower state over its leader state, which is the same union. */
     if (m->type == RAFT_IO_APPEND_ENTRIES || m->type == RAFT_IO_INSTALL_SNAPSHOT)
@@ -94,23 +95,23 @@ const char *admission_check_as_leader(struct group *g, const struct message *mes
 
 /* ---- all messages ---- */
 
-static const char *check(const struct group *g, const struct message *message)
+static const char *check(const struct raft_group *g, const struct message *message)
 {
     const char *reason = message_check(message);
     if (reason)
         return reason;
-    if (group_replica_position(g, (uint32_t)message->m.server_id) < 0)
+    if (raft_group_replica_position(g, (uint32_t)message->m.server_id) < 0)
         return "sender has no replica of this group";
     return changes_voters(g, &message->m) ? "configuration differs from the group's replicas" : NULL;
 }
 
-void admission_receive(struct group *g, struct message *message)
+void admission_receive(struct raft_group *g, struct message *message)
 {
     uint32_t from = (uint32_t)message->m.server_id;
     const char *reason = check(g, message);
     bool jumps = !reason && g->running && term_jumps(g, message);
     if (!reason && !jumps) {
-        group_receive(g, message);
+        raft_group_receive(g, message);
         return;
     }
     message_clear(message);

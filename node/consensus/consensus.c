@@ -1,6 +1,6 @@
-#include "node/consensus/wire/heartbeat.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/heartbeat.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -110,7 +110,7 @@ static void consensus_free(struct consensus *c)
             metrics_remove(&c->metrics[i]);
     message_encoder_close(&c->encoder);
     arena_close(&c->arena);
-    group_map_close(&c->groups_by_id);
+    raft_group_map_close(&c->groups_by_id);
     ticks_close(&c->ticks);
     free(c->cluster_id);
     free(c);
@@ -212,7 +212,7 @@ void consensus_peer_connected(struct peer *p, bool restarted)
     struct consensus *c = p->consensus;
     if (restarted) {
         QUEUE_FOREACH (node, &c->groups)
-            group_peer_restarted(QUEUE_ENTRY(node, struct group, node), p->id);
+            raft_group_peer_restarted(QUEUE_ENTRY(node, struct raft_group, node), p->id);
     }
     leaders_send_all(c, p);
     if (c->options.peer_changed && !c->closing)
@@ -225,7 +225,7 @@ void consensus_peer_disconnected(struct peer *p)
     roll_call_lost(p);
     forward_fail(c, p->id, ERR_CONNECTION_LOST);
     QUEUE_FOREACH (node, &c->groups)
-        catchup_peer_lost(QUEUE_ENTRY(node, struct group, node), p->id);
+        catchup_peer_lost(QUEUE_ENTRY(node, struct raft_group, node), p->id);
     if (c->options.peer_changed && !c->closing)
         c->options.peer_changed(c->options.data, p->id, false);
 }
@@ -240,28 +240,28 @@ void consensus_peer_dead(struct peer *p)
 
 /* ---- frames ---- */
 
-struct group *consensus_group(const struct consensus *c, uint64_t group_id)
+struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_group_id)
 {
-    return group_map_find(&c->groups_by_id, group_id);
+    return raft_group_map_find(&c->groups_by_id, raft_group_id);
 }
 
 bool consensus_disk_is_full(const struct consensus *c)
 {
     QUEUE_FOREACH (node, &c->groups) {
-        if (group_disk_is_full(QUEUE_ENTRY(node, struct group, node)))
+        if (raft_group_disk_is_full(QUEUE_ENTRY(node, struct raft_group, node)))
             return true;
     }
     return false;
 }
 
-void consensus_reject(struct consensus *c, uint32_t from, const char *group_name, const char *reason)
+void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group_name, const char *reason)
 {
     char peer[16];
     snprintf(peer, sizeof peer, "%u", from);
     c->counts.messages_corrupt++;
     LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
                 "rejected an invalid peer message", "peer=%u group=%s cause=\"%s\"", from,
-                group_name ? group_name : "?", reason);
+                raft_group_name ? raft_group_name : "?", reason);
 }
 
 static void receive_raft(struct consensus *c, uint32_t from, const struct frame *frame)
@@ -271,7 +271,7 @@ static void receive_raft(struct consensus *c, uint32_t from, const struct frame 
     Flotilla__RaftMessage *header =
         flotilla__raft_message__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
     c->counts.messages_received++;
-    struct group *g = header ? consensus_group(c, header->group_id) : NULL;
+    struct raft_group *g = header ? consensus_group(c, header->raft_group_id) : NULL;
     if (header && !g) {
         c->counts.messages_dropped++;
         return;
@@ -296,7 +296,7 @@ static void receive_beats(struct consensus *c, uint32_t from, const struct frame
             consensus_reject(c, from, NULL, "malformed heartbeat");
             break;
         }
-        struct group *g = consensus_group(c, message.group_id);
+        struct raft_group *g = consensus_group(c, message.raft_group_id);
         if (g)
             admission_receive(g, &message);
         else
@@ -351,8 +351,8 @@ void consensus_journal_durable(struct consensus *c, uint64_t sequence)
     struct queue ready;
     queue_move(&c->waiting, &ready);
     while (!queue_empty(&ready)) {
-        struct group *g = QUEUE_ENTRY(queue_first(&ready), struct group, waiting);
+        struct raft_group *g = QUEUE_ENTRY(queue_first(&ready), struct raft_group, waiting);
         queue_remove(&g->waiting);
-        group_journal_durable(g, sequence); /* goes back to c->waiting when it needs more */
+        raft_group_journal_durable(g, sequence); /* goes back to c->waiting when it needs more */
     }
 }

@@ -19,7 +19,7 @@
 
 struct consensus;
 struct governor;
-struct group;
+struct raft_group;
 
 /* Switches for the simulator only: each guard can be turned off to prove that the simulator catches what it
  * prevents. */
@@ -61,7 +61,7 @@ struct consensus_options {
     unsigned handshakes_max; /* incoming connections before their HELLO; one more closes the oldest. 0: 64 */
     unsigned guards;         /* GUARD_ALL, except in the simulator */
     /* Who leads a group changed, by own state or by a peer's word: node 0 means nobody. */
-    void (*leader_changed)(void *data, uint64_t group_id, uint32_t node_id, uint64_t term);
+    void (*leader_changed)(void *data, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
     /* A peer became reachable or unreachable. */
     void (*peer_changed)(void *data, uint32_t node_id, bool up);
     /* A peer reported its wall clock, at most a few seconds ago: when its link comes up, then every 500 ms.
@@ -103,14 +103,14 @@ void consensus_roll_call_cancel(struct roll_call_req *req);
 /* Test hook: drop all traffic from and to these nodes until called again. */
 void consensus_block_peers(struct consensus *c, const uint32_t *node_ids, unsigned n);
 
-/* Who leads `group_id` as far as this node knows, its own groups or a peer's word; 0: nobody. */
-uint32_t consensus_leader_of(const struct consensus *c, uint64_t group_id, uint64_t *term);
+/* Who leads `raft_group_id` as far as this node knows, its own groups or a peer's word; 0: nobody. */
+uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term);
 /* Returns true if the group's leader reports the node's replica as caught up (in_sync.c); false for all nodes
  * while no leader is known. Works on every node, with or without a replica of the group. */
-bool consensus_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id);
+bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Forgets who led the groups that were deleted, as `is_deleted` says. */
-void consensus_forget_deleted(struct consensus *c, bool (*is_deleted)(const void *data, uint64_t group_id),
-                              const void *data);
+void consensus_forget_deleted(struct consensus *c,
+                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data);
 
 /* Sends an administrative request to a peer; `cb` gets 0 and the answer's header, or an error (also when the
  * link breaks: the outcome is then unknown). Times out after `timeout_ms`. Returns ERR_TOO_LARGE for what

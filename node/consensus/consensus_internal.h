@@ -1,4 +1,5 @@
-/* What the files of this room share about the consensus object. Groups: raft_group_internal.h; links: peer.h. */
+/* What the files of this room share about the consensus object. Groups: raft_group_internal.h; links: peer.h.
+ */
 #ifndef CONSENSUS_CONSENSUS_INTERNAL_H
 #define CONSENSUS_CONSENSUS_INTERNAL_H
 
@@ -6,14 +7,14 @@
 #include "node/base/hash.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
-#include "node/consensus/recovery/catchup_pace.h"
 #include "node/consensus/consensus.h"
-#include "node/storage/throttle.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/raft_group_map.h"
+#include "node/consensus/recovery/catchup_pace.h"
+#include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
 #include "node/rpc/peer.h"
-#include "node/consensus/ticks.h"
+#include "node/storage/throttle.h"
 #include "proto/arena.h"
 
 enum { IN_SYNC_MAX = 7 }; /* no partition has more replicas */
@@ -22,7 +23,7 @@ enum { IN_SYNC_MAX = 7 }; /* no partition has more replicas */
 struct leadership {
     UT_hash_handle hh;
     struct queue changed; /* in consensus.changed, when it is ours to announce */
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t term;
     uint32_t node_id;
     uint32_t in_sync_count;
@@ -63,7 +64,7 @@ struct consensus {
     unsigned open_streams;
 
     struct queue groups;
-    struct group_map groups_by_id;
+    struct raft_group_map groups_by_id;
     uint64_t entry_bytes;    /* of all groups: entry_memory.h */
     uint64_t unstored_bytes; /* of all groups: handed to their logs, and not yet on this disk */
     uint64_t ahead_bytes;    /* of that, committed already: quorum.c */
@@ -106,7 +107,7 @@ struct consensus {
     void *closed_data;
 };
 
-struct group *consensus_group(const struct consensus *c, uint64_t group_id);
+struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_group_id);
 /* One of the groups has no room. */
 bool consensus_disk_is_full(const struct consensus *c);
 /* A stream's close callback ran; when closing, the last one finishes it. */
@@ -122,18 +123,18 @@ void consensus_peer_dead(struct peer *p);
 /* A frame came in from a node that has said HELLO. */
 void consensus_frame(struct consensus *c, uint32_t from, const struct frame *frame);
 
-/* Counts a peer's message that failed a check and logs it, rate-limited. `group_name` may be NULL. */
-void consensus_reject(struct consensus *c, uint32_t from, const char *group_name, const char *reason);
+/* Counts a peer's message that failed a check and logs it, rate-limited. `raft_group_name` may be NULL. */
+void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group_name, const char *reason);
 
 /* ---- leaders.c ---- */
 
-void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term);
+void leaders_set(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
 /* This node is the ready leader, with these in-sync replicas. Both functions also notify the peers. */
-void leaders_announce(struct consensus *c, uint64_t group_id, uint64_t term, const uint32_t *in_sync,
+void leaders_announce(struct consensus *c, uint64_t raft_group_id, uint64_t term, const uint32_t *in_sync,
                       size_t in_sync_count);
-void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term);
+void leaders_resign(struct consensus *c, uint64_t raft_group_id, uint64_t term);
 /* Returns true if the most recent announcement, by any leader, lists the node as in sync. */
-bool leaders_lists_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id);
+bool leaders_lists_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Repeats all announcements to the peers whose full link has dropped one. */
 void leaders_resend_dropped(struct consensus *c);
 /* Repeats this node's announcements when that is due. */

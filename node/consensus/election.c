@@ -8,8 +8,8 @@
  * into each other's way split the vote. Where a disk was slower than that, each stands again after a time of
  * its own, twice as long each time, and not after a whole time-out. A false alarm costs an election, never
  * safety. */
-#include "proto/util/units.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/util/units.h"
 
 enum {
     STAGGER_MS = 30,
@@ -25,7 +25,7 @@ enum {
 static void on_nudge_timer(struct env_timer *timer);
 
 /* How many live voters stand before this node in replica order. */
-static unsigned rank(const struct group *g, uint32_t dead)
+static unsigned rank(const struct raft_group *g, uint32_t dead)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < g->replica_count && g->replicas[i] != g->consensus->options.node_id; i++)
@@ -33,29 +33,29 @@ static unsigned rank(const struct group *g, uint32_t dead)
     return n;
 }
 
-static void hand_timeout_now(struct group *g, uint32_t leader)
+static void hand_timeout_now(struct raft_group *g, uint32_t leader)
 {
     uint64_t last = raft_last_index(&g->raft);
-    struct message message = {.group_id = g->id};
+    struct message message = {.raft_group_id = g->id};
     queue_init(&message.node);
     message.m.type = RAFT_IO_TIMEOUT_NOW;
     message.m.server_id = leader;
     message.m.timeout_now.term = g->raft.current_term;
     message.m.timeout_now.last_log_index = last;
-    message.m.timeout_now.last_log_term = group_term_of(g, last);
+    message.m.timeout_now.last_log_term = raft_group_term_of(g, last);
     g->consensus->counts.elections_nudged++;
-    group_receive(g, &message);
+    raft_group_receive(g, &message);
 }
 
 /* A candidate that asked for this node's vote and got it is about to lead. (The core may still name the dead
  * leader: a follower keeps it when the term grows.) */
-static bool has_voted_for_the_living(const struct group *g)
+static bool has_voted_for_the_living(const struct raft_group *g)
 {
     uint64_t candidate = g->raft.voted_for;
     return candidate != 0 && candidate != g->raft.id && consensus_peer_up(g->consensus, (uint32_t)candidate);
 }
 
-static void nudge(struct group *g)
+static void nudge(struct raft_group *g)
 {
     if (!g->running || g->damaged || g->raft.state != RAFT_FOLLOWER ||
         consensus_peer_up(g->consensus, g->nudge_dead) || has_voted_for_the_living(g))
@@ -72,7 +72,7 @@ static void nudge(struct group *g)
 }
 
 /* A candidate of a term that this node's haste has begun, or that of somebody in the same haste. */
-static void retry_soon(struct group *g)
+static void retry_soon(struct raft_group *g)
 {
     struct raft *r = &g->raft;
     if (consensus_peer_up(g->consensus, g->nudge_dead)) {
@@ -88,7 +88,7 @@ static void retry_soon(struct group *g)
         r->candidate_state.randomized_election_timeout = wait_ms;
 }
 
-void election_forget(struct group *g)
+void election_forget(struct raft_group *g)
 {
     queue_remove(&g->nudge);
 }
@@ -98,7 +98,7 @@ static void schedule(struct consensus *c)
     uint64_t now = env_now_ms(c->options.env);
     uint64_t earliest = UINT64_MAX;
     QUEUE_FOREACH (node, &c->nudges) {
-        const struct group *g = QUEUE_ENTRY(node, struct group, nudge);
+        const struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, nudge);
         if (g->nudge_at_ms < earliest)
             earliest = g->nudge_at_ms;
     }
@@ -115,7 +115,7 @@ static void run_due(struct consensus *c)
     struct queue *next;
     for (struct queue *node = queue_first(&c->nudges); node != &c->nudges && left > 0; node = next) {
         next = node->next;
-        struct group *g = QUEUE_ENTRY(node, struct group, nudge);
+        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, nudge);
         if (g->nudge_at_ms > now)
             continue;
         queue_remove(node);
@@ -130,9 +130,9 @@ static void on_nudge_timer(struct env_timer *timer)
     run_due(container_of(timer, struct consensus, nudge_timer));
 }
 
-static bool was_led_by(const struct group *g, uint32_t node_id)
+static bool was_led_by(const struct raft_group *g, uint32_t node_id)
 {
-    if (!g->running || g->raft.state != RAFT_FOLLOWER || group_replica_position(g, node_id) < 0)
+    if (!g->running || g->raft.state != RAFT_FOLLOWER || raft_group_replica_position(g, node_id) < 0)
         return false;
     uint64_t leader = g->raft.follower_state.current_leader.id;
     return leader == node_id || leader == 0;
@@ -143,10 +143,10 @@ void election_leader_died(struct consensus *c, uint32_t node_id)
     uint64_t now = env_now_ms(c->options.env);
     unsigned elections = 0;
     QUEUE_FOREACH (node, &c->groups)
-        elections += was_led_by(QUEUE_ENTRY(node, struct group, node), node_id);
+        elections += was_led_by(QUEUE_ENTRY(node, struct raft_group, node), node_id);
     unsigned stagger_ms = STAGGER_MS + elections / ELECTIONS_PER_MS;
     QUEUE_FOREACH (node, &c->groups) {
-        struct group *g = QUEUE_ENTRY(node, struct group, node);
+        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, node);
         if (!was_led_by(g, node_id))
             continue;
         g->nudge_dead = node_id;
@@ -164,13 +164,13 @@ void election_stop(struct consensus *c)
 
 /* A new group's preferred leader campaigns at once, and again while the others are still opening theirs. Only
  * pre-votes are repeated that fast: they don't raise the term. */
-void election_tick(struct group *g)
+void election_tick(struct raft_group *g)
 {
     if (g->retry_term != 0 && g->raft.state == RAFT_CANDIDATE)
         retry_soon(g);
     if (g->campaign_until_ms == 0 || g->damaged)
         return;
-    if (env_now_ms(group_env(g)) > g->campaign_until_ms || group_leader(g) != 0) {
+    if (env_now_ms(raft_group_env(g)) > g->campaign_until_ms || raft_group_leader(g) != 0) {
         g->campaign_until_ms = 0;
         return;
     }
@@ -180,9 +180,9 @@ void election_tick(struct group *g)
         g->raft.candidate_state.randomized_election_timeout = IMPATIENT_MS;
 }
 
-void election_campaign(struct group *g)
+void election_campaign(struct raft_group *g)
 {
-    g->campaign_until_ms = env_now_ms(group_env(g)) + CAMPAIGN_FOR_MS;
+    g->campaign_until_ms = env_now_ms(raft_group_env(g)) + CAMPAIGN_FOR_MS;
     ticks_soon(&g->consensus->ticks, g);
     election_tick(g);
 }

@@ -1,9 +1,9 @@
 /* The set of in-sync replicas (Kafka's ISR) that a leader publishes to all nodes (leaders.c). It is
  * informational: commits and elections depend on Raft's majorities alone.
  *
- * A follower is a member while it is responsive (group_replica_in_sync) and keeps reaching its target, which
- * is the leader's commit index at an earlier time. Comparing with the current commit index instead would
- * exclude the slower follower of every busy partition. */
+ * A follower is a member while it is responsive (raft_group_replica_in_sync) and keeps reaching its target,
+ * which is the leader's commit index at an earlier time. Comparing with the current commit index instead
+ * would exclude the slower follower of every busy partition. */
 #include "node/consensus/raft_group_internal.h"
 
 enum {
@@ -12,7 +12,7 @@ enum {
     FIRST_RESPONSE_MS = 2000,
 };
 
-void in_sync_reset(struct group *g)
+void in_sync_reset(struct raft_group *g)
 {
     for (unsigned i = 0; i < g->replica_count; i++) {
         /* All replicas of a new partition are empty, and so in sync. */
@@ -25,19 +25,19 @@ void in_sync_reset(struct group *g)
 }
 
 /* Returns true while an inherited member may still confirm its membership. */
-static bool awaits_first_response(const struct group *g, unsigned position, uint64_t now_ms)
+static bool awaits_first_response(const struct raft_group *g, unsigned position, uint64_t now_ms)
 {
     const struct peer *peer = peer_find(g->consensus, g->replicas[position]);
     return g->lags[position].is_inherited && peer_is_up(peer) && !peer->disk_is_full &&
            now_ms - g->leads_since_ms < FIRST_RESPONSE_MS;
 }
 
-static void update_follower(struct group *g, unsigned position, uint64_t now_ms)
+static void update_follower(struct raft_group *g, unsigned position, uint64_t now_ms)
 {
     struct replica_lag *lag = &g->lags[position];
     uint32_t node_id = g->replicas[position];
-    bool is_responsive = group_replica_in_sync(g, node_id);
-    bool has_reached = is_responsive && group_progress(g, node_id)->match_index >= lag->target_index;
+    bool is_responsive = raft_group_replica_in_sync(g, node_id);
+    bool has_reached = is_responsive && raft_group_progress(g, node_id)->match_index >= lag->target_index;
     bool has_time =
         is_responsive ? now_ms - lag->target_ms <= LAG_MAX_MS : awaits_first_response(g, position, now_ms);
     if (has_reached || !has_time)
@@ -46,9 +46,9 @@ static void update_follower(struct group *g, unsigned position, uint64_t now_ms)
 }
 
 /* Returns true if the set changed. */
-static bool update(struct group *g)
+static bool update(struct raft_group *g)
 {
-    uint64_t now_ms = env_now_ms(group_env(g));
+    uint64_t now_ms = env_now_ms(raft_group_env(g));
     bool changed = false;
     for (unsigned i = 0; i < g->replica_count; i++) {
         bool was_member = g->lags[i].is_member;
@@ -61,7 +61,7 @@ static bool update(struct group *g)
     return changed;
 }
 
-void in_sync_announce(struct group *g)
+void in_sync_announce(struct raft_group *g)
 {
     uint32_t members[CONFIGURATION_MAX_SERVERS];
     size_t count = 0;
@@ -71,27 +71,27 @@ void in_sync_announce(struct group *g)
     leaders_announce(g->consensus, g->id, g->lead_term, members, count);
 }
 
-void in_sync_start(struct group *g)
+void in_sync_start(struct raft_group *g)
 {
     update(g);
     in_sync_announce(g);
 }
 
-void in_sync_check(struct group *g)
+void in_sync_check(struct raft_group *g)
 {
-    if (group_is_ready_leader(g) && update(g))
+    if (raft_group_is_ready_leader(g) && update(g))
         in_sync_announce(g);
 }
 
-void in_sync_note_response(struct group *g, unsigned position)
+void in_sync_note_response(struct raft_group *g, unsigned position)
 {
     if (!g->lags[position].is_member)
         in_sync_check(g);
 }
 
-bool group_under_replicated(const struct group *g)
+bool raft_group_under_replicated(const struct raft_group *g)
 {
-    for (unsigned i = 0; group_is_ready_leader(g) && i < g->replica_count; i++)
+    for (unsigned i = 0; raft_group_is_ready_leader(g) && i < g->replica_count; i++)
         if (!g->lags[i].is_member)
             return true;
     return false;

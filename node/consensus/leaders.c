@@ -7,22 +7,22 @@
 
 enum { LEADERS_PER_FRAME = 4096, REPEAT_MS = 5000, EXPIRY_MS = 2 * REPEAT_MS };
 
-static struct leadership *find(const struct consensus *c, uint64_t group_id)
+static struct leadership *find(const struct consensus *c, uint64_t raft_group_id)
 {
     struct leadership *l;
-    HASH_FIND(hh, c->leaders, &group_id, sizeof group_id, l);
+    HASH_FIND(hh, c->leaders, &raft_group_id, sizeof raft_group_id, l);
     return l;
 }
 
-static struct leadership *leadership_of(struct consensus *c, uint64_t group_id)
+static struct leadership *leadership_of(struct consensus *c, uint64_t raft_group_id)
 {
-    struct leadership *l = find(c, group_id);
+    struct leadership *l = find(c, raft_group_id);
     if (l)
         return l;
     l = memory_zalloc(sizeof *l);
-    l->group_id = group_id;
+    l->raft_group_id = raft_group_id;
     queue_init(&l->changed);
-    HASH_ADD(hh, c->leaders, group_id, sizeof l->group_id, l);
+    HASH_ADD(hh, c->leaders, raft_group_id, sizeof l->raft_group_id, l);
     return l;
 }
 
@@ -31,9 +31,9 @@ static bool is_current(const struct consensus *c, const struct leadership *l)
     return l != NULL && env_now_ms(c->options.env) - l->confirmed_ms < EXPIRY_MS;
 }
 
-void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term)
+void leaders_set(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
 {
-    struct leadership *l = leadership_of(c, group_id);
+    struct leadership *l = leadership_of(c, raft_group_id);
     if (term < l->term && is_current(c, l))
         return;
     l->confirmed_ms = env_now_ms(c->options.env);
@@ -42,38 +42,38 @@ void leaders_set(struct consensus *c, uint64_t group_id, uint32_t node_id, uint6
     l->term = term;
     l->node_id = node_id;
     if (c->options.leader_changed && !c->closing)
-        c->options.leader_changed(c->options.data, group_id, node_id, term);
+        c->options.leader_changed(c->options.data, raft_group_id, node_id, term);
 }
 
-uint32_t consensus_leader_of(const struct consensus *c, uint64_t group_id, uint64_t *term)
+uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term)
 {
-    const struct leadership *l = find(c, group_id);
+    const struct leadership *l = find(c, raft_group_id);
     if (term)
         *term = l ? l->term : 0;
     return l ? l->node_id : 0;
 }
 
-bool leaders_lists_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id)
+bool leaders_lists_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id)
 {
-    const struct leadership *l = find(c, group_id);
+    const struct leadership *l = find(c, raft_group_id);
     for (uint32_t i = 0; l && i < l->in_sync_count; i++)
         if (l->in_sync[i] == node_id)
             return true;
     return false;
 }
 
-bool consensus_in_sync(const struct consensus *c, uint64_t group_id, uint32_t node_id)
+bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id)
 {
-    uint32_t leader = consensus_leader_of(c, group_id, NULL);
-    return leader != 0 && (node_id == leader || leaders_lists_in_sync(c, group_id, node_id));
+    uint32_t leader = consensus_leader_of(c, raft_group_id, NULL);
+    return leader != 0 && (node_id == leader || leaders_lists_in_sync(c, raft_group_id, node_id));
 }
 
 /* Records an announcement. Returns NULL if it is outdated. */
-static struct leadership *record(struct consensus *c, uint64_t group_id, uint32_t node_id, uint64_t term,
+static struct leadership *record(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term,
                                  const uint32_t *in_sync, size_t count)
 {
-    leaders_set(c, group_id, node_id, term);
-    struct leadership *l = leadership_of(c, group_id);
+    leaders_set(c, raft_group_id, node_id, term);
+    struct leadership *l = leadership_of(c, raft_group_id);
     if (l->term != term || l->node_id != node_id)
         return NULL;
     if (count > 0) {
@@ -86,7 +86,7 @@ static struct leadership *record(struct consensus *c, uint64_t group_id, uint32_
 static void add_info(Flotilla__LeaderInfo *info, struct leadership *l)
 {
     flotilla__leader_info__init(info);
-    info->group_id = l->group_id;
+    info->raft_group_id = l->raft_group_id;
     info->term = l->term;
     info->node_id = l->node_id;
     info->in_sync = l->in_sync;
@@ -145,15 +145,15 @@ static void publish(struct consensus *c, struct leadership *l)
     env_defer(c->options.env, &c->announce, on_announce);
 }
 
-void leaders_announce(struct consensus *c, uint64_t group_id, uint64_t term, const uint32_t *in_sync,
+void leaders_announce(struct consensus *c, uint64_t raft_group_id, uint64_t term, const uint32_t *in_sync,
                       size_t in_sync_count)
 {
-    publish(c, record(c, group_id, c->options.node_id, term, in_sync, in_sync_count));
+    publish(c, record(c, raft_group_id, c->options.node_id, term, in_sync, in_sync_count));
 }
 
-void leaders_resign(struct consensus *c, uint64_t group_id, uint64_t term)
+void leaders_resign(struct consensus *c, uint64_t raft_group_id, uint64_t term)
 {
-    publish(c, record(c, group_id, 0, term, NULL, 0));
+    publish(c, record(c, raft_group_id, 0, term, NULL, 0));
 }
 
 void leaders_tick(struct consensus *c)
@@ -163,8 +163,8 @@ void leaders_tick(struct consensus *c)
         return;
     c->announced_all_ms = now_ms;
     QUEUE_FOREACH (node, &c->groups) {
-        struct group *g = QUEUE_ENTRY(node, struct group, node);
-        if (group_is_ready_leader(g))
+        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, node);
+        if (raft_group_is_ready_leader(g))
             in_sync_announce(g);
     }
 }
@@ -195,7 +195,7 @@ void leaders_resend_dropped(struct consensus *c)
 
 static const char *check_info(const struct consensus *c, uint32_t from, const Flotilla__LeaderInfo *info)
 {
-    const struct leadership *known = find(c, info->group_id);
+    const struct leadership *known = find(c, info->raft_group_id);
     if (info->node_id != from && info->node_id != 0)
         return "announced leader is not the sender";
     if (info->n_in_sync > IN_SYNC_MAX)
@@ -211,13 +211,13 @@ void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLea
 {
     for (size_t i = 0; i < leaders->n_leaders; i++) {
         const Flotilla__LeaderInfo *info = leaders->leaders[i];
-        if (HASH_COUNT(c->leaders) >= LEADERS_MAX && !find(c, info->group_id))
+        if (HASH_COUNT(c->leaders) >= LEADERS_MAX && !find(c, info->raft_group_id))
             continue;
         const char *reason = check_info(c, from, info);
         if (reason)
             consensus_reject(c, from, NULL, reason);
         else
-            record(c, info->group_id, info->node_id, info->term, info->in_sync, info->n_in_sync);
+            record(c, info->raft_group_id, info->node_id, info->term, info->in_sync, info->n_in_sync);
     }
 }
 
@@ -226,7 +226,7 @@ void leaders_forget_node(struct consensus *c, uint32_t node_id)
     struct leadership *l, *next;
     HASH_ITER (hh, c->leaders, l, next) {
         if (l->node_id == node_id)
-            leaders_set(c, l->group_id, 0, l->term);
+            leaders_set(c, l->raft_group_id, 0, l->term);
     }
 }
 
@@ -237,12 +237,12 @@ static void drop(struct consensus *c, struct leadership *l)
     free(l);
 }
 
-void consensus_forget_deleted(struct consensus *c, bool (*is_deleted)(const void *data, uint64_t group_id),
-                              const void *data)
+void consensus_forget_deleted(struct consensus *c,
+                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data)
 {
     struct leadership *l, *next;
     HASH_ITER (hh, c->leaders, l, next) {
-        if (is_deleted(data, l->group_id))
+        if (is_deleted(data, l->raft_group_id))
             drop(c, l);
     }
 }

@@ -16,7 +16,7 @@ static struct proposal *first_of(const struct queue *queue)
     return QUEUE_ENTRY(queue_first(queue), struct proposal, node);
 }
 
-static void finish(struct group *g, struct proposal *p, int status)
+static void finish(struct raft_group *g, struct proposal *p, int status)
 {
     queue_remove(&p->node);
     g->inflight_bytes -= p->size;
@@ -31,12 +31,12 @@ static void on_applied(struct raft_apply *req, int status, void *result)
 }
 
 /* Paused while a newer term waits for the disk (G3), and while leadership is handed over. */
-static bool may_append(const struct group *g)
+static bool may_append(const struct raft_group *g)
 {
-    return group_leads(g) && g->ready && g->raft.transfer == NULL && !group_is_interrupted(g);
+    return raft_group_leads(g) && g->ready && g->raft.transfer == NULL && !raft_group_is_interrupted(g);
 }
 
-static void fail_gathered(struct group *g)
+static void fail_gathered(struct raft_group *g)
 {
     struct queue failed;
     queue_move(&g->gathered, &failed);
@@ -48,7 +48,7 @@ static void fail_gathered(struct group *g)
     }
 }
 
-static void take_gathered(struct group *g, struct raft_buffer *bufs)
+static void take_gathered(struct raft_group *g, struct raft_buffer *bufs)
 {
     unsigned n = 0;
     while (!queue_empty(&g->gathered) && n < MAX_PER_APPEND) {
@@ -60,7 +60,7 @@ static void take_gathered(struct group *g, struct raft_buffer *bufs)
     g->gathered_count -= n;
 }
 
-static void append_gathered(struct group *g)
+static void append_gathered(struct raft_group *g)
 {
     unsigned n = g->gathered_count < MAX_PER_APPEND ? g->gathered_count : MAX_PER_APPEND;
     struct raft_buffer *bufs = memory_alloc(n * sizeof *bufs);
@@ -75,13 +75,13 @@ static void append_gathered(struct group *g)
 
 static void on_turn_end(struct env_task *task)
 {
-    struct group *g = container_of(task, struct group, propose_task);
+    struct raft_group *g = container_of(task, struct raft_group, propose_task);
     while (g->gathered_count > 0 && may_append(g))
         append_gathered(g);
-    group_after(g);
+    raft_group_after(g);
 }
 
-static int refusal(const struct group *g, size_t size)
+static int refusal(const struct raft_group *g, size_t size)
 {
     if (g->failed_status != 0)
         return ERR_REPLICA_FAILED;
@@ -91,13 +91,13 @@ static int refusal(const struct group *g, size_t size)
     if (rv != 0)
         return rv == ERR_NO_SPACE ? ERR_READ_ONLY : ERR_REPLICA_FAILED;
     if (g->inflight_bytes > 0 && g->inflight_bytes + size > g->consensus->options.inflight_bytes &&
-        !env_sabotaged(group_env(g), SABOTAGE_NO_BACK_PRESSURE))
+        !env_sabotaged(raft_group_env(g), SABOTAGE_NO_BACK_PRESSURE))
         return ERR_OVERLOADED;
     return 0;
 }
 
 /* Gives the proposal its place in the log. */
-static void place(struct group *g, struct proposal *p, void (*cb)(struct proposal *p, int status))
+static void place(struct raft_group *g, struct proposal *p, void (*cb)(struct proposal *p, int status))
 {
     if (g->gathered_count == 0)
         g->gathered_offset = log_end_offset(g->log);
@@ -107,7 +107,7 @@ static void place(struct group *g, struct proposal *p, void (*cb)(struct proposa
 }
 
 /* Takes over the reference in `batch`, which has its place's stamps. */
-static void gather(struct group *g, struct proposal *p, struct slice batch, int32_t offsets)
+static void gather(struct raft_group *g, struct proposal *p, struct slice batch, int32_t offsets)
 {
     p->size = batch.size;
     *proposal_ref(p) = heap_entry_create(batch);
@@ -115,11 +115,11 @@ static void gather(struct group *g, struct proposal *p, struct slice batch, int3
     g->gathered_count++;
     g->gathered_offset += offsets;
     g->inflight_bytes += p->size;
-    env_defer(group_env(g), &g->propose_task, on_turn_end);
+    env_defer(raft_group_env(g), &g->propose_task, on_turn_end);
 }
 
-int group_propose(struct group *g, struct proposal *p, const struct slice *batch,
-                  void (*cb)(struct proposal *p, int status))
+int raft_group_propose(struct raft_group *g, struct proposal *p, const struct slice *batch,
+                       void (*cb)(struct proposal *p, int status))
 {
     struct batch_header header;
     int rv = refusal(g, batch->size);
@@ -133,8 +133,8 @@ int group_propose(struct group *g, struct proposal *p, const struct slice *batch
     return 0;
 }
 
-int group_propose_command(struct group *g, struct proposal *p, enum batch_control_type type, int64_t offset,
-                          void (*cb)(struct proposal *p, int status))
+int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,
+                               int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct bytes encoded;
     int rv = refusal(g, BATCH_COMMAND_SIZE);
@@ -150,7 +150,7 @@ int group_propose_command(struct group *g, struct proposal *p, enum batch_contro
 
 /* ---- completion, outside of the core ---- */
 
-static void settle_stored(struct group *g)
+static void settle_stored(struct raft_group *g)
 {
     while (!queue_empty(&g->unstored) && first_of(&g->unstored)->index <= g->stored_index) {
         struct proposal *p = first_of(&g->unstored);
@@ -161,7 +161,7 @@ static void settle_stored(struct group *g)
     }
 }
 
-static void settle_committed(struct group *g)
+static void settle_committed(struct raft_group *g)
 {
     while (!queue_empty(&g->stored) && first_of(&g->stored)->index <= g->raft.last_applied)
         finish(g, first_of(&g->stored), 0);
@@ -170,7 +170,7 @@ static void settle_committed(struct group *g)
         finish(g, first_of(&g->unstored), 0);
 }
 
-void proposals_settle(struct group *g)
+void proposals_settle(struct raft_group *g)
 {
     if (!g->running)
         return;
@@ -179,10 +179,10 @@ void proposals_settle(struct group *g)
         settle_committed(g);
     }
     if (g->gathered_count > 0 && may_append(g))
-        env_defer(group_env(g), &g->propose_task, on_turn_end);
+        env_defer(raft_group_env(g), &g->propose_task, on_turn_end);
 }
 
-void proposals_fail(struct group *g)
+void proposals_fail(struct raft_group *g)
 {
     /* What was applied before leadership went is committed, whatever comes after. */
     if (g->running) {

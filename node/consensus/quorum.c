@@ -6,7 +6,7 @@
 /* Committed, and not yet on this node's disk: so much memory of all groups together. */
 enum { AHEAD_MAX_BYTES = 16 << 20 };
 
-uint64_t quorum_match(const struct group *g, uint64_t self)
+uint64_t quorum_match(const struct raft_group *g, uint64_t self)
 {
     uint64_t matches[CONFIGURATION_MAX_SERVERS];
     unsigned n = 0;
@@ -24,11 +24,11 @@ uint64_t quorum_match(const struct group *g, uint64_t self)
     return n > 0 ? matches[n / 2] : 0;
 }
 
-bool quorum_is_elsewhere(const struct group *g, const struct append_op *op)
+bool quorum_is_elsewhere(const struct raft_group *g, const struct append_op *op)
 {
     if (g->raft.state != RAFT_LEADER || !g->ready || op->last > quorum_match(g, 0))
         return false;
-    if (group_is_interrupted(g) || g->raft.leader_state.change != NULL)
+    if (raft_group_is_interrupted(g) || g->raft.leader_state.change != NULL)
         return false;
     return op->submitted && g->consensus->ahead_bytes + op->bytes <= AHEAD_MAX_BYTES;
 }

@@ -7,19 +7,19 @@
 
 static void on_fail(struct env_task *task)
 {
-    struct group *g = container_of(task, struct group, fail_task);
+    struct raft_group *g = container_of(task, struct raft_group, fail_task);
     if (g->failed_told || g->closing)
         return;
     g->failed_told = true;
     catchup_abort(g, "replica failed");
-    group_stop_core(g);
+    raft_group_stop_core(g);
     if (g->callbacks->role_changed)
-        g->callbacks->role_changed(g->data, GROUP_FAILED, g->told_term, false);
+        g->callbacks->role_changed(g->data, RAFT_GROUP_FAILED, g->told_term, false);
     if (g->callbacks->failed)
         g->callbacks->failed(g->data, g->failed_status, g->failed_message);
 }
 
-void group_fail(struct group *g, int status, const char *message)
+void raft_group_fail(struct raft_group *g, int status, const char *message)
 {
     if (g->failed_status != 0)
         return;
@@ -28,15 +28,15 @@ void group_fail(struct group *g, int status, const char *message)
     snprintf(g->failed_message, sizeof g->failed_message, "%s", message);
     LOG(g->consensus->options.logger, LOG_ERROR, "replica stopped", "group=%s cause=%s reason=%s", g->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
-    env_defer(group_env(g), &g->fail_task, on_fail);
+    env_defer(raft_group_env(g), &g->fail_task, on_fail);
 }
 
 /* ---- closing ---- */
 
-void group_free(struct group *g)
+void raft_group_free(struct raft_group *g)
 {
     struct consensus *c = g->consensus;
-    group_map_remove(&c->groups_by_id, g->id);
+    raft_group_map_remove(&c->groups_by_id, g->id);
     ticks_remove(&c->ticks, g);
     queue_remove(&g->node);
     queue_remove(&g->waiting);
@@ -61,33 +61,33 @@ void group_free(struct group *g)
 
 static void on_log_closed(void *data)
 {
-    struct group *g = data;
+    struct raft_group *g = data;
     void (*closed)(void *) = g->closed;
     void *closed_data = g->closed_data;
-    group_free(g);
+    raft_group_free(g);
     closed(closed_data);
 }
 
 static void on_close(struct env_task *task)
 {
-    on_log_closed(container_of(task, struct group, close_task));
+    on_log_closed(container_of(task, struct raft_group, close_task));
 }
 
-void group_close_now(struct group *g)
+void raft_group_close_now(struct raft_group *g)
 {
     g->close_asked = false;
     catchup_abort(g, "closing");
     contradiction_save_commit(g);
-    group_stop_core(g);
-    group_after(g);
-    env_task_cancel(group_env(g), &g->propose_task);
+    raft_group_stop_core(g);
+    raft_group_after(g);
+    env_task_cancel(raft_group_env(g), &g->propose_task);
     if (g->log)
         log_close(g->log, g->close_clean && g->failed_status == 0, on_log_closed, g);
     else
-        env_defer(group_env(g), &g->close_task, on_close);
+        env_defer(raft_group_env(g), &g->close_task, on_close);
 }
 
-void group_close(struct group *g, bool clean, void (*closed)(void *data), void *data)
+void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data)
 {
     ASSERT(!g->closing);
     g->closing = true;
@@ -97,5 +97,5 @@ void group_close(struct group *g, bool clean, void (*closed)(void *data), void *
     if (g->busy)
         g->close_asked = true;
     else if (!g->opening)
-        group_close_now(g); /* else once it is open */
+        raft_group_close_now(g); /* else once it is open */
 }

@@ -17,8 +17,8 @@
 #ifndef CONSENSUS_RAFT_GROUP_INTERNAL_H
 #define CONSENSUS_RAFT_GROUP_INTERNAL_H
 
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/consensus_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include "proto/storage.pb-c.h"
 
 /* Of the first configuration, which is the same on all replicas. */
@@ -27,8 +27,8 @@ enum { FIRST_INDEX = 1, BOOTSTRAP_TERM = 1 };
 /* An append that the core waits for, in order: written -> durable -> released to the core; or released before
  * it is durable, when a majority has it (quorum.c). */
 struct append_op {
-    struct queue node;   /* in group.appends, then in group.ahead if it is committed before it is durable */
-    struct group *group; /* NULL: the core that asked is closed */
+    struct queue node; /* in group.appends, then in group.ahead if it is committed before it is durable */
+    struct raft_group *group; /* NULL: the core that asked is closed */
     struct log_append_req req;
     struct raft_io_append *core;
     raft_io_append_cb cb;
@@ -93,7 +93,7 @@ enum transfer_state { TRANSFER_NONE, TRANSFER_DRAINING, TRANSFER_SENT, TRANSFER_
 
 struct catchup; /* catchup.c */
 
-struct group {
+struct raft_group {
     struct consensus *consensus;
     size_t tick_at;       /* in consensus.ticks */
     struct queue node;    /* in consensus.groups */
@@ -101,7 +101,7 @@ struct group {
     uint64_t id;
     char *name;
     char *directory;
-    const struct group_callbacks *callbacks;
+    const struct raft_group_callbacks *callbacks;
     void *data;
     struct log *log;
     uint64_t segment_bytes;
@@ -113,10 +113,10 @@ struct group {
 
     /* ---- life ---- */
     bool running; /* the core is started */
-    bool busy;    /* inside group_after: entering again only notes that there is more to do */
+    bool busy;    /* inside raft_group_after: entering again only notes that there is more to do */
     bool again;
     bool closing;
-    bool close_asked; /* inside of group_after */
+    bool close_asked; /* inside of raft_group_after */
     bool close_clean;
     bool opening;
     bool reopened; /* after damage that only loading has found */
@@ -129,7 +129,7 @@ struct group {
     void *closed_data;
     struct log_open_req open_req;
     struct log_append_req bootstrap_req;
-    void (*opened)(void *data, struct group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
 
     /* ---- the core ---- */
     struct raft raft;
@@ -198,7 +198,7 @@ struct group {
     uint64_t lead_term; /* 0: not leader */
     uint64_t leads_since_ms;
     bool ready;
-    enum group_role told_role;
+    enum raft_group_role told_role;
     uint64_t told_term;
     bool told_ready;
     uint32_t told_leader;
@@ -268,247 +268,247 @@ struct group {
     bool start_empty; /* the next load knows nothing: everything comes from a leader */
 };
 
-static inline struct env *group_env(const struct group *g)
+static inline struct env *raft_group_env(const struct raft_group *g)
 {
     return g->consensus->options.env;
 }
-static inline bool guard_on(const struct group *g, enum consensus_guard guard)
+static inline bool guard_on(const struct raft_group *g, enum consensus_guard guard)
 {
     return (g->consensus->options.guards & guard) != 0;
 }
-static inline bool group_leads(const struct group *g)
+static inline bool raft_group_leads(const struct raft_group *g)
 {
     return g->running && g->raft.state == RAFT_LEADER;
 }
-static inline bool group_barrier_is_stored(const struct group *g)
+static inline bool raft_group_barrier_is_stored(const struct raft_group *g)
 {
     return g->barrier_index != 0 && g->raft.last_stored >= g->barrier_index;
 }
 /* A newer term waits for the disk, or the core is about to be loaded again: a leader starts nothing new. */
-static inline bool group_is_interrupted(const struct group *g)
+static inline bool raft_group_is_interrupted(const struct raft_group *g)
 {
     return !queue_empty(&g->held) || g->reload_from != 0;
 }
 /* Position in the replica list, or -1. */
-int group_replica_position(const struct group *g, uint32_t node_id);
+int raft_group_replica_position(const struct raft_group *g, uint32_t node_id);
 /* Term of an entry that the core has in memory, or of its snapshot's last entry; 0: unknown. */
-uint64_t group_term_of(const struct group *g, uint64_t index);
-const struct raft_entry *group_entry(const struct group *g, uint64_t index);
+uint64_t raft_group_term_of(const struct raft_group *g, uint64_t index);
+const struct raft_entry *group_entry(const struct raft_group *g, uint64_t index);
 /* The core's progress of a peer, or NULL; leader only. Its states have names in the core alone. */
-struct raft_progress *group_progress(struct group *g, uint64_t node_id);
+struct raft_progress *raft_group_progress(struct raft_group *g, uint64_t node_id);
 enum { PROGRESS_PROBE = 0, PROGRESS_PIPELINE = 1, PROGRESS_SNAPSHOT = 2 };
 
 /* ---- admission.c ---- */
 
-/* Takes a decoded message from the network over, and either rejects it or passes it to group_receive. */
-void admission_receive(struct group *g, struct message *message);
+/* Takes a decoded message from the network over, and either rejects it or passes it to raft_group_receive. */
+void admission_receive(struct raft_group *g, struct message *message);
 /* Returns the reason why this replica, if it leads, must reject the message; otherwise NULL. Call it just
  * before libraft gets the message: the role can change while a message is queued. */
-const char *admission_check_as_leader(struct group *g, const struct message *message);
+const char *admission_check_as_leader(struct raft_group *g, const struct message *message);
 /* Returns true if the encoded configuration has exactly the group's replicas, all of them voters. */
-bool admission_configuration_is_valid(const struct group *g, const void *encoded, size_t size);
+bool admission_configuration_is_valid(const struct raft_group *g, const void *encoded, size_t size);
 /* Counts one message. Returns true, and starts over, once such messages have kept arriving for an election
  * timeout: a real peer repeats itself, a stray message does not. */
-bool streak_is_confirmed(const struct group *g, struct streak *s);
+bool streak_is_confirmed(const struct raft_group *g, struct streak *s);
 
 /* ---- drive.c ---- */
 
-void group_tick(struct group *g);
+void raft_group_tick(struct raft_group *g);
 /* Takes the message over. */
-void group_receive(struct group *g, struct message *message);
-/* Must run after every entry into the core from outside group_after. */
-void group_after(struct group *g);
-void group_journal_durable(struct group *g, uint64_t sequence);
-void group_wait_journal(struct group *g);
+void raft_group_receive(struct raft_group *g, struct message *message);
+/* Must run after every entry into the core from outside raft_group_after. */
+void raft_group_after(struct raft_group *g);
+void raft_group_journal_durable(struct raft_group *g, uint64_t sequence);
+void raft_group_wait_journal(struct raft_group *g);
 
 /* ---- instance.c ---- */
 
 /* Starts or restarts the core from what is on disk. */
-int group_start_core(struct group *g, char *message, size_t message_size);
-void group_stop_core(struct group *g);
-void group_peer_restarted(struct group *g, uint32_t node_id);
+int raft_group_start_core(struct raft_group *g, char *message, size_t message_size);
+void raft_group_stop_core(struct raft_group *g);
+void raft_group_peer_restarted(struct raft_group *g, uint32_t node_id);
 
 /* ---- raft_group_close.c ---- */
 
 /* This replica stops for good; takes effect outside of the core. */
-void group_fail(struct group *g, int status, const char *message);
+void raft_group_fail(struct raft_group *g, int status, const char *message);
 /* A close that had to wait: for a callback to return, or for the group to be open. */
-void group_close_now(struct group *g);
+void raft_group_close_now(struct raft_group *g);
 /* It has no log. */
-void group_free(struct group *g);
+void raft_group_free(struct raft_group *g);
 
 /* ---- raft_io.c, load.c, outbox.c, fsm.c ---- */
 
-void raft_io_init(struct group *g);
-void raft_io_append_released(struct group *g, struct append_op *op);
+void raft_io_init(struct raft_group *g);
+void raft_io_append_released(struct raft_group *g, struct append_op *op);
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
                  raft_index *start_index, struct raft_entry *entries[], size_t *n_entries);
 int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
                  raft_io_send_cb cb);
 /* What there is on disk belongs to no core: it starts knowing nothing. */
-bool load_finds_nothing(const struct group *g);
-void outbox_send(struct group *g, const struct message *message);
-void outbox_flush(struct group *g);
-void outbox_clear(struct group *g);
-bool outbox_complete_sends(struct group *g);
-void fsm_init(struct group *g);
+bool load_finds_nothing(const struct raft_group *g);
+void outbox_send(struct raft_group *g, const struct message *message);
+void outbox_flush(struct raft_group *g);
+void outbox_clear(struct raft_group *g);
+bool outbox_complete_sends(struct raft_group *g);
+void fsm_init(struct raft_group *g);
 
 /* ---- snapshot.c ---- */
 
 /* The one in the journal, as the core wants it, or NULL. */
-struct raft_snapshot *snapshot_from_journal(struct group *g);
+struct raft_snapshot *snapshot_from_journal(struct raft_group *g);
 void snapshot_destroy(struct raft_snapshot *snapshot);
 /* raft_io's. */
 int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
 /* Completes what the core waits for and may get now; true when something was completed. */
-bool snapshot_complete(struct group *g);
-void snapshot_cancel(struct group *g);
+bool snapshot_complete(struct raft_group *g);
+void snapshot_cancel(struct raft_group *g);
 
 /* ---- quorum.c ---- */
 
 /* Up to which index a majority of the voters has the log, if this one has it up to `self`. */
-uint64_t quorum_match(const struct group *g, uint64_t self);
+uint64_t quorum_match(const struct raft_group *g, uint64_t self);
 /* Whether the entries may be committed before this leader's own disk has them. */
-bool quorum_is_elsewhere(const struct group *g, const struct append_op *op);
+bool quorum_is_elsewhere(const struct raft_group *g, const struct append_op *op);
 
 /* ---- in_sync.c ---- */
 
 /* This node has won an election. */
-void in_sync_reset(struct group *g);
+void in_sync_reset(struct raft_group *g);
 /* The leader has become ready: announces its leadership with the first in-sync set. */
-void in_sync_start(struct group *g);
+void in_sync_start(struct raft_group *g);
 /* Announces the ready leader and its current set. */
-void in_sync_announce(struct group *g);
+void in_sync_announce(struct raft_group *g);
 /* Announces the set again if it has changed. Has no effect unless this node is the ready leader. */
-void in_sync_check(struct group *g);
+void in_sync_check(struct raft_group *g);
 /* libraft has processed an AppendEntries response from the replica at `position`. */
-void in_sync_note_response(struct group *g, unsigned position);
+void in_sync_note_response(struct raft_group *g, unsigned position);
 
 /* ---- guards.c ---- */
 
-void guard_match_accept(struct group *g);
-void guard_match_truncate(struct group *g, uint64_t index);
-bool guard_ack_cap(struct group *g, struct raft_append_entries_result *result);
-bool guard_own_term_commit(struct group *g, const struct message *message);
-bool guard_term_hold(struct group *g, const struct message *message);
-bool guard_tick_gate(struct group *g);
-bool guard_release_step(struct group *g, const struct append_op *op);
-void guard_backoff_hint(struct group *g, struct raft_append_entries_result *result);
-bool guard_one_vote(struct group *g, const struct message *message);
-bool guard_install(struct group *g);
-bool guard_during_install(const struct group *g, const struct message *message);
-bool guard_configuration_snapshot(struct group *g);
-void guard_configuration_installed(struct group *g, uint64_t index);
-uint64_t guard_configuration_rollback(struct group *g, const struct message *message);
-void guard_prevote_term(struct group *g, struct raft_request_vote_result *result);
-bool guard_single_voter(struct group *g, const struct raft_configuration *configuration);
-void guard_retry_at_once(struct group *g, const struct message *message);
-void guard_log_start(struct group *g, struct message *message);
-void guard_window(const struct group *g, struct message *message);
-bool guard_hold_until_durable(struct group *g);
+void guard_match_accept(struct raft_group *g);
+void guard_match_truncate(struct raft_group *g, uint64_t index);
+bool guard_ack_cap(struct raft_group *g, struct raft_append_entries_result *result);
+bool guard_own_term_commit(struct raft_group *g, const struct message *message);
+bool guard_term_hold(struct raft_group *g, const struct message *message);
+bool guard_tick_gate(struct raft_group *g);
+bool guard_release_step(struct raft_group *g, const struct append_op *op);
+void guard_backoff_hint(struct raft_group *g, struct raft_append_entries_result *result);
+bool guard_one_vote(struct raft_group *g, const struct message *message);
+bool guard_install(struct raft_group *g);
+bool guard_during_install(const struct raft_group *g, const struct message *message);
+bool guard_configuration_snapshot(struct raft_group *g);
+void guard_configuration_installed(struct raft_group *g, uint64_t index);
+uint64_t guard_configuration_rollback(struct raft_group *g, const struct message *message);
+void guard_prevote_term(struct raft_group *g, struct raft_request_vote_result *result);
+bool guard_single_voter(struct raft_group *g, const struct raft_configuration *configuration);
+void guard_retry_at_once(struct raft_group *g, const struct message *message);
+void guard_log_start(struct raft_group *g, struct message *message);
+void guard_window(const struct raft_group *g, struct message *message);
+bool guard_hold_until_durable(struct raft_group *g);
 
 /* ---- propose.c ---- */
 
 /* Completes proposals: stored ones, committed ones, and all of them once leadership is lost. */
-void proposals_settle(struct group *g);
-void proposals_fail(struct group *g);
+void proposals_settle(struct raft_group *g);
+void proposals_fail(struct raft_group *g);
 
 /* ---- read_index.c ---- */
 
-void read_index_receive(struct group *g, const struct message *message);
-void read_index_fail(struct group *g);
+void read_index_receive(struct raft_group *g, const struct message *message);
+void read_index_fail(struct raft_group *g);
 
 /* ---- transfer.c ---- */
 
-void transfer_advance(struct group *g);
-void transfer_cancel(struct group *g, int status);
+void transfer_advance(struct raft_group *g);
+void transfer_cancel(struct raft_group *g, int status);
 
 /* ---- uninitialized.c ---- */
 
 /* Returns true if the node's journal knows another Raft group than this one. */
-bool newcomer_has_other_groups(const struct group *g);
-void newcomer_note_opened(struct group *g, bool has_snapshot);
+bool newcomer_has_other_groups(const struct raft_group *g);
+void newcomer_note_opened(struct raft_group *g, bool has_snapshot);
 /* It does not vote for who knows more than it does, and stores nothing before it is on record what it is. */
-bool newcomer_refuses(struct group *g, const struct message *message);
-void newcomer_advance(struct group *g);
+bool newcomer_refuses(struct raft_group *g, const struct message *message);
+void newcomer_advance(struct raft_group *g);
 /* Before that is on record. */
-void newcomer_note_repaired(struct group *g);
+void newcomer_note_repaired(struct raft_group *g);
 /* The leader's side: this node has been elected, and has not appended anything yet. */
-void newcomer_note_leading(struct group *g);
-void newcomer_note_acknowledged(struct group *g, unsigned position,
+void newcomer_note_leading(struct raft_group *g);
+void newcomer_note_acknowledged(struct raft_group *g, unsigned position,
                                 const struct raft_append_entries_result *result);
 /* For the messages to that node. */
-bool newcomer_is_founder(const struct group *g, uint64_t node_id);
-uint64_t newcomer_incarnation(const struct group *g, const struct raft_message *m);
+bool newcomer_is_founder(const struct raft_group *g, uint64_t node_id);
+uint64_t newcomer_incarnation(const struct raft_group *g, const struct raft_message *m);
 /* What a replica whose disk was replaced acknowledges counts for nothing yet. */
-void newcomer_cap(struct group *g, struct message *message);
+void newcomer_cap(struct raft_group *g, struct message *message);
 /* The leader's word is good: it has proven that it leads still. */
-bool newcomer_is_told(const struct group *g, const struct message *message);
+bool newcomer_is_told(const struct raft_group *g, const struct message *message);
 
 /* ---- survey.c ---- */
 
 /* Returns true if the replica needs reports from its peers, and therefore every tick. */
-bool survey_is_active(const struct group *g);
-void survey_tick(struct group *g);
-void survey_receive(struct group *g, const struct message *message);
+bool survey_is_active(const struct raft_group *g);
+void survey_tick(struct raft_group *g);
+void survey_receive(struct raft_group *g, const struct message *message);
 /* Returns true if the replica is uninitialized and may not bootstrap a cluster yet. */
-bool survey_blocks_campaign(const struct group *g);
+bool survey_blocks_campaign(const struct raft_group *g);
 /* Returns true if the replica campaigns or leads in a forced recovery. */
-bool survey_forces(const struct group *g);
+bool survey_forces(const struct raft_group *g);
 
 /* ---- contradiction.c ---- */
 
 /* Reads the commit index of the previous run. Call it when libraft has loaded the log. */
-void contradiction_load_commit(struct group *g);
+void contradiction_load_commit(struct raft_group *g);
 /* Saves the commit index in the journal, lazily: now, or at a limited rate. */
-void contradiction_save_commit(struct group *g);
-void contradiction_advance(struct group *g);
+void contradiction_save_commit(struct raft_group *g);
+void contradiction_advance(struct raft_group *g);
 /* Returns a nonzero number that identifies the entry's content; 0 if `entry` is NULL. */
 uint64_t contradiction_digest(const struct raft_entry *entry);
 /* Return true if the message, or the entry of a catch-up, contradicts this replica's log and must be dropped.
- * If that persists, they stop the replica with GROUP_CONTRADICTED. */
-bool contradiction_rejects(struct group *g, const struct message *message);
-bool contradiction_rejects_fetched(struct group *g, uint32_t leader, const struct log_entry *entry);
+ * If that persists, they stop the replica with RAFT_GROUP_CONTRADICTED. */
+bool contradiction_rejects(struct raft_group *g, const struct message *message);
+bool contradiction_rejects_fetched(struct raft_group *g, uint32_t leader, const struct log_entry *entry);
 
 /* ---- only_replica.c ---- */
 
 /* Its log has been opened, and the core has not begun. */
-void only_replica_note_opened(struct group *g);
+void only_replica_note_opened(struct raft_group *g);
 
 /* ---- repair.c ---- */
 
 /* Entries up to this one are about to go, from a replica that is damaged from now on. */
-void repair_note_end(struct group *g, uint64_t term, uint64_t index);
+void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
 /* The core has started. */
-void repair_note_started(struct group *g);
+void repair_note_started(struct raft_group *g);
 /* A damaged replica takes no part in elections, but for the other one of two. */
-bool repair_refuses(struct group *g, const struct message *message);
-void repair_note(struct group *g, const struct message *message);
+bool repair_refuses(struct raft_group *g, const struct message *message);
+void repair_note(struct raft_group *g, const struct message *message);
 /* A follower refuses what it had acknowledged: it has lost that. */
-void repair_note_refusal(struct group *g, const struct message *message);
-void repair_tick(struct group *g);
-void repair_advance(struct group *g);
+void repair_note_refusal(struct raft_group *g, const struct message *message);
+void repair_tick(struct raft_group *g);
+void repair_advance(struct raft_group *g);
 
 /* ---- election.c ---- */
 
-void election_tick(struct group *g);
+void election_tick(struct raft_group *g);
 /* The core has just started, and this node is to lead the new group. */
-void election_campaign(struct group *g);
-void election_forget(struct group *g);
+void election_campaign(struct raft_group *g);
+void election_forget(struct raft_group *g);
 
 /* ---- catchup.c ---- */
 
 /* The link to that node is gone. */
-void catchup_peer_lost(struct group *g, uint32_t node_id);
-void catchup_journal_durable(struct group *g);
+void catchup_peer_lost(struct raft_group *g, uint32_t node_id);
+void catchup_journal_durable(struct raft_group *g);
 /* All that is in the log is the core's own from now on. */
-void catchup_forget_fetched(struct group *g);
+void catchup_forget_fetched(struct raft_group *g);
 /* True when the message was taken over (an InstallSnapshot whose data must be fetched first) or must be
  * dropped. */
-bool catchup_intercept(struct group *g, struct message *message);
-void catchup_abort(struct group *g, const char *why);
+bool catchup_intercept(struct raft_group *g, struct message *message);
+void catchup_abort(struct raft_group *g, const char *why);
 void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame);
 void catchup_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame);
 

@@ -6,24 +6,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct group;
+struct raft_group;
 
-struct group_map_slot {
+struct raft_group_map_slot {
     uint64_t id;
-    struct group *group; /* NULL: free */
+    struct raft_group *group; /* NULL: free */
 };
 
-struct group_map {
-    struct group_map_slot *slots; /* private */
-    size_t capacity;              /* 0, or a power of two */
+struct raft_group_map {
+    struct raft_group_map_slot *slots; /* private */
+    size_t capacity;                   /* 0, or a power of two */
     size_t count;
 };
 
-void group_map_close(struct group_map *t);
+void raft_group_map_close(struct raft_group_map *t);
 /* The id must not be there. */
-void group_map_add(struct group_map *t, uint64_t id, struct group *group);
+void raft_group_map_add(struct raft_group_map *t, uint64_t id, struct raft_group *group);
 /* The id must be there. */
-void group_map_remove(struct group_map *t, uint64_t id);
-struct group *group_map_find(const struct group_map *t, uint64_t id); /* or NULL */
+void raft_group_map_remove(struct raft_group_map *t, uint64_t id);
+struct raft_group *raft_group_map_find(const struct raft_group_map *t, uint64_t id); /* or NULL */
 
 #endif

@@ -1,30 +1,30 @@
 /* Opening a group: its log is recovered, a new one gets its first entry, and the core starts. */
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include <stdio.h>
 #include <string.h>
 
-static void finish_open(struct group *g, int status, const char *message)
+static void finish_open(struct raft_group *g, int status, const char *message)
 {
     g->opening = false;
     if (status != 0) {
-        env_task_cancel(group_env(g), &g->fail_task); /* the opener is told here */
+        env_task_cancel(raft_group_env(g), &g->fail_task); /* the opener is told here */
         g->failed_status = status;
         snprintf(g->failed_message, sizeof g->failed_message, "%s", message);
     }
     bool close_waits = g->closing;
     g->opened(g->data, g, status, message);
     if (close_waits)
-        group_close_now(g);
+        raft_group_close_now(g);
     else if (!g->closing)
-        group_after(g);
+        raft_group_after(g);
 }
 
-static int open_log(struct group *g);
+static int open_log(struct raft_group *g);
 
 static void on_closed_for_reopen(void *data)
 {
-    struct group *g = data;
+    struct raft_group *g = data;
     g->log = NULL;
     int rv = g->closing ? ERR_CANCELED : open_log(g);
     if (rv != 0)
@@ -33,26 +33,26 @@ static void on_closed_for_reopen(void *data)
 
 /* Recovery believes sealed segments until they are read. Now one has been, and is damaged: the log has put
  * that into the journal, and distrusts everything when it is opened again. */
-static void reopen_damaged(struct group *g)
+static void reopen_damaged(struct raft_group *g)
 {
     g->reopened = true;
-    group_stop_core(g);
-    env_task_cancel(group_env(g), &g->fail_task);
+    raft_group_stop_core(g);
+    env_task_cancel(raft_group_env(g), &g->fail_task);
     g->failed_status = 0;
     log_close(g->log, false, on_closed_for_reopen, g);
 }
 
-static bool has_replicas_of(const struct group *g, const struct raft_configuration *configuration)
+static bool has_replicas_of(const struct raft_group *g, const struct raft_configuration *configuration)
 {
     bool same = configuration->n == g->replica_count;
     for (unsigned i = 0; i < configuration->n && same; i++)
-        same = group_replica_position(g, (uint32_t)configuration->servers[i].id) >= 0;
+        same = raft_group_replica_position(g, (uint32_t)configuration->servers[i].id) >= 0;
     return same;
 }
 
 /* A group keeps the replicas that it began with. New ones, told to be its replicas too, would agree among
  * themselves on a log without anything that is in this one. */
-static int check_replicas(struct group *g, char *message, size_t message_size)
+static int check_replicas(struct raft_group *g, char *message, size_t message_size)
 {
     const struct raft_configuration *found = &g->raft.configuration;
     char ids[256] = "";
@@ -63,18 +63,18 @@ static int check_replicas(struct group *g, char *message, size_t message_size)
         size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%llu", i > 0 ? ", " : "",
                                  found->servers[i].id);
     snprintf(message, message_size, "%s belongs to node%s %s", g->name, found->n > 1 ? "s" : "", ids);
-    group_stop_core(g);
+    raft_group_stop_core(g);
     return ERR_CLUSTER_MISMATCH;
 }
 
-static void start_replica(struct group *g)
+static void start_replica(struct raft_group *g)
 {
     char message[256] = "";
     if (g->closing) {
         finish_open(g, ERR_CANCELED, "closed while opening");
         return;
     }
-    int rv = group_start_core(g, message, sizeof message);
+    int rv = raft_group_start_core(g, message, sizeof message);
     if (rv == ERR_CORRUPT && !g->reopened) {
         reopen_damaged(g);
         return;
@@ -88,20 +88,20 @@ static void start_replica(struct group *g)
 
 static void on_bootstrapped(struct log_append_req *req, int status)
 {
-    struct group *g = container_of(req, struct group, bootstrap_req);
+    struct raft_group *g = container_of(req, struct raft_group, bootstrap_req);
     if (!g->opening)
         return;
     if (status != 0)
-        group_stop_core(g);
+        raft_group_stop_core(g);
     finish_open(g, status, "can't write the replica's first entry");
 }
 
 /* The election need not wait for the first entry: who loses that with the power makes it again, and what
  * follows it in the log, mostly in the same round, is not durable before it. */
-static void start_new_replica(struct group *g)
+static void start_new_replica(struct raft_group *g)
 {
     char message[256] = "";
-    int rv = group_start_core(g, message, sizeof message);
+    int rv = raft_group_start_core(g, message, sizeof message);
     if (rv != 0)
         finish_open(g, rv, message);
     else if (g->campaign_at_once)
@@ -110,7 +110,7 @@ static void start_new_replica(struct group *g)
 
 /* Entry 1 is the configuration, in term 1, the same bytes on every initial replica. Nobody votes in that
  * term, so that it may be on record as late as the first vote. */
-static void bootstrap(struct group *g, uint64_t term)
+static void bootstrap(struct raft_group *g, uint64_t term)
 {
     struct raft_configuration configuration;
     if (term == 0)
@@ -134,7 +134,7 @@ static void bootstrap(struct group *g, uint64_t term)
 /* A term is in the journal before its first entry is in the log, but for the term that a group is created
  * with: somebody has cut the journal, or put an old one in its place, or the disk has lost a write. What this
  * node has voted since is not known. */
-static void check_journal(struct group *g, const struct journal_group *state)
+static void check_journal(struct raft_group *g, const struct journal_group *state)
 {
     uint64_t term = log_last_term(g->log);
     if (g->known_end_term > term)
@@ -150,7 +150,7 @@ static void check_journal(struct group *g, const struct journal_group *state)
     journal_put_damaged(g->consensus->options.journal, g->id, true);
 }
 
-static void note_recovery(struct group *g, const struct log_recovery *recovery,
+static void note_recovery(struct raft_group *g, const struct log_recovery *recovery,
                           const struct journal_group *state)
 {
     char quoted[300];
@@ -170,7 +170,7 @@ static void note_recovery(struct group *g, const struct log_recovery *recovery,
 static void on_log_open(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery)
 {
-    struct group *g = container_of(req, struct group, open_req);
+    struct raft_group *g = container_of(req, struct raft_group, open_req);
     struct journal_group state;
     if (status != 0) {
         finish_open(g, status, recovery->message);
@@ -193,13 +193,13 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 
 static void on_log_failed(void *data, int status)
 {
-    group_fail(data, status,
-               status == ERR_CORRUPT
-                   ? "a read found damage in the replica's log"
-                   : "the disk failed: a read, write or sync of the replica's log returned an error");
+    raft_group_fail(data, status,
+                    status == ERR_CORRUPT
+                        ? "a read found damage in the replica's log"
+                        : "the disk failed: a read, write or sync of the replica's log returned an error");
 }
 
-static int open_log(struct group *g)
+static int open_log(struct raft_group *g)
 {
     const struct consensus_options *o = &g->consensus->options;
     struct log_options options = {
@@ -207,7 +207,7 @@ static int open_log(struct group *g)
         .logger = o->logger,
         .flusher = o->flusher,
         .journal = o->journal,
-        .group_id = g->id,
+        .raft_group_id = g->id,
         .name = g->name,
         .directory = g->directory,
         .is_blank = g->is_blank,
@@ -222,11 +222,11 @@ static int open_log(struct group *g)
     return log_open(&options, &g->open_req, on_log_open);
 }
 
-static struct group *group_create(struct consensus *c, const struct group_options *o)
+static struct raft_group *group_create(struct consensus *c, const struct raft_group_options *o)
 {
-    struct group *g = memory_zalloc(sizeof *g);
+    struct raft_group *g = memory_zalloc(sizeof *g);
     g->consensus = c;
-    g->id = o->group_id;
+    g->id = o->raft_group_id;
     g->name = memory_strdup(o->name);
     g->directory = memory_strdup(o->directory);
     memcpy(g->replicas, o->replicas, o->replica_count * sizeof *o->replicas);
@@ -247,23 +247,23 @@ static struct group *group_create(struct consensus *c, const struct group_option
     for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++)
         queue_init(queues[i]);
     queue_push(&c->groups, &g->node);
-    group_map_add(&c->groups_by_id, g->id, g);
+    raft_group_map_add(&c->groups_by_id, g->id, g);
     ticks_add(&c->ticks, g);
     return g;
 }
 
-int group_open(struct consensus *c, const struct group_options *o, struct group **group,
-               void (*cb)(void *data, struct group *group, int status, const char *message))
+int raft_group_open(struct consensus *c, const struct raft_group_options *o, struct raft_group **group,
+                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
 {
-    if (consensus_group(c, o->group_id))
+    if (consensus_group(c, o->raft_group_id))
         return ERR_EXISTS;
     if (o->replica_count == 0 || o->replica_count > CONFIGURATION_MAX_SERVERS)
         return ERR_INVALID_ARGUMENT;
     struct journal_group state;
-    journal_get(c->options.journal, o->group_id, &state);
+    journal_get(c->options.journal, o->raft_group_id, &state);
     if (state.mark == JOURNAL_MARK_CONTRADICTED)
-        return GROUP_CONTRADICTED;
-    struct group *g = group_create(c, o);
+        return RAFT_GROUP_CONTRADICTED;
+    struct raft_group *g = group_create(c, o);
     g->mark = state.mark;
     g->survey.began_ms = env_now_ms(c->options.env);
     g->opened = cb;
@@ -275,7 +275,7 @@ int group_open(struct consensus *c, const struct group_options *o, struct group 
     g->cache_bytes = o->cache_bytes;
     int rv = open_log(g);
     if (rv != 0)
-        group_free(g);
+        raft_group_free(g);
     else
         *group = g;
     return rv;

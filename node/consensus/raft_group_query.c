@@ -1,7 +1,7 @@
 /* What others ask of a group: the rooms above, and the files of this one. */
 #include "node/consensus/recovery/catchup.h"
 
-int group_replica_position(const struct group *g, uint32_t node_id)
+int raft_group_replica_position(const struct raft_group *g, uint32_t node_id)
 {
     for (unsigned i = 0; i < g->replica_count; i++)
         if (g->replicas[i] == node_id)
@@ -9,56 +9,56 @@ int group_replica_position(const struct group *g, uint32_t node_id)
     return -1;
 }
 
-struct log *group_log(const struct group *g)
+struct log *raft_group_log(const struct raft_group *g)
 {
     return g->log;
 }
 
-uint64_t group_id(const struct group *g)
+uint64_t raft_group_id(const struct raft_group *g)
 {
     return g->id;
 }
 
-enum group_role group_role(const struct group *g)
+enum raft_group_role raft_group_role(const struct raft_group *g)
 {
     if (g->failed_status != 0 || !g->running || g->raft.state == RAFT_UNAVAILABLE)
-        return GROUP_FAILED;
-    return g->raft.state == RAFT_LEADER      ? GROUP_LEADER
-           : g->raft.state == RAFT_CANDIDATE ? GROUP_CANDIDATE
-                                             : GROUP_FOLLOWER;
+        return RAFT_GROUP_FAILED;
+    return g->raft.state == RAFT_LEADER      ? RAFT_GROUP_LEADER
+           : g->raft.state == RAFT_CANDIDATE ? RAFT_GROUP_CANDIDATE
+                                             : RAFT_GROUP_FOLLOWER;
 }
 
-bool group_is_ready_leader(const struct group *g)
+bool raft_group_is_ready_leader(const struct raft_group *g)
 {
-    return group_leads(g) && g->ready && g->lead_term == g->raft.current_term && g->failed_status == 0;
+    return raft_group_leads(g) && g->ready && g->lead_term == g->raft.current_term && g->failed_status == 0;
 }
 
-uint64_t group_term(const struct group *g)
+uint64_t raft_group_term(const struct raft_group *g)
 {
     return g->raft.current_term;
 }
 
-uint64_t group_commit_index(const struct group *g)
+uint64_t raft_group_commit_index(const struct raft_group *g)
 {
     return g->raft.commit_index;
 }
 
-uint64_t group_applied_index(const struct group *g)
+uint64_t raft_group_applied_index(const struct raft_group *g)
 {
     return g->raft.last_applied;
 }
 
-uint64_t group_snapshot_index(const struct group *g)
+uint64_t raft_group_snapshot_index(const struct raft_group *g)
 {
     return g->raft.log.snapshot.last_index;
 }
 
-size_t group_inflight_bytes(const struct group *g)
+size_t raft_group_inflight_bytes(const struct raft_group *g)
 {
     return g->inflight_bytes;
 }
 
-uint32_t group_leader(const struct group *g)
+uint32_t raft_group_leader(const struct raft_group *g)
 {
     if (!g->running)
         return 0;
@@ -67,65 +67,65 @@ uint32_t group_leader(const struct group *g)
     return g->raft.state == RAFT_FOLLOWER ? (uint32_t)g->raft.follower_state.current_leader.id : 0;
 }
 
-const uint32_t *group_replicas(const struct group *g, unsigned *count)
+const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
 {
     *count = g->replica_count;
     return g->replicas;
 }
 
-bool group_replica_in_sync(const struct group *g, uint32_t node_id)
+bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 {
-    int position = group_replica_position(g, node_id);
-    if (!group_leads(g) || position < 0)
+    int position = raft_group_replica_position(g, node_id);
+    if (!raft_group_leads(g) || position < 0)
         return false;
     if (node_id == g->consensus->options.node_id)
         return true;
     const struct peer *peer = peer_find(g->consensus, node_id);
     if (!peer_is_up(peer) || peer->disk_is_full)
         return false; /* its last answer is young still, its process is gone; or it stores nothing more */
-    const struct raft_progress *progress = group_progress((struct group *)g, node_id);
-    uint64_t age_ms = env_now_ms(group_env(g)) - g->heard_ms[position];
+    const struct raft_progress *progress = raft_group_progress((struct raft_group *)g, node_id);
+    uint64_t age_ms = env_now_ms(raft_group_env(g)) - g->heard_ms[position];
     return progress && progress->match_index > 0 && progress->match_index >= g->raft.log.offset &&
            age_ms <= g->consensus->options.election_timeout_ms;
 }
 
-bool group_replica_can_take_over(const struct group *g, uint32_t node_id)
+bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)
 {
-    return group_replica_in_sync(g, node_id) &&
-           group_progress((struct group *)g, node_id)->match_index >= g->raft.commit_index;
+    return raft_group_replica_in_sync(g, node_id) &&
+           raft_group_progress((struct raft_group *)g, node_id)->match_index >= g->raft.commit_index;
 }
 
-bool group_disk_is_full(const struct group *g)
+bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return g->log != NULL &&
            (log_writable(g->log) == ERR_NO_SPACE || journal_waits_for_room(g->consensus->options.journal));
 }
 
-unsigned group_in_sync_count(const struct group *g)
+unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < g->replica_count; i++)
-        n += group_replica_in_sync(g, g->replicas[i]);
+        n += raft_group_replica_in_sync(g, g->replicas[i]);
     return n;
 }
 
-bool group_caught_up(const struct group *g)
+bool raft_group_caught_up(const struct raft_group *g)
 {
     if (!g->running || g->failed_status != 0 || g->damaged)
         return false;
     if (g->raft.state == RAFT_LEADER)
         return g->ready;
     /* What a leader says before an entry of its own term is committed may be less than what is. */
-    return group_leader(g) != 0 && !g->catchup && g->raft.last_applied >= g->announced_commit &&
-           group_term_of(g, g->raft.last_applied) == g->raft.current_term;
+    return raft_group_leader(g) != 0 && !g->catchup && g->raft.last_applied >= g->announced_commit &&
+           raft_group_term_of(g, g->raft.last_applied) == g->raft.current_term;
 }
 
-bool group_catching_up(const struct group *g)
+bool raft_group_catching_up(const struct raft_group *g)
 {
     return g->damaged || g->catchup != NULL;
 }
 
-void group_add_backlog(const struct group *g, struct group_backlog *sum)
+void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlog *sum)
 {
     if (g->log == NULL)
         return;
@@ -136,7 +136,7 @@ void group_add_backlog(const struct group *g, struct group_backlog *sum)
     sum->missing += target > last ? target - last : 0;
 }
 
-int group_failure(const struct group *g, const char **message)
+int raft_group_failure(const struct raft_group *g, const char **message)
 {
     if (message != NULL)
         *message = g->failed_message;
@@ -144,7 +144,7 @@ int group_failure(const struct group *g, const char **message)
 }
 
 /* Entries that the core might need again after a restart stay: those after the snapshot that is durable. */
-int64_t group_trim(struct group *g, int64_t offset)
+int64_t raft_group_trim(struct raft_group *g, int64_t offset)
 {
     if (journal_durable(g->consensus->options.journal) >= g->snapshot_sequence)
         g->snapshot_durable_index = g->snapshot_index;

@@ -7,7 +7,7 @@ void ticks_close(struct ticks *t)
     free(t->ticks);
 }
 
-void ticks_add(struct ticks *t, struct group *g)
+void ticks_add(struct ticks *t, struct raft_group *g)
 {
     if (t->count == t->capacity) {
         t->capacity = t->capacity ? t->capacity * 2 : 16;
@@ -17,14 +17,14 @@ void ticks_add(struct ticks *t, struct group *g)
     t->ticks[g->tick_at] = (struct tick){0, g};
 }
 
-void ticks_remove(struct ticks *t, struct group *g)
+void ticks_remove(struct ticks *t, struct raft_group *g)
 {
     struct tick *last = &t->ticks[--t->count];
     t->ticks[g->tick_at] = *last;
     last->group->tick_at = g->tick_at;
 }
 
-void ticks_soon(struct ticks *t, const struct group *g)
+void ticks_soon(struct ticks *t, const struct raft_group *g)
 {
     t->ticks[g->tick_at].due_ms = 0;
 }
@@ -33,7 +33,7 @@ void ticks_soon(struct ticks *t, const struct group *g)
 
 /* A group to which nothing has been appended for a while needs only half of the heartbeats, as long as two of
  * them fit into an election time-out. */
-static uint64_t heartbeat_ms(struct group *g, uint64_t last_index, uint64_t now_ms)
+static uint64_t heartbeat_ms(struct raft_group *g, uint64_t last_index, uint64_t now_ms)
 {
     enum { QUIET_AFTER_MS = 1000 };
     const struct raft *r = &g->raft;
@@ -47,7 +47,7 @@ static uint64_t heartbeat_ms(struct group *g, uint64_t last_index, uint64_t now_
 }
 
 /* Heartbeats only: every follower has everything and is sent entries as they come. */
-static uint64_t idle_leader_due(struct group *g, uint64_t now_ms)
+static uint64_t idle_leader_due(struct raft_group *g, uint64_t now_ms)
 {
     const struct raft *r = &g->raft;
     uint64_t due_ms = UINT64_MAX, last = raft_last_index((struct raft *)r);
@@ -68,7 +68,7 @@ static uint64_t idle_leader_due(struct group *g, uint64_t now_ms)
 }
 
 /* Its leader would have to be silent until then. */
-static uint64_t idle_follower_due(const struct group *g)
+static uint64_t idle_follower_due(const struct raft_group *g)
 {
     const struct raft *r = &g->raft;
     if (g->damaged || survey_is_active(g) || g->campaign_until_ms != 0 || r->transfer ||
@@ -77,7 +77,7 @@ static uint64_t idle_follower_due(const struct group *g)
     return r->election_timer_start + r->follower_state.randomized_election_timeout;
 }
 
-static uint64_t due(struct group *g, uint64_t now_ms)
+static uint64_t due(struct raft_group *g, uint64_t now_ms)
 {
     if (!g->running || g->failed_status != 0 || g->inflight > 0 || !queue_empty(&g->held))
         return 0;
@@ -92,8 +92,8 @@ void ticks_run(struct ticks *t, uint64_t now_ms)
     for (size_t i = t->count; i > 0; i--) {
         if (i > t->count || now_ms < t->ticks[i - 1].due_ms)
             continue;
-        struct group *g = t->ticks[i - 1].group;
-        group_tick(g);
+        struct raft_group *g = t->ticks[i - 1].group;
+        raft_group_tick(g);
         if (i <= t->count && t->ticks[i - 1].group == g)
             t->ticks[i - 1].due_ms = due(g, now_ms);
     }

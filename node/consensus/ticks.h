@@ -6,11 +6,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct group;
+struct raft_group;
 
 struct tick {
     uint64_t due_ms; /* 0: at the next turn */
-    struct group *group;
+    struct raft_group *group;
 };
 
 struct ticks {
@@ -19,11 +19,11 @@ struct ticks {
     size_t capacity;
 };
 
-void ticks_add(struct ticks *t, struct group *g);
-void ticks_remove(struct ticks *t, struct group *g);
+void ticks_add(struct ticks *t, struct raft_group *g);
+void ticks_remove(struct ticks *t, struct raft_group *g);
 void ticks_close(struct ticks *t);
 /* Something changed: the group is ticked at the next turn, and then says when again. */
-void ticks_soon(struct ticks *t, const struct group *g);
+void ticks_soon(struct ticks *t, const struct raft_group *g);
 /* Ticks what is due. A tick may remove its group. */
 void ticks_run(struct ticks *t, uint64_t now_ms);
 

@@ -1,63 +1,63 @@
 /* Handing leadership over: proposals pause until the target has everything and everything is applied, then
  * the core sends TimeoutNow. Bounded by an election timeout in each phase; if it fails, this node goes on
  * leading. */
-#include "proto/util/units.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/util/units.h"
 
-static void finish(struct group *g, int status)
+static void finish(struct raft_group *g, int status)
 {
     void (*cb)(void *, int) = g->transfer_cb;
     g->transfer = TRANSFER_NONE;
     g->transfer_cb = NULL;
-    env_timer_stop(group_env(g), &g->transfer_timer);
+    env_timer_stop(raft_group_env(g), &g->transfer_timer);
     if (cb)
         cb(g->transfer_data, status);
 }
 
-void transfer_cancel(struct group *g, int status)
+void transfer_cancel(struct raft_group *g, int status)
 {
     if (g->transfer != TRANSFER_NONE)
         finish(g, status);
 }
 
-static bool another_leads(const struct group *g)
+static bool another_leads(const struct raft_group *g)
 {
-    uint32_t leader = group_leader(g);
+    uint32_t leader = raft_group_leader(g);
     return leader != 0 && leader != g->consensus->options.node_id;
 }
 
 static void on_timeout(struct env_timer *timer)
 {
-    struct group *g = container_of(timer, struct group, transfer_timer);
+    struct raft_group *g = container_of(timer, struct raft_group, transfer_timer);
     finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
-    group_after(g); /* proposals go on */
+    raft_group_after(g); /* proposals go on */
 }
 
 static void on_transferred(struct raft_transfer *req)
 {
-    struct group *g = req->data;
+    struct raft_group *g = req->data;
     if (g->transfer == TRANSFER_SENT)
         g->transfer = TRANSFER_OVER;
 }
 
-static void arm(struct group *g)
+static void arm(struct raft_group *g)
 {
-    env_timer_start(group_env(g), &g->transfer_timer, g->consensus->options.election_timeout_ms * NS_PER_MS,
-                    on_timeout);
+    env_timer_start(raft_group_env(g), &g->transfer_timer,
+                    g->consensus->options.election_timeout_ms * NS_PER_MS, on_timeout);
 }
 
 /* The core checks none of this: a TimeoutNow to a follower that lacks entries only costs an election. What
  * this node cannot store, because its disk is full, it cannot commit either: the next leader does. */
-static bool target_has_everything(struct group *g)
+static bool target_has_everything(struct raft_group *g)
 {
     uint64_t last = raft_last_index(&g->raft);
-    const struct raft_progress *progress = group_progress(g, g->transfer_target);
+    const struct raft_progress *progress = raft_group_progress(g, g->transfer_target);
     bool is_done = queue_empty(&g->appends) && g->raft.last_applied == last;
     return progress && g->gathered_count == 0 && queue_empty(&g->held) && progress->match_index == last &&
-           (is_done || group_disk_is_full(g));
+           (is_done || raft_group_disk_is_full(g));
 }
 
-void transfer_advance(struct group *g)
+void transfer_advance(struct raft_group *g)
 {
     if (g->transfer == TRANSFER_OVER) {
         finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
@@ -65,7 +65,7 @@ void transfer_advance(struct group *g)
     }
     if (g->transfer != TRANSFER_DRAINING)
         return;
-    if (!group_leads(g)) {
+    if (!raft_group_leads(g)) {
         finish(g, another_leads(g) ? 0 : ERR_NOT_LEADER);
         return;
     }
@@ -79,14 +79,15 @@ void transfer_advance(struct group *g)
     g->again = true;
 }
 
-static uint32_t most_caught_up(struct group *g)
+static uint32_t most_caught_up(struct raft_group *g)
 {
     uint32_t best = 0;
     uint64_t best_match = 0;
     for (unsigned i = 0; i < g->replica_count; i++) {
-        const struct raft_progress *progress = group_progress(g, g->replicas[i]);
+        const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
         if (g->replicas[i] == g->consensus->options.node_id || !progress ||
-            !consensus_peer_up(g->consensus, g->replicas[i]) || !group_replica_in_sync(g, g->replicas[i]))
+            !consensus_peer_up(g->consensus, g->replicas[i]) ||
+            !raft_group_replica_in_sync(g, g->replicas[i]))
             continue;
         if (progress->match_index > best_match) {
             best = g->replicas[i];
@@ -98,14 +99,16 @@ static uint32_t most_caught_up(struct group *g)
 
 static void on_begin(struct env_task *task)
 {
-    group_after(container_of(task, struct group, transfer_task));
+    raft_group_after(container_of(task, struct raft_group, transfer_task));
 }
 
-int group_transfer(struct group *g, uint32_t node_id, void (*cb)(void *data, int status), void *data)
+int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
+                        void *data)
 {
-    if (!group_is_ready_leader(g) || g->transfer != TRANSFER_NONE || g->raft.transfer || g->closing)
+    if (!raft_group_is_ready_leader(g) || g->transfer != TRANSFER_NONE || g->raft.transfer || g->closing)
         return ERR_NOT_LEADER;
-    if (node_id == g->consensus->options.node_id || (node_id != 0 && group_replica_position(g, node_id) < 0))
+    if (node_id == g->consensus->options.node_id ||
+        (node_id != 0 && raft_group_replica_position(g, node_id) < 0))
         return ERR_INVALID_ARGUMENT;
     uint32_t target = node_id != 0 ? node_id : most_caught_up(g);
     if (target == 0 || !consensus_peer_up(g->consensus, target))
@@ -115,6 +118,6 @@ int group_transfer(struct group *g, uint32_t node_id, void (*cb)(void *data, int
     g->transfer_cb = cb;
     g->transfer_data = data;
     arm(g);
-    env_defer(group_env(g), &g->transfer_task, on_begin);
+    env_defer(raft_group_env(g), &g->transfer_task, on_begin);
     return 0;
 }

@@ -4,8 +4,8 @@
 #ifndef COORDINATOR_OUTBOX_H
 #define COORDINATOR_OUTBOX_H
 
-#include "node/partition/partition.h"
 #include "node/coordinator/records.h"
+#include "node/partition/partition.h"
 
 struct outbox {
     struct partition *partition; /* private from here */

@@ -3,8 +3,8 @@
 #ifndef ENV_ENV_OPS_H
 #define ENV_ENV_OPS_H
 
-#include "node/env/limits.h"
 #include "node/env/env.h"
+#include "node/env/limits.h"
 #include "node/env/timer_heap.h"
 
 struct env_ops {

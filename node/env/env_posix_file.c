@@ -1,7 +1,7 @@
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/env_ops.h"
 #include "node/env/env_posix.h"
+#include "proto/util/units.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 #include "node/env/env_uv.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/env_posix.h"
 #include "proto/util/thread.h"
+#include "proto/util/units.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>

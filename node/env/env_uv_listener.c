@@ -2,8 +2,8 @@
  * would either spin or throw waiting connections away. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/env_uv.h"
+#include "proto/util/units.h"
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>

@@ -5,10 +5,10 @@
  * its name at once. A thread then shortens it piece by piece, with pauses that follow from how long the
  * pieces take, as RocksDB's DeleteScheduler does. What is left when the process ends, the kernel frees. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
 #include "proto/util/thread.h"
+#include "proto/util/units.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

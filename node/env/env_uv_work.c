@@ -2,10 +2,10 @@
  * at 4: the fdatasyncs of many files have to wait for the disk side by side. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
 #include "proto/util/thread.h"
+#include "proto/util/units.h"
 #include <pthread.h>
 #include <stdlib.h>
 #include <time.h>

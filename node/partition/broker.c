@@ -38,10 +38,10 @@ void broker_set_cluster(struct broker *b, struct cluster *cluster)
 
 /* ---- finding ---- */
 
-static struct partition *find(struct broker *b, uint64_t group_id)
+static struct partition *find(struct broker *b, uint64_t raft_group_id)
 {
     struct partition *p;
-    HASH_FIND(by_group, b->by_group, &group_id, sizeof group_id, p);
+    HASH_FIND(by_group, b->by_group, &raft_group_id, sizeof raft_group_id, p);
     return p;
 }
 
@@ -50,9 +50,9 @@ static struct partition *if_running(struct partition *p)
     return p != NULL && partition_is_running(p) ? p : NULL;
 }
 
-struct partition *broker_partition(struct broker *b, uint64_t group_id)
+struct partition *broker_partition(struct broker *b, uint64_t raft_group_id)
 {
-    return if_running(find(b, group_id));
+    return if_running(find(b, raft_group_id));
 }
 
 void broker_each_partition(struct broker *b, void (*each)(void *data, struct partition *p), void *data)
@@ -66,7 +66,7 @@ void broker_each_partition(struct broker *b, void (*each)(void *data, struct par
 
 static void add(struct broker *b, struct partition *p)
 {
-    HASH_ADD(by_group, b->by_group, group_id, sizeof p->group_id, p);
+    HASH_ADD(by_group, b->by_group, raft_group_id, sizeof p->raft_group_id, p);
 }
 
 static void drop(struct broker *b, struct partition *p)
@@ -77,32 +77,32 @@ static void drop(struct broker *b, struct partition *p)
 
 /* ---- stopping ---- */
 
-static void report_stopped(struct broker *b, uint64_t group_id)
+static void report_stopped(struct broker *b, uint64_t raft_group_id)
 {
-    cluster_replica_stopped(b->cluster, group_id);
+    cluster_replica_stopped(b->cluster, raft_group_id);
 }
 
 static void on_stopped(struct partition *p)
 {
     struct broker *b = p->broker;
-    uint64_t group_id = p->group_id;
+    uint64_t raft_group_id = p->raft_group_id;
     bool erase = p->erase;
     drop(b, p);
     if (erase)
-        erase_replica(b, group_id, report_stopped);
+        erase_replica(b, raft_group_id, report_stopped);
     else
-        report_stopped(b, group_id);
+        report_stopped(b, raft_group_id);
 }
 
-static void replica_stop(void *data, uint64_t group_id, bool erase)
+static void replica_stop(void *data, uint64_t raft_group_id, bool erase)
 {
     struct broker *b = data;
-    struct partition *p = find(b, group_id);
+    struct partition *p = find(b, raft_group_id);
     if (p == NULL) { /* files of an earlier life */
         if (erase)
-            erase_replica(b, group_id, report_stopped);
+            erase_replica(b, raft_group_id, report_stopped);
         else
-            report_stopped(b, group_id);
+            report_stopped(b, raft_group_id);
         return;
     }
     p->erase = p->erase || erase;
@@ -116,14 +116,14 @@ static void replica_stop(void *data, uint64_t group_id, bool erase)
 static void on_start_failed(struct partition *p)
 {
     struct broker *b = p->broker;
-    uint64_t group_id = p->group_id;
+    uint64_t raft_group_id = p->raft_group_id;
     int status = p->open_status;
     bool stop_wanted = p->stop_wanted;
     bool erase = p->erase;
     drop(b, p);
-    cluster_replica_started(b->cluster, group_id, status);
+    cluster_replica_started(b->cluster, raft_group_id, status);
     if (stop_wanted)
-        replica_stop(b, group_id, erase);
+        replica_stop(b, raft_group_id, erase);
 }
 
 static void on_started(struct partition *p, int status)
@@ -135,7 +135,7 @@ static void on_started(struct partition *p, int status)
         return;
     }
     bool stop_wanted = p->stop_wanted;
-    cluster_replica_started(b->cluster, p->group_id, 0);
+    cluster_replica_started(b->cluster, p->raft_group_id, 0);
     if (stop_wanted && partition_is_running(p))
         partition_close(p, on_stopped);
 }
@@ -144,28 +144,28 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
                           struct replica_start start)
 {
     struct broker *b = data;
-    ASSERT(find(b, meta->group_id) == NULL);
+    ASSERT(find(b, meta->raft_group_id) == NULL);
     struct partition *p = partition_create(b, topic, meta);
     add(b, p);
     int status = partition_open(p, meta, start, on_started);
     if (status == 0)
         return;
     drop(b, p);
-    cluster_replica_started(b->cluster, meta->group_id, status);
+    cluster_replica_started(b->cluster, meta->raft_group_id, status);
 }
 
 static void replica_configure(void *data, const struct topic_meta *topic, const struct partition_meta *meta)
 {
-    struct partition *p = find(data, meta->group_id);
+    struct partition *p = find(data, meta->raft_group_id);
     if (p == NULL)
         return;
     partition_configure(p, &topic->config);
     partition_delete_below(p, meta->start_offset);
 }
 
-static struct group *replica_group(void *data, uint64_t group_id)
+static struct raft_group *replica_group(void *data, uint64_t raft_group_id)
 {
-    struct partition *p = broker_partition(data, group_id);
+    struct partition *p = broker_partition(data, raft_group_id);
     return p != NULL ? p->group : NULL;
 }
 

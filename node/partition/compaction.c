@@ -25,12 +25,12 @@ void compaction_configure(const struct env *env, struct topic_config *config)
     config->retention_bytes = -1;
 }
 
-void compaction_run(struct env *env, struct group *group)
+void compaction_run(struct env *env, struct raft_group *group)
 {
-    const struct log *log = group_log(group);
+    const struct log *log = raft_group_log(group);
     uint64_t most = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
-    if (log_size_bytes(log) <= most || group_snapshot_index(group) <= log_first_index(log))
+    if (log_size_bytes(log) <= most || raft_group_snapshot_index(group) <= log_first_index(log))
         return;
     env_bound_passed(env, BOUND_COMPACTED_LOG);
-    (void)group_trim(group, INT64_MAX); /* as far as the durable snapshot goes */
+    (void)raft_group_trim(group, INT64_MAX); /* as far as the durable snapshot goes */
 }

@@ -14,6 +14,6 @@
  * goes soon; room for a large change of state in one batch; no time limit, which would say nothing. */
 void compaction_configure(const struct env *env, struct topic_config *config);
 /* Drops what the durable snapshot covers, once that is worth it. */
-void compaction_run(struct env *env, struct group *group);
+void compaction_run(struct env *env, struct raft_group *group);
 
 #endif

@@ -7,8 +7,8 @@
 struct erasure {
     struct env_work job;
     struct broker *broker;
-    uint64_t group_id;
-    void (*done)(struct broker *b, uint64_t group_id);
+    uint64_t raft_group_id;
+    void (*done)(struct broker *b, uint64_t raft_group_id);
     int status;
     char directory[4096];
 };
@@ -25,20 +25,21 @@ static void on_removed(struct env_work *job)
     struct broker *b = e->broker;
     /* The journal's record goes last: files without one would look like a replica that lost its vote. */
     if (e->status == 0 || e->status == ERR_NOT_FOUND)
-        journal_forget(b->options.journal, e->group_id);
+        journal_forget(b->options.journal, e->raft_group_id);
     else
         LOG(b->options.logger, LOG_WARN, "cannot remove a replica's files", "directory=%s error=%s",
             e->directory, error_name(e->status));
-    e->done(b, e->group_id);
+    e->done(b, e->raft_group_id);
     free(e);
 }
 
-void erase_replica(struct broker *b, uint64_t group_id, void (*done)(struct broker *b, uint64_t group_id))
+void erase_replica(struct broker *b, uint64_t raft_group_id,
+                   void (*done)(struct broker *b, uint64_t raft_group_id))
 {
     struct erasure *e = memory_zalloc(sizeof *e);
     e->broker = b;
-    e->group_id = group_id;
+    e->raft_group_id = raft_group_id;
     e->done = done;
-    data_dir_group_path(b->options.data_dir, group_id, e->directory, sizeof e->directory);
+    data_dir_group_path(b->options.data_dir, raft_group_id, e->directory, sizeof e->directory);
     env_work(b->env, &e->job, remove_files, on_removed);
 }

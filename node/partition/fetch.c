@@ -184,7 +184,7 @@ static void on_read(struct log_read_req *read, int status)
 static int64_t served_end(const struct partition *p)
 {
     if (env_sabotaged(p->broker->env, SABOTAGE_UNCOMMITTED_SERVED))
-        return log_end_offset(group_log(p->group));
+        return log_end_offset(raft_group_log(p->group));
     return p->high_watermark;
 }
 
@@ -206,7 +206,7 @@ static void confirm(struct fetch_req *req)
 {
     struct partition *p = req->partition;
     req->state = FETCH_CONFIRMING;
-    int status = group_read_index(p->group, &req->read_index, on_confirmed);
+    int status = raft_group_read_index(p->group, &req->read_index, on_confirmed);
     if (status == 0)
         partition_ref(p);
     else
@@ -217,7 +217,8 @@ static void start_read(struct fetch_req *req, size_t most)
 {
     struct partition *p = req->partition;
     req->state = FETCH_READING;
-    int status = log_read(group_log(p->group), &req->read, req->offset, req->limit_offset, most, on_read);
+    int status =
+        log_read(raft_group_log(p->group), &req->read, req->offset, req->limit_offset, most, on_read);
     if (status == 0) {
         partition_ref(p);
         hold(req, most);
@@ -261,7 +262,7 @@ static void read_more(struct fetch_req *req)
     req->read.next_offset = req->offset;
     req->limit_offset = served_end(p);
     req->read_at_bytes = p->applied_bytes;
-    struct log *log = group_log(p->group);
+    struct log *log = raft_group_log(p->group);
     bool beyond = req->offset > log_end_offset(log);
     if (beyond && !req->confirmed) {
         confirm(req);

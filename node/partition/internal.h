@@ -38,11 +38,11 @@ enum partition_phase { PARTITION_OPENING, PARTITION_RUNNING, PARTITION_CLOSING }
 
 struct partition {
     struct broker *broker;
-    struct group *group; /* NULL once it is closed */
+    struct raft_group *group; /* NULL once it is closed */
     enum partition_phase phase;
     /* The open group holds one; so does each request that the group or the log still has. */
     unsigned references;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint32_t index;
     char topic[TOPIC_NAME_MAX + 1];
     char name[TOPIC_NAME_MAX + 16]; /* "orders/3" */
@@ -161,6 +161,7 @@ void retention_follow(struct partition *p);
 
 /* Removes a closed replica's files on a worker, then its journal record; then `done`. Failures are logged:
  * what is left of it is found at the next start. */
-void erase_replica(struct broker *b, uint64_t group_id, void (*done)(struct broker *b, uint64_t group_id));
+void erase_replica(struct broker *b, uint64_t raft_group_id,
+                   void (*done)(struct broker *b, uint64_t raft_group_id));
 
 #endif

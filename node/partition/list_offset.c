@@ -75,7 +75,7 @@ static void on_found(struct log_find_req *find, int status)
     if (status == 0)
         take_found(p, req, find);
     if (status == 0 && must_be_confirmed(req)) {
-        status = group_read_index(p->group, &req->read_index, on_found_confirmed);
+        status = raft_group_read_index(p->group, &req->read_index, on_found_confirmed);
         if (status == 0)
             return;
     }
@@ -90,7 +90,7 @@ static int search(struct list_offset_req *req)
         return ERR_NOT_LEADER;
     req->end_offset = p->high_watermark;
     /* What was deleted on request is still in the log until its segment goes. */
-    int status = log_find_timestamp(group_log(p->group), &req->find, req->target_ms,
+    int status = log_find_timestamp(raft_group_log(p->group), &req->find, req->target_ms,
                                     partition_start_offset(p), p->high_watermark, on_found);
     p->broker->searching += status == 0;
     return status;
@@ -121,7 +121,7 @@ static int look_up(struct partition *p, struct list_offset_req *req, int64_t tim
         req->end_offset = p->high_watermark;
         return 1;
     case OFFSET_END:
-        return group_read_index(p->group, &req->read_index, on_end_confirmed);
+        return raft_group_read_index(p->group, &req->read_index, on_end_confirmed);
     default:
         req->target_ms = timestamp_ms;
         if (p->broker->searching < SEARCHES_AT_ONCE)

@@ -129,13 +129,13 @@ static double end_offset(void *data)
 
 static double is_leader(void *data)
 {
-    return group_is_ready_leader(partition_group(data)) ? 1 : 0;
+    return raft_group_is_ready_leader(partition_group(data)) ? 1 : 0;
 }
 
 /* Only the leader knows. */
 static double is_under_replicated(void *data)
 {
-    return group_under_replicated(partition_group(data)) ? 1 : 0;
+    return raft_group_under_replicated(partition_group(data)) ? 1 : 0;
 }
 
 static double bytes_in_flight(void *data)

@@ -44,7 +44,7 @@ static void on_closed(void *data)
 static void close_when_all_know(struct partition *p)
 {
     if (wake_some(p, false))
-        group_close(p->group, !p->erase, on_closed, p);
+        raft_group_close(p->group, !p->erase, on_closed, p);
 }
 
 static void on_wake(struct env_task *task)
@@ -54,10 +54,10 @@ static void on_wake(struct env_task *task)
         close_when_all_know(p);
         return;
     }
-    bool leads = group_is_ready_leader(p->group);
+    bool leads = raft_group_is_ready_leader(p->group);
     retention_follow(p);
     if (p->machine != NULL) {
-        p->machine->leading(p->state, leads, group_term(p->group));
+        p->machine->leading(p->state, leads, raft_group_term(p->group));
         compaction_run(p->broker->env, p->group);
     }
     if (leads)
@@ -96,7 +96,7 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
     wake_later(p);
 }
 
-static void on_role_changed(void *data, enum group_role role, uint64_t term, bool ready)
+static void on_role_changed(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct partition *p = data;
     (void)role;
@@ -137,7 +137,7 @@ static void on_failed(void *data, int status, const char *message)
     if (status == ERR_CORRUPT)
         what =
             "the replica's files are damaged or do not fit its leader's: it is opened again, to be repaired";
-    else if (status == GROUP_CONTRADICTED)
+    else if (status == RAFT_GROUP_CONTRADICTED)
         what = "a leader contradicts committed records: the replica keeps its files and stays stopped; see "
                "'A lost majority' in docs/operations.md";
     else if (status == ERR_NO_SPACE)
@@ -145,11 +145,11 @@ static void on_failed(void *data, int status, const char *message)
     LOG(p->broker->options.logger, LOG_ERROR, what, "group=%s error=%s reason=%s", p->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
     wake_later(p);
-    if (group_may_reopen(status))
-        cluster_replica_failed(p->broker->cluster, p->group_id);
+    if (raft_group_may_reopen(status))
+        cluster_replica_failed(p->broker->cluster, p->raft_group_id);
 }
 
-static const struct group_callbacks group_feeds_partition = {
+static const struct raft_group_callbacks group_feeds_partition = {
     .apply = on_apply,
     .command = on_command,
     .role_changed = on_role_changed,
@@ -165,7 +165,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
 {
     struct partition *p = memory_zalloc(sizeof *p);
     p->broker = b;
-    p->group_id = meta->group_id;
+    p->raft_group_id = meta->raft_group_id;
     p->index = meta->index;
     snprintf(p->topic, sizeof p->topic, "%s", topic->name);
     snprintf(p->name, sizeof p->name, "%s/%u", topic->name, meta->index);
@@ -195,13 +195,13 @@ void partition_destroy(struct partition *p)
     free(p);
 }
 
-static void on_opened(void *data, struct group *group, int status, const char *message)
+static void on_opened(void *data, struct raft_group *group, int status, const char *message)
 {
     struct partition *p = data;
     if (status == 0) {
         p->phase = PARTITION_RUNNING;
         p->announced_high_watermark = p->high_watermark;
-        p->found_offset = log_end_offset(group_log(group));
+        p->found_offset = log_end_offset(raft_group_log(group));
         partition_metrics_init(&p->metrics, p, p->broker->options.metrics);
     } else {
         char quoted[320];
@@ -216,9 +216,9 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
 {
     struct broker *b = p->broker;
     char directory[4096];
-    data_dir_group_path(b->options.data_dir, p->group_id, directory, sizeof directory);
-    struct group_options options = {
-        .group_id = p->group_id,
+    data_dir_group_path(b->options.data_dir, p->raft_group_id, directory, sizeof directory);
+    struct raft_group_options options = {
+        .raft_group_id = p->raft_group_id,
         .name = p->name,
         .directory = directory,
         .is_blank = start.is_blank,
@@ -232,7 +232,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .data = p,
     };
     p->opened = opened;
-    int status = group_open(b->options.consensus, &options, &p->group, on_opened);
+    int status = raft_group_open(b->options.consensus, &options, &p->group, on_opened);
     if (status != 0)
         p->group = NULL;
     else
@@ -246,7 +246,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     if (p->machine != NULL)
         compaction_configure(p->broker->env, &p->config);
     if (partition_is_running(p))
-        log_configure(group_log(p->group), p->config.segment_bytes, p->config.segment_ms);
+        log_configure(raft_group_log(p->group), p->config.segment_bytes, p->config.segment_ms);
 }
 
 void partition_delete_below(struct partition *p, int64_t offset)
@@ -290,7 +290,7 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
 
 uint64_t partition_group_id(const struct partition *p)
 {
-    return p->group_id;
+    return p->raft_group_id;
 }
 
 const char *partition_topic(const struct partition *p)
@@ -303,7 +303,7 @@ uint32_t partition_index(const struct partition *p)
     return p->index;
 }
 
-struct group *partition_group(const struct partition *p)
+struct raft_group *partition_group(const struct partition *p)
 {
     return p->group;
 }
@@ -344,31 +344,31 @@ int64_t partition_start_offset(const struct partition *p)
         return 0;
     /* A replica that is behind has not even got what is deleted. */
     int64_t start = p->deleted_below < p->high_watermark ? p->deleted_below : p->high_watermark;
-    int64_t kept = log_start_offset(group_log(p->group));
+    int64_t kept = log_start_offset(raft_group_log(p->group));
     start = start > p->start_offset ? start : p->start_offset;
     return start > kept ? start : kept;
 }
 
 int64_t partition_end_offset(const struct partition *p)
 {
-    return partition_is_running(p) ? log_end_offset(group_log(p->group)) : p->high_watermark;
+    return partition_is_running(p) ? log_end_offset(raft_group_log(p->group)) : p->high_watermark;
 }
 
 size_t partition_in_flight_bytes(const struct partition *p)
 {
-    return partition_is_running(p) ? group_inflight_bytes(p->group) : 0;
+    return partition_is_running(p) ? raft_group_inflight_bytes(p->group) : 0;
 }
 
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch)
 {
     const struct cluster *cluster = p->broker->cluster;
-    *leader_id = cluster_leader(cluster, p->group_id, leader_epoch);
+    *leader_id = cluster_leader(cluster, p->raft_group_id, leader_epoch);
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
     uint32_t self = cluster_self(cluster);
-    if (group_is_ready_leader(p->group)) {
+    if (raft_group_is_ready_leader(p->group)) {
         *leader_id = self;
-        *leader_epoch = (int32_t)group_term(p->group);
+        *leader_epoch = (int32_t)raft_group_term(p->group);
         return 0;
     }
     return *leader_id == 0 || *leader_id == self ? ERR_LEADER_NOT_AVAILABLE : ERR_NOT_LEADER;

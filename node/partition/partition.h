@@ -54,7 +54,7 @@ void broker_destroy(struct broker *b); /* no partition may run; answers that are
 void broker_set_cluster(struct broker *b, struct cluster *cluster);
 extern const struct cluster_replica_callbacks broker_replica_callbacks; /* data = the broker */
 /* NULL when this node runs no such replica. */
-struct partition *broker_partition(struct broker *b, uint64_t group_id);
+struct partition *broker_partition(struct broker *b, uint64_t raft_group_id);
 void broker_each_partition(struct broker *b, void (*each)(void *data, struct partition *p), void *data);
 /* One round of retention now, besides the regular ones. */
 void broker_retain(struct broker *b);
@@ -64,7 +64,7 @@ void broker_retain(struct broker *b);
 uint64_t partition_group_id(const struct partition *p);
 const char *partition_topic(const struct partition *p);
 uint32_t partition_index(const struct partition *p);
-struct group *partition_group(const struct partition *p);
+struct raft_group *partition_group(const struct partition *p);
 struct env *partition_env(const struct partition *p);
 /* cluster_time_ms and cluster_clock_trusted of the partition's node. */
 int64_t partition_time_ms(const struct partition *p);

@@ -144,9 +144,9 @@ static int check_room(const struct partition *p, struct produce_req *req, size_t
                       b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
     if (req->acks != ACKS_ALL)
         return 0;
-    unsigned in_sync = group_in_sync_count(p->group);
+    unsigned in_sync = raft_group_in_sync_count(p->group);
     unsigned replicas;
-    group_replicas(p->group, &replicas);
+    raft_group_replicas(p->group, &replicas);
     /* As in Kafka, a setting above the number of replicas requires all of them. */
     if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
         return refuse(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
@@ -173,8 +173,8 @@ static bool gets_append_time(const struct partition *p, const struct produce_req
     return p->config.log_append_time || !req->has_timestamps;
 }
 
-/* A batch whose asker may let it wait here (service/leader_wait_queue.h), and does not know of it yet: later ones must
- * not pass it, nor hear that it is missing. */
+/* A batch whose asker may let it wait here (service/leader_wait_queue.h), and does not know of it yet: later
+ * ones must not pass it, nor hear that it is missing. */
 static bool follows_refused(const struct partition *p)
 {
     return p->refused_answer > p->broker->answers_given;
@@ -217,7 +217,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     f->proposed_ns = env_clock_ns(b->env);
     histogram_record(&b->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
 
-    status = group_propose(p->group, &f->proposal, batch, on_committed);
+    status = raft_group_propose(p->group, &f->proposal, batch, on_committed);
     if (status != 0) {
         free(f);
         return status;
@@ -313,7 +313,7 @@ static int report_gap_if_leader(struct partition *p, struct produce_req *req)
     struct gap_check *check = memory_zalloc(sizeof *check);
     check->partition = p;
     check->req = req;
-    int status = group_read_index(p->group, &check->read_index, on_gap_checked);
+    int status = raft_group_read_index(p->group, &check->read_index, on_gap_checked);
     if (status != 0) {
         req->message[0] = '\0';
         free(check);
@@ -370,7 +370,7 @@ int produce_check_partition(const struct partition *p, struct produce_req *req)
     if (status != 0)
         return status;
     /* Earlier batches of this client may have failed when the previous term ended. */
-    return req->term == group_term(p->group) ? 0 : ERR_NOT_LEADER;
+    return req->term == raft_group_term(p->group) ? 0 : ERR_NOT_LEADER;
 }
 
 int produce_check_order(const struct partition *p, struct produce_req *req)
@@ -405,6 +405,6 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     queue_init(&req->node);
     req->acks = acks;
     req->started_ns = env_clock_ns(p->broker->env);
-    req->term = partition_is_running(p) ? group_term(p->group) : 0;
+    req->term = partition_is_running(p) ? raft_group_term(p->group) : 0;
     produce_queue_add(p, req, batch);
 }

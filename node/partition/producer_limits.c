@@ -4,9 +4,9 @@
  * expiry of idle ones to the partition's log. Followers apply whatever is committed, so the tables of all
  * replicas stay identical, whatever their clocks and settings are. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
-#include "node/partition/internal.h"
 #include "node/env/sabotage.h"
+#include "node/partition/internal.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 
 enum {
@@ -71,7 +71,7 @@ static void on_expiry_proposed(struct proposal *proposal, int status)
 
 void producers_expire_idle(struct partition *p)
 {
-    if (p->expiry_is_proposed || !group_is_ready_leader(p->group))
+    if (p->expiry_is_proposed || !raft_group_is_ready_leader(p->group))
         return;
     int64_t below =
         producer_table_idle_below(p->producers, env_now_ns(p->broker->env), max_idle_ms(p) * NS_PER_MS);
@@ -80,6 +80,6 @@ void producers_expire_idle(struct partition *p)
         below = p->high_watermark;
     if (below > 0)
         p->expiry_is_proposed =
-            group_propose_command(p->group, &p->expiry_proposal, BATCH_CONTROL_EXPIRE_PRODUCERS, below,
-                                  on_expiry_proposed) == 0;
+            raft_group_propose_command(p->group, &p->expiry_proposal, BATCH_CONTROL_EXPIRE_PRODUCERS, below,
+                                       on_expiry_proposed) == 0;
 }

@@ -7,12 +7,12 @@
  *
  * A replica whose disk is full can't store that entry, and its own records are what fills the disk. Such a
  * one goes ahead by the same rules for itself, and makes the others follow if it leads. */
-#include "proto/util/units.h"
 #include "node/partition/internal.h"
+#include "proto/util/units.h"
 
 #include "node/base/memory.h"
-#include "node/partition/compaction.h"
 #include "node/env/sabotage.h"
+#include "node/partition/compaction.h"
 #include <inttypes.h>
 
 /* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
@@ -35,17 +35,17 @@ static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
         return wanted;
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
-    int64_t limit =
-        log_retention_offset(group_log(p->group), p->config.retention_bytes, oldest_ms, p->high_watermark);
+    int64_t limit = log_retention_offset(raft_group_log(p->group), p->config.retention_bytes, oldest_ms,
+                                         p->high_watermark);
     return limit > wanted ? limit : wanted;
 }
 
 static void trim(struct partition *p, int64_t to)
 {
-    int64_t from = log_start_offset(group_log(p->group));
+    int64_t from = log_start_offset(raft_group_log(p->group));
     if (to <= from)
         return;
-    int64_t start = group_trim(p->group, to);
+    int64_t start = raft_group_trim(p->group, to);
     if (start > from)
         LOG(p->broker->options.logger, LOG_DEBUG, "retention moved the log's start",
             "group=%s from=%lld to=%lld", p->name, (long long)from, (long long)start);
@@ -62,15 +62,15 @@ static void propose_start(struct partition *p, int64_t wanted)
 {
     if (wanted <= p->start_offset || p->start_is_proposed)
         return;
-    p->start_is_proposed =
-        group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START, wanted, on_proposed) == 0;
+    p->start_is_proposed = raft_group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START,
+                                                      wanted, on_proposed) == 0;
 }
 
 void retention_follow(struct partition *p)
 {
     int64_t start = partition_start_offset(p);
     trim(p, start);
-    if (p->machine == NULL && group_is_ready_leader(p->group))
+    if (p->machine == NULL && raft_group_is_ready_leader(p->group))
         propose_start(p, start);
 }
 
@@ -80,7 +80,7 @@ static void log_deletion(const struct partition *p, int64_t from, int64_t to, in
         "group=%s from=%" PRId64 " to=%" PRId64 " retention_ms=%" PRId64 " older_than_ms=%" PRId64
         " retention_bytes=%" PRId64 " size_bytes=%" PRIu64,
         p->name, from, to, p->config.retention_ms, oldest_ms, p->config.retention_bytes,
-        log_size_bytes(group_log(p->group)));
+        log_size_bytes(raft_group_log(p->group)));
 }
 
 /* Runs on the leader, and on a replica whose disk is full. */
@@ -94,7 +94,7 @@ static void apply_limits(struct partition *p)
         p->retention_logged_offset = to;
         log_deletion(p, from, to, oldest_ms);
     }
-    if (group_disk_is_full(p->group))
+    if (raft_group_disk_is_full(p->group))
         trim(p, to);
     else
         propose_start(p, to);
@@ -105,7 +105,7 @@ static void partition_retain(struct partition *p)
     retention_follow(p);
     if (p->machine != NULL)
         compaction_run(p->broker->env, p->group);
-    else if (group_disk_is_full(p->group) || group_is_ready_leader(p->group))
+    else if (raft_group_disk_is_full(p->group) || raft_group_is_ready_leader(p->group))
         apply_limits(p);
 }
 

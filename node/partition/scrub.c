@@ -1,8 +1,8 @@
 #include "node/partition/scrub.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/partition/internal.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { SCRUB_READ_BYTES = 512 * 1024, START_FRACTION = 10 };
@@ -25,7 +25,7 @@ static void next_partition(struct scrub *s)
 /* Retention was faster: it goes on with what is left. */
 static bool is_gone(const struct partition *p, const struct log_range_req *read, int status)
 {
-    return status == ERR_NOT_FOUND && log_first_index(group_log(p->group)) > read->from_index;
+    return status == ERR_NOT_FOUND && log_first_index(raft_group_log(p->group)) > read->from_index;
 }
 
 static void on_read(struct log_range_req *read, int status)
@@ -51,7 +51,7 @@ static void on_read(struct log_range_req *read, int status)
 static bool read_some(struct broker *b, struct partition *p)
 {
     struct scrub *s = &b->scrub;
-    struct log *log = group_log(p->group);
+    struct log *log = raft_group_log(p->group);
     uint64_t first = log_first_index(log);
     uint64_t from = s->next_index > first ? s->next_index : first;
     uint64_t durable = log_durable_index(log);
@@ -74,7 +74,7 @@ static void note_group(void *data, struct partition *p)
 {
     struct scrub *s = data;
     s->groups = memory_realloc(s->groups, (s->group_count + 1) * sizeof *s->groups);
-    s->groups[s->group_count++] = p->group_id;
+    s->groups[s->group_count++] = p->raft_group_id;
 }
 
 static int by_id(const void *a, const void *b)

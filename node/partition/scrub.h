@@ -8,9 +8,9 @@
 #ifndef PARTITION_SCRUB_H
 #define PARTITION_SCRUB_H
 
-#include "node/storage/throttle.h"
 #include "node/env/env.h"
 #include "node/storage/log/log.h"
+#include "node/storage/throttle.h"
 
 struct broker;
 struct partition;

@@ -1,6 +1,6 @@
 /* Administrative requests that another node must answer. */
-#include "proto/util/units.h"
 #include "node/consensus/consensus_internal.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
-#include "proto/util/units.h"
 #include "node/consensus/consensus_internal.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Roll calls: one at a time; who asks while one is under way waits for the next, as a peer may have answered
  * this one and died since. */
-#include "proto/util/units.h"
 #include "node/consensus/consensus_internal.h"
+#include "proto/util/units.h"
 
 /* A peer that is there answers as soon as its loop turns; one that is frozen must not hold everybody up. */
 enum { PATIENCE_MS = 50 };

@@ -1,6 +1,6 @@
 #include "node/rpc/peer.h"
-#include "proto/util/units.h"
 #include "node/consensus/consensus_internal.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -75,8 +75,8 @@ int peer_send(struct peer *p, uint16_t type, uint16_t flags, uint64_t correlatio
 int peer_send_packed(struct peer *p, uint16_t type, const void *header, size_t header_size,
                      const struct slice *payload, unsigned n);
 
-/* Adds one beat (heartbeat.h) to the frame of beats that was added last, or begins one, so that everything stays
- * in order. Errors as with peer_send. */
+/* Adds one beat (heartbeat.h) to the frame of beats that was added last, or begins one, so that everything
+ * stays in order. Errors as with peer_send. */
 int peer_send_beat(struct peer *p, const void *beat, size_t size);
 
 /* The incoming link. */

@@ -2,8 +2,8 @@
 #include "node/base/assert.h"
 #include "node/base/hash.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { LINES_PER_LOOK = 64, LOOK_MAX_MS = 50 };

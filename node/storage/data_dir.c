@@ -362,9 +362,9 @@ void data_dir_close(struct data_dir *dir)
     free(dir);
 }
 
-void data_dir_group_path(const struct data_dir *dir, uint64_t group_id, char *out, size_t out_size)
+void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size)
 {
-    snprintf(out, out_size, "%s/%016" PRIx64, dir->groups_path, group_id);
+    snprintf(out, out_size, "%s/%016" PRIx64, dir->groups_path, raft_group_id);
 }
 
 const char *data_dir_journal_path(const struct data_dir *dir)
@@ -397,7 +397,7 @@ static void group_entry(void *data, const char *name)
     l->ids[l->n++] = id;
 }
 
-int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t group_id), void *data)
+int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data)
 {
     struct group_listing l = {0};
     int status = env_dir_list(dir->env, dir->groups_path, group_entry, &l);
@@ -417,21 +417,21 @@ static void no_entry(void *data, const char *name)
     (void)name;
 }
 
-static bool make_group(struct data_dir *dir, uint64_t group_id)
+static bool make_group(struct data_dir *dir, uint64_t raft_group_id)
 {
     char path[FORMAT_PATH_MAX + 32];
 
-    data_dir_group_path(dir, group_id, path, sizeof(path));
+    data_dir_group_path(dir, raft_group_id, path, sizeof(path));
     return env_dir_list(dir->env, path, no_entry, NULL) == ERR_NOT_FOUND &&
            env_dir_create(dir->env, path) == 0;
 }
 
 /* A directory that is there counts as synced: these are not. */
-static void unmake_group(struct data_dir *dir, uint64_t group_id)
+static void unmake_group(struct data_dir *dir, uint64_t raft_group_id)
 {
     char path[FORMAT_PATH_MAX + 32];
 
-    data_dir_group_path(dir, group_id, path, sizeof(path));
+    data_dir_group_path(dir, raft_group_id, path, sizeof(path));
     (void)env_dir_remove(dir->env, path);
 }
 

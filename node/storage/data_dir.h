@@ -23,7 +23,7 @@ int data_dir_check(struct env *env, const char *path, uint32_t node_id, const ch
                    size_t message_size);
 void data_dir_close(struct data_dir *dir);
 /* "<data>/groups/<hex>" into `out`. */
-void data_dir_group_path(const struct data_dir *dir, uint64_t group_id, char *out, size_t out_size);
+void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size);
 const char *data_dir_journal_path(const struct data_dir *dir);
 uint64_t data_dir_owner(const struct data_dir *dir); /* for the journal's header */
 /* Makes the directories of new replicas ahead, on a worker: one sync serves all of them. `cb` on the loop;
@@ -41,7 +41,7 @@ struct data_dir_make {
 void data_dir_make_groups(struct data_dir *dir, struct data_dir_make *req,
                           void (*cb)(struct data_dir_make *req));
 /* The directories under groups/, for finding replicas that no longer belong here. */
-int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t group_id), void *data);
+int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data);
 
 /* What to do about a file or directory there that can't be used, to follow the reason; "" where that says it.
  */

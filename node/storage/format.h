@@ -41,8 +41,8 @@ struct segment_header {
     int64_t base_offset;
     uint64_t previous_term; /* of the entry before base_index; 0: none */
     int64_t created_ms;
-    uint64_t group_id; /* whose log this is: a file of another one that got here is noticed */
-    uint32_t version;  /* of the file that it was read from */
+    uint64_t raft_group_id; /* whose log this is: a file of another one that got here is noticed */
+    uint32_t version;       /* of the file that it was read from */
 };
 
 void format_index_header_encode(struct bytes *out, const struct segment_header *header);

@@ -2,14 +2,14 @@
  * what appending leaves over (docs/decisions/0021).
  *
  * Bulk work takes a turn before each piece, and says afterwards how many bytes that was. Turns are given in
- * the order in which they were asked for, evenly spread at the rate of throttle_rate.h; all at once while nothing
- * is appended on this node. Loop only. */
+ * the order in which they were asked for, evenly spread at the rate of throttle_rate.h; all at once while
+ * nothing is appended on this node. Loop only. */
 #ifndef STORAGE_THROTTLE_H
 #define STORAGE_THROTTLE_H
 
 #include "node/base/metrics.h"
-#include "node/storage/throttle_rate.h"
 #include "node/env/env.h"
+#include "node/storage/throttle_rate.h"
 
 /* What a piece should have while somebody may have to wait behind it. */
 enum { GOVERNOR_PIECE_BYTES = 128 * 1024 };

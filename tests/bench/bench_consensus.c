@@ -12,7 +12,7 @@
 struct bench {
     struct test_cluster cluster;
     struct env *env;
-    struct group *leader;
+    struct raft_group *leader;
     struct slice batch;
     struct histogram latency;
     uint64_t committed;
@@ -47,7 +47,7 @@ static void propose(struct slot *slot)
     struct bench *b = slot->bench;
     slot->batch = slice_copy(b->batch.data, b->batch.size);
     slot->began_ns = env_clock_ns(b->env);
-    if (group_propose(b->leader, &slot->proposal, &slot->batch, on_committed) != 0) {
+    if (raft_group_propose(b->leader, &slot->proposal, &slot->batch, on_committed) != 0) {
         slice_unref(&slot->batch);
         b->failed++;
     }

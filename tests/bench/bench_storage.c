@@ -143,7 +143,7 @@ static void writers_open(struct bench *b, struct writer *writers, unsigned n)
         snprintf(path, sizeof(path), "%s/log%u", b->directory, i);
         struct log_options options = {.env = b->env,
                                       .flusher = b->flusher,
-                                      .group_id = i,
+                                      .raft_group_id = i,
                                       .directory = path,
                                       .segment_bytes = 1 << 30,
                                       .cache_bytes = 0,

@@ -30,7 +30,7 @@ static void find_in_frame(struct journal_file *j, struct reader *body)
 {
     struct journal_record record;
     while (journal_record_decode(body, &record) == 1) {
-        if (record.type == JOURNAL_SNAPSHOT && record.group_id == PARTITION_GROUP) {
+        if (record.type == JOURNAL_SNAPSHOT && record.raft_group_id == PARTITION_GROUP) {
             j->previous = j->newest;
             j->newest = (struct place){(size_t)(record.payload - j->content.data), record.payload_size};
         }

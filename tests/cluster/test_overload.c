@@ -298,7 +298,8 @@ static void frames_without_end(void **state)
         crowd_send(&peers, frame, size / 4);
         cli_sleep_ms(20); /* lets the node read; not waited for */
     }
-    /* Buffers that grew have left others behind, which the process keeps for some seconds (base/heap_trim.h). */
+    /* Buffers that grew have left others behind, which the process keeps for some seconds (base/heap_trim.h).
+     */
     during(s, "frames without end", 2 * CLIENTS_BYTES + 80 * MIB);
     crowd_close(&clients);
     crowd_close(&peers);

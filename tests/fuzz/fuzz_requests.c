@@ -2,12 +2,12 @@
  * native and Kafka's, with any values in any order, while time passes and connections end. Its answers must
  * decode, it must hold nothing for clients that are gone, start again from what it has stored, and have kept
  * a bystander's records. */
+#include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
-#include "node/app/node_internal.h"
 #include "tests/fuzz/invent.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -235,20 +235,21 @@ bool cluster_node_works(const struct sim_node *n)
 
 struct each_group {
     struct sim_node *node;
-    void (*each)(void *data, struct sim_node *n, struct group *g, struct partition *p);
+    void (*each)(void *data, struct sim_node *n, struct raft_group *g, struct partition *p);
     void *data;
 };
 
 static void on_partition(void *data, struct partition *p)
 {
     struct each_group *e = data;
-    struct group *g = partition_group(p);
+    struct raft_group *g = partition_group(p);
     if (g != NULL)
         e->each(e->data, e->node, g, p);
 }
 
 void cluster_each_group(struct sim_node *n,
-                        void (*each)(void *data, struct sim_node *n, struct group *g, struct partition *p),
+                        void (*each)(void *data, struct sim_node *n, struct raft_group *g,
+                                     struct partition *p),
                         void *data)
 {
     struct each_group e = {n, each, data};

@@ -82,7 +82,8 @@ void cluster_thaw(struct sim_node *n);
 bool cluster_node_works(const struct sim_node *n);
 /* Every replica that runs on the node, group 0 first. `partition` is NULL for group 0. */
 void cluster_each_group(struct sim_node *n,
-                        void (*each)(void *data, struct sim_node *n, struct group *g, struct partition *p),
+                        void (*each)(void *data, struct sim_node *n, struct raft_group *g,
+                                     struct partition *p),
                         void *data);
 /* The node that leads group 0 and is ready, or NULL. */
 struct sim_node *cluster_controller_node(struct sim_cluster *c);

@@ -3,10 +3,10 @@
 #include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "tests/sim/checkers/checks.h"
-#include "tests/sim/faults/lost_majority.h"
-#include "tests/sim/clients/members.h"
-#include "tests/sim/faults/nemesis.h"
 #include "tests/sim/checkers/votes.h"
+#include "tests/sim/clients/members.h"
+#include "tests/sim/faults/lost_majority.h"
+#include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -154,11 +154,11 @@ static void crash_bootstrap(struct run *r)
     }
 }
 
-static void check_joined(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void check_joined(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n;
     if (p == NULL)
-        *(unsigned *)data += group_joined(g);
+        *(unsigned *)data += raft_group_joined(g);
 }
 
 /* A node that has missed the bootstrap counts as wiped until it is repaired (docs/decisions/0015). With a
@@ -217,10 +217,10 @@ static void run_faults(struct run *r)
     }
 }
 
-static void look_for_failed(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_for_failed(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n, (void)p;
-    if (group_role(g) == GROUP_FAILED)
+    if (raft_group_role(g) == RAFT_GROUP_FAILED)
         *(bool *)data = true;
 }
 

@@ -3,9 +3,9 @@
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
-#include "client/cli/util/connect.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
+#include "client/cli/util/connect.h"
 
 /* Of --bootstrap. */
 #define BENCH_TARGET_HELP "what to measure; default: FLOTILLA_BOOTSTRAP, or a cluster of its own"

@@ -1,11 +1,11 @@
 /* flotilla consume: records in, lines out. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/util/assignment.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
 #include "client/cli/util/interrupt.h"
-#include "client/cli/util/record_json.h"
-#include "client/cli/util/assignment.h"
 #include "client/cli/util/position.h"
+#include "client/cli/util/record_json.h"
 
 #include <errno.h>
 #include <inttypes.h>

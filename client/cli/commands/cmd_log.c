@@ -45,14 +45,14 @@ static void print_segment(void *data, const struct inspect_segment *s)
     char size[32];
     if (as_json(data)) {
         print_json(json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:b}", "kind", "segment", "path", s->path,
-                             "group", (json_int_t)s->group_id, "first_index", (json_int_t)s->base_index,
+                             "group", (json_int_t)s->raft_group_id, "first_index", (json_int_t)s->base_index,
                              "first_offset", (json_int_t)s->base_offset, "file_bytes",
                              (json_int_t)s->file_size, "index_complete", s->index_final));
         return;
     }
     printf("%ssegment %s%s: group %" PRIu64 ", first index %" PRIu64 ", first offset %" PRId64 ", %s%s\n",
-           cli_colour(stdout, CLI_BOLD), s->path, cli_colour(stdout, CLI_PLAIN), s->group_id, s->base_index,
-           s->base_offset, cli_bytes(size, sizeof(size), s->file_size),
+           cli_colour(stdout, CLI_BOLD), s->path, cli_colour(stdout, CLI_PLAIN), s->raft_group_id,
+           s->base_index, s->base_offset, cli_bytes(size, sizeof(size), s->file_size),
            !s->has_index    ? ", no index"
            : s->index_final ? ""
                             : ", index not completed");
@@ -167,7 +167,7 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
 {
     json_t *object = json_pack("{s:s, s:s, s:I, s:I, s:I}", "kind", "journal", "record",
                                inspect_journal_type_name(r->type), "position", (json_int_t)r->position,
-                               "round", (json_int_t)r->round, "group", (json_int_t)r->group_id);
+                               "round", (json_int_t)r->round, "group", (json_int_t)r->raft_group_id);
     if (r->type == INSPECT_JOURNAL_HARD_STATE) {
         json_object_set_new(object, "term", json_integer((json_int_t)r->term));
         json_object_set_new(object, "vote", json_integer((json_int_t)r->vote));
@@ -199,8 +199,8 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         print_journal_record_json(r);
         return;
     }
-    printf("  @%-10" PRIu64 " round %-6" PRIu64 " group %-6" PRIu64 " %s", r->position, r->round, r->group_id,
-           inspect_journal_type_name(r->type));
+    printf("  @%-10" PRIu64 " round %-6" PRIu64 " group %-6" PRIu64 " %s", r->position, r->round,
+           r->raft_group_id, inspect_journal_type_name(r->type));
     switch (r->type) {
     case INSPECT_JOURNAL_HARD_STATE:
         printf(" term %" PRIu64 " vote %" PRIu64, r->term, r->vote);

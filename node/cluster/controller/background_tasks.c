@@ -86,7 +86,7 @@ static void register_peers(struct cluster *c)
 static bool all_in_sync(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        if (!group_replica_in_sync(c->group0.group, c->peers[i].id)) {
+        if (!raft_group_replica_in_sync(c->group0.group, c->peers[i].id)) {
             return false;
         }
     }

@@ -71,7 +71,7 @@ static void count_led(void *data, const struct topic_meta *topic)
     struct leadership_count *count = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct partition_meta *partition = &topic->partitions[i];
-        if (cluster_leader(count->cluster, partition->group_id, NULL) == count->node_id) {
+        if (cluster_leader(count->cluster, partition->raft_group_id, NULL) == count->node_id) {
             count->led++;
             count->immovable += partition->replica_count == 1 ? 1 : 0;
         }
@@ -110,7 +110,7 @@ static uint32_t count_leaderless(const struct cluster *c, const struct topic_met
 {
     uint32_t leaderless = 0;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        leaderless += cluster_leader(c, topic->partitions[i].group_id, NULL) == 0 ? 1 : 0;
+        leaderless += cluster_leader(c, topic->partitions[i].raft_group_id, NULL) == 0 ? 1 : 0;
     }
     return leaderless;
 }
@@ -120,7 +120,7 @@ static bool have_leaders(struct operation *o, const struct topic_meta *topic)
 {
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         uint32_t at = (o->leaderless + i) % topic->partition_count;
-        if (cluster_leader(o->cluster, topic->partitions[at].group_id, NULL) == 0) {
+        if (cluster_leader(o->cluster, topic->partitions[at].raft_group_id, NULL) == 0) {
             o->leaderless = at;
             return false;
         }

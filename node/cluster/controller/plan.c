@@ -83,7 +83,7 @@ static int place(struct candidates *candidates, struct plan *plan, uint32_t firs
         Flotilla__PartitionRecord *record = &plan->records[i];
         flotilla__partition_record__init(record);
         record->index = first_index + i;
-        record->group_id = metadata_next_group_id(m) + i;
+        record->raft_group_id = metadata_next_group_id(m) + i;
         record->replicas = plan->partitions[i].replicas;
         record->n_replicas = plan->partitions[i].replica_count;
         plan->record_list[i] = record;

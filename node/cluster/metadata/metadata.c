@@ -151,16 +151,16 @@ struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id,
     return topic;
 }
 
-static struct group_entry *find_group(const struct metadata *m, uint64_t group_id)
+static struct group_entry *find_group(const struct metadata *m, uint64_t raft_group_id)
 {
     struct group_entry *group = NULL;
-    HASH_FIND(by_group, m->groups, &group_id, sizeof group_id, group);
+    HASH_FIND(by_group, m->groups, &raft_group_id, sizeof raft_group_id, group);
     return group;
 }
 
-bool tables_has_group(const struct metadata *m, uint64_t group_id)
+bool tables_has_group(const struct metadata *m, uint64_t raft_group_id)
 {
-    return find_group(m, group_id) != NULL;
+    return find_group(m, raft_group_id) != NULL;
 }
 
 static int check_replicas(const struct metadata *m, const Flotilla__PartitionRecord *record)
@@ -203,10 +203,10 @@ int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord 
 static void add_group(struct metadata *m, struct topic_entry *topic, const struct partition_meta *partition)
 {
     struct group_entry *group = memory_zalloc(sizeof *group);
-    group->group_id = partition->group_id;
+    group->raft_group_id = partition->raft_group_id;
     group->topic = topic;
     group->partition = partition->index;
-    HASH_ADD(by_group, m->groups, group_id, sizeof group->group_id, group);
+    HASH_ADD(by_group, m->groups, raft_group_id, sizeof group->raft_group_id, group);
 }
 
 void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
@@ -219,7 +219,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         struct partition_meta *partition = &meta->partitions[meta->partition_count];
         *partition = (struct partition_meta){
             .index = records[i]->index,
-            .group_id = records[i]->group_id,
+            .raft_group_id = records[i]->raft_group_id,
             .replica_count = (unsigned)records[i]->n_replicas,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,
         };
@@ -305,7 +305,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
     memmove(m->topics + at, m->topics + at + 1, (m->topic_count - at - 1) * sizeof *m->topics);
     m->topic_count--;
     for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
-        struct group_entry *group = find_group(m, topic->meta.partitions[i].group_id);
+        struct group_entry *group = find_group(m, topic->meta.partitions[i].raft_group_id);
         HASH_DELETE(by_group, m->groups, group);
         free(group);
     }
@@ -366,10 +366,10 @@ const struct topic_meta *metadata_topic_by_id(const struct metadata *m, const ui
     return topic == NULL ? NULL : &topic->meta;
 }
 
-const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t group_id,
+const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t raft_group_id,
                                                  const struct partition_meta **partition)
 {
-    struct group_entry *group = find_group(m, group_id);
+    struct group_entry *group = find_group(m, raft_group_id);
     if (group == NULL) {
         return NULL;
     }
@@ -379,9 +379,10 @@ const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint6
     return &group->topic->meta;
 }
 
-bool metadata_group_was_deleted(const struct metadata *m, uint64_t group_id)
+bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id)
 {
-    return group_id != METADATA_GROUP_ID && group_id < m->next_group_id && !tables_has_group(m, group_id);
+    return raft_group_id != METADATA_GROUP_ID && raft_group_id < m->next_group_id &&
+           !tables_has_group(m, raft_group_id);
 }
 
 void metadata_each_changed_topic(const struct metadata *m, uint64_t since,

@@ -24,7 +24,7 @@ enum {
 
 struct partition_meta {
     uint32_t index;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint32_t replicas[PARTITION_REPLICAS_MAX]; /* the first is the preferred leader */
     unsigned replica_count;
     int64_t start_offset; /* records below it were deleted on request; never goes back */
@@ -80,11 +80,11 @@ int64_t metadata_next_producer_id(const struct metadata *m);
 /* Returned pointers stay valid until the next apply or restore. */
 const struct topic_meta *metadata_topic(const struct metadata *m, const char *name);
 const struct topic_meta *metadata_topic_by_id(const struct metadata *m, const uint8_t id[TOPIC_ID_SIZE]);
-const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t group_id,
+const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t raft_group_id,
                                                  const struct partition_meta **partition);
 /* Ids of groups only grow in the order of the log: one below the next that is not in the tables was deleted
  * at or before the state that they show, and no later entry can bring it back. */
-bool metadata_group_was_deleted(const struct metadata *m, uint64_t group_id);
+bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
 /* In name order, in id order. */
 void metadata_each_topic(const struct metadata *m, void (*each)(void *data, const struct topic_meta *t),

@@ -12,10 +12,10 @@ static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionReco
 {
     *next = m->next_group_id;
     for (size_t i = 0; i < count; i++) {
-        if (records[i]->group_id < *next || records[i]->group_id == UINT64_MAX) {
+        if (records[i]->raft_group_id < *next || records[i]->raft_group_id == UINT64_MAX) {
             return ERR_INVALID_ARGUMENT;
         }
-        *next = records[i]->group_id + 1;
+        *next = records[i]->raft_group_id + 1;
     }
     return 0;
 }

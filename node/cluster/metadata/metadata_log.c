@@ -1,8 +1,8 @@
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -70,7 +70,7 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
 bool group0_joined(struct group0 *g)
 {
     if (g->group != NULL) {
-        g->is_joined = group_joined(g->group);
+        g->is_joined = raft_group_joined(g->group);
     }
     return g->is_joined;
 }
@@ -101,11 +101,11 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     g->options.changed(g->options.data);
 }
 
-static void on_role_changed(void *data, enum group_role role, uint64_t term, bool ready)
+static void on_role_changed(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct group0 *g = data;
     bool was_ready = g->is_ready;
-    g->is_ready = role == GROUP_LEADER && ready;
+    g->is_ready = role == RAFT_GROUP_LEADER && ready;
     take_reloaded_when_due(g);
     if (g->is_ready != was_ready) {
         LOG(g->options.logger, LOG_INFO, g->is_ready ? "became controller" : "no longer controller",
@@ -139,13 +139,13 @@ static void on_failed(void *data, int status, const char *message)
 {
     struct group0 *g = data;
     char quoted[256];
-    bool is_reopened = group_may_reopen(status);
+    bool is_reopened = raft_group_may_reopen(status);
     g->has_failed = true;
     g->failure = status;
     g->is_ready = false;
     LOG(g->options.logger, LOG_ERROR,
         is_reopened ? "the metadata replica of this node failed and will be opened again"
-        : status == GROUP_CONTRADICTED
+        : status == RAFT_GROUP_CONTRADICTED
             ? "a leader contradicts the committed metadata: the replica keeps its files and stays stopped; "
               "see 'A lost majority' in docs/operations.md"
             : "the metadata replica of this node failed: repair its disk and restart the node",
@@ -157,7 +157,7 @@ static void on_failed(void *data, int status, const char *message)
     g->options.changed(g->options.data);
 }
 
-static const struct group_callbacks group_callbacks = {
+static const struct raft_group_callbacks raft_group_callbacks = {
     .apply = on_apply,
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
@@ -168,10 +168,10 @@ static const struct group_callbacks group_callbacks = {
 
 /* ---- life ---- */
 
-static void on_reopened(void *data, struct group *group, int status, const char *message);
+static void on_reopened(void *data, struct raft_group *group, int status, const char *message);
 
 /* Without room for it the node runs all the same: whoever is to make some can see what is wrong. */
-static void on_opened(void *data, struct group *group, int status, const char *message)
+static void on_opened(void *data, struct raft_group *group, int status, const char *message)
 {
     struct group0 *g = data;
     if (status == ERR_NO_SPACE) {
@@ -187,13 +187,13 @@ static void on_opened(void *data, struct group *group, int status, const char *m
     g->opened(g->options.data, status, message);
 }
 
-static int open_group(struct group0 *g, struct group **group,
-                      void (*opened)(void *data, struct group *group, int status, const char *message))
+static int open_group(struct group0 *g, struct raft_group **group,
+                      void (*opened)(void *data, struct raft_group *group, int status, const char *message))
 {
     char directory[4096];
     data_dir_group_path(g->options.data_dir, METADATA_GROUP_ID, directory, sizeof directory);
-    const struct group_options options = {
-        .group_id = METADATA_GROUP_ID,
+    const struct raft_group_options options = {
+        .raft_group_id = METADATA_GROUP_ID,
         .name = "metadata/0",
         .directory = directory,
         .replicas = g->voters,
@@ -204,17 +204,17 @@ static int open_group(struct group0 *g, struct group **group,
         .campaign_at_once = g->options.campaign_at_once,
         .abstains_when_new = true,
         .tells_commits = true,
-        .callbacks = &group_callbacks,
+        .callbacks = &raft_group_callbacks,
         .data = g,
     };
-    return group_open(g->options.consensus, &options, group, opened);
+    return raft_group_open(g->options.consensus, &options, group, opened);
 }
 
 /* The node runs without metadata, so that it can report why. It starts and erases no partition. */
 static void on_contradicted_at_start(struct env_timer *timer)
 {
     struct group0 *g = container_of(timer, struct group0, timer);
-    on_failed(g, GROUP_CONTRADICTED, "it was stopped before this start");
+    on_failed(g, RAFT_GROUP_CONTRADICTED, "it was stopped before this start");
     g->opened(g->options.data, 0, "");
 }
 
@@ -226,7 +226,7 @@ int group0_open(struct group0 *g, const struct group0_options *options,
     queue_init(&g->proposals);
     int rc = open_group(g, &g->group, on_opened);
     g->is_open = rc == 0;
-    if (rc == GROUP_CONTRADICTED) {
+    if (rc == RAFT_GROUP_CONTRADICTED) {
         env_timer_start(options->env, &g->timer, 0, on_contradicted_at_start);
         return 0;
     }
@@ -240,12 +240,12 @@ bool group0_is_open(const struct group0 *g)
 
 bool group0_caught_up(const struct group0 *g)
 {
-    return g->group != NULL && group_caught_up(g->group);
+    return g->group != NULL && raft_group_caught_up(g->group);
 }
 
 void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data)
 {
-    struct group *group = g->group != NULL ? g->group : g->reopened;
+    struct raft_group *group = g->group != NULL ? g->group : g->reopened;
     g->is_open = false;
     g->group = NULL;
     g->is_ready = false;
@@ -256,7 +256,7 @@ void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void
     } else if (g->reopening == GROUP0_PAUSES) {
         closed(data);
     } else {
-        group_close(group, clean, closed, data);
+        raft_group_close(group, clean, closed, data);
     }
 }
 
@@ -292,14 +292,14 @@ static void on_closed_to_reopen(void *data)
 
 static void close_to_reopen(struct group0 *g)
 {
-    struct group *group = g->group != NULL ? g->group : g->reopened;
+    struct raft_group *group = g->group != NULL ? g->group : g->reopened;
     g->reopening = GROUP0_CLOSES;
     g->group = NULL;
     g->reopened = group;
-    group_close(group, false, on_closed_to_reopen, g);
+    raft_group_close(group, false, on_closed_to_reopen, g);
 }
 
-static void on_reopened(void *data, struct group *group, int status, const char *message)
+static void on_reopened(void *data, struct raft_group *group, int status, const char *message)
 {
     struct group0 *g = data;
     char quoted[256];
@@ -382,11 +382,11 @@ int group0_propose(struct group0 *g, struct group0_proposal *p, const Flotilla__
     }
     p->cb = cb;
     p->applied = false;
-    p->term = group_term(g->group);
+    p->term = raft_group_term(g->group);
     p->proposal.data = p;
     p->proposal.stored = NULL;
     struct slice batch = command_batch(g->options.env, command);
-    int rc = group_propose(g->group, &p->proposal, &batch, on_proposal_done);
+    int rc = raft_group_propose(g->group, &p->proposal, &batch, on_proposal_done);
     slice_unref(&batch);
     if (rc == 0) {
         queue_push(&g->proposals, &p->node);

@@ -16,7 +16,7 @@ struct group0_options {
     unsigned voter_count;
     bool campaign_at_once;
     /* This node stands on a replaced disk, and the tables show now what there was before it came: see
-     * group_callbacks.joined. */
+     * raft_group_callbacks.joined. */
     void (*joined)(void *data);
     /* The tables or this node's role changed. May be called from inside an apply: defer. */
     void (*changed)(void *data);
@@ -27,7 +27,7 @@ struct group0_options {
 enum group0_reopening { GROUP0_STAYS, GROUP0_FAILED, GROUP0_CLOSES, GROUP0_PAUSES, GROUP0_OPENS };
 
 struct group0 {
-    struct group *group; /* NULL while closed, also between two openings */
+    struct raft_group *group; /* NULL while closed, also between two openings */
     struct metadata *metadata;
     bool is_ready;             /* read-only: this node leads and has applied everything before its term */
     struct queue proposals;    /* private from here */
@@ -40,7 +40,7 @@ struct group0 {
     void (*opened)(void *data, int status, const char *message);
     bool is_open;
     enum group0_reopening reopening;
-    struct group *reopened; /* what is being closed or opened meanwhile */
+    struct raft_group *reopened; /* what is being closed or opened meanwhile */
     struct retry retry;
     struct env_timer timer;
     void (*closed)(void *data);

@@ -37,7 +37,7 @@ static void fill_partitions(struct topic_pack *pack, const struct topic_meta *to
         Flotilla__PartitionRecord *record = &pack->partitions[i];
         flotilla__partition_record__init(record);
         record->index = topic->partitions[i].index;
-        record->group_id = topic->partitions[i].group_id;
+        record->raft_group_id = topic->partitions[i].raft_group_id;
         record->n_replicas = topic->partitions[i].replica_count;
         record->replicas = topic->partitions[i].replicas;
         record->start_offset = topic->partitions[i].start_offset;
@@ -138,9 +138,9 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
 static int check_group_ids(const struct metadata *m, const Flotilla__TopicRecord *topic)
 {
     for (size_t i = 0; i < topic->n_partitions; i++) {
-        uint64_t id = topic->partitions[i]->group_id;
+        uint64_t id = topic->partitions[i]->raft_group_id;
         if (id == METADATA_GROUP_ID || id >= m->next_group_id || tables_has_group(m, id) ||
-            (i > 0 && id <= topic->partitions[i - 1]->group_id)) {
+            (i > 0 && id <= topic->partitions[i - 1]->raft_group_id)) {
             return ERR_CORRUPT;
         }
     }

@@ -18,7 +18,7 @@ struct topic_entry {
 };
 
 struct group_entry {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     struct topic_entry *topic;
     uint32_t partition;
     UT_hash_handle by_group;
@@ -68,7 +68,7 @@ int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord 
 void tables_note_change(const struct metadata *m, struct topic_entry *topic);
 void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
-bool tables_has_group(const struct metadata *m, uint64_t group_id);
+bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);
 
 /* A topic's own settings: a sorted list of names and values with the effective configuration beside it. A
  * known key with a value that is not allowed is refused; a key that this version does not know is kept as

@@ -1,6 +1,6 @@
 /* Every entry into the core, and what must be looked at after it: the core has no state callback, so that
- * after each call group_after asks what has changed, and completes what waited for the call to end (never
- * inside it: the core frees what it is working on). */
+ * after each call raft_group_after asks what has changed, and completes what waited for the call to end
+ * (never inside it: the core frees what it is working on). */
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
@@ -16,7 +16,7 @@ static bool is_large(const struct message *message)
 }
 
 /* Until the disk is quiet, one with entries or a state is enough: its leader sends them again and again. */
-static bool may_hold(const struct group *g, const struct message *message)
+static bool may_hold(const struct raft_group *g, const struct message *message)
 {
     bool has_large = false;
     QUEUE_FOREACH (node, &g->held)
@@ -24,7 +24,7 @@ static bool may_hold(const struct group *g, const struct message *message)
     return g->held_count < MAX_HELD && !(has_large && is_large(message));
 }
 
-static void hold_message(struct group *g, struct queue *queue, struct message *message)
+static void hold_message(struct raft_group *g, struct queue *queue, struct message *message)
 {
     if (queue == &g->held && !may_hold(g, message)) {
         message_clear(message);
@@ -45,11 +45,11 @@ static void drop_queue(struct queue *queue)
     }
 }
 
-static void note_message(struct group *g, const struct message *message)
+static void note_message(struct raft_group *g, const struct message *message)
 {
-    int position = group_replica_position(g, (uint32_t)message->m.server_id);
+    int position = raft_group_replica_position(g, (uint32_t)message->m.server_id);
     if (message->m.type == RAFT_IO_APPEND_ENTRIES_RESULT && position >= 0) {
-        g->heard_ms[position] = env_now_ms(group_env(g));
+        g->heard_ms[position] = env_now_ms(raft_group_env(g));
         newcomer_note_acknowledged(g, (unsigned)position, &message->m.append_entries_result);
     }
     if (message->m.type == RAFT_IO_APPEND_ENTRIES && message->commit != 0 &&
@@ -59,7 +59,7 @@ static void note_message(struct group *g, const struct message *message)
 }
 
 /* Asks for the core to be closed and loaded again with the log cut at `index`; the message waits for it. */
-static void begin_rollback(struct group *g, uint64_t index, struct message *message)
+static void begin_rollback(struct raft_group *g, uint64_t index, struct message *message)
 {
     g->reload_from = index;
     hold_message(g, &g->held, message);
@@ -75,7 +75,7 @@ static const char *address_of(uint64_t node_id, char buffer[ADDRESS_SIZE])
 }
 
 /* Hands it to the core, past the G3 queue. */
-static void group_deliver(struct group *g, struct message *message)
+static void group_deliver(struct raft_group *g, struct message *message)
 {
     const char *reason = admission_check_as_leader(g, message);
     if (reason) {
@@ -113,12 +113,12 @@ static void group_deliver(struct group *g, struct message *message)
     g->recv(&g->io, &m);
     g->current = NULL;
     if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT)
-        in_sync_note_response(g, (unsigned)group_replica_position(g, (uint32_t)m.server_id));
+        in_sync_note_response(g, (unsigned)raft_group_replica_position(g, (uint32_t)m.server_id));
 }
 
-void group_receive(struct group *g, struct message *message)
+void raft_group_receive(struct raft_group *g, struct message *message)
 {
-    if (!g->running || group_replica_position(g, (uint32_t)message->m.server_id) < 0 ||
+    if (!g->running || raft_group_replica_position(g, (uint32_t)message->m.server_id) < 0 ||
         newcomer_refuses(g, message) || repair_refuses(g, message)) {
         message_clear(message);
         return;
@@ -131,20 +131,21 @@ void group_receive(struct group *g, struct message *message)
         hold_message(g, &g->held, message);
     else
         group_deliver(g, message);
-    group_after(g);
+    raft_group_after(g);
 }
 
 /* A replica that may not campaign gets no libraft ticks. Without them libraft would keep a silent leader for
  * ever, and reject every vote request. */
-static void forget_silent_leader(struct group *g)
+static void forget_silent_leader(struct raft_group *g)
 {
     struct raft *r = &g->raft;
     if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id != 0 &&
-        env_now_ms(group_env(g)) >= r->election_timer_start + r->follower_state.randomized_election_timeout)
+        env_now_ms(raft_group_env(g)) >=
+            r->election_timer_start + r->follower_state.randomized_election_timeout)
         r->follower_state.current_leader.id = 0;
 }
 
-void group_tick(struct group *g)
+void raft_group_tick(struct raft_group *g)
 {
     if (!g->running)
         return;
@@ -156,14 +157,14 @@ void group_tick(struct group *g)
         forget_silent_leader(g);
     else if (!guard_tick_gate(g))
         g->tick(&g->io);
-    group_after(g);
+    raft_group_after(g);
 }
 
 /* ---- roles ---- */
 
 static void on_barrier(struct raft_barrier *req, int status)
 {
-    struct group *g = req->data;
+    struct raft_group *g = req->data;
     if (status == 0 && req->index == g->barrier_index)
         g->ready = true;
     free(req);
@@ -171,14 +172,14 @@ static void on_barrier(struct raft_barrier *req, int status)
 
 /* The core has just sent everybody a heartbeat, and sends those it has not heard of yet nothing more until
  * the next one is due. The barrier would wait for their answers, which G2 holds until it is on this disk. */
-static void make_followers_due(struct group *g)
+static void make_followers_due(struct raft_group *g)
 {
     for (unsigned i = 0; i < g->raft.configuration.n; i++)
         g->raft.leader_state.progress[i].last_send = 0;
 }
 
 /* The core refuses it while a transfer of an earlier leadership is pending there, which it ends by itself. */
-static void append_barrier(struct group *g)
+static void append_barrier(struct raft_group *g)
 {
     struct raft_barrier *barrier = memory_zalloc(sizeof *barrier);
     barrier->data = g;
@@ -190,11 +191,11 @@ static void append_barrier(struct group *g)
     }
 }
 
-static void become_leader(struct group *g)
+static void become_leader(struct raft_group *g)
 {
     g->consensus->counts.elections_won++;
     g->lead_term = g->raft.current_term;
-    g->leads_since_ms = env_now_ms(group_env(g));
+    g->leads_since_ms = env_now_ms(raft_group_env(g));
     g->ready = false;
     g->campaign_until_ms = 0;
     for (unsigned i = 0; i < g->replica_count; i++) {
@@ -208,7 +209,7 @@ static void become_leader(struct group *g)
     append_barrier(g);
 }
 
-static void lose_leadership(struct group *g)
+static void lose_leadership(struct raft_group *g)
 {
     uint64_t term = g->lead_term;
     bool was_ready = g->ready;
@@ -221,9 +222,9 @@ static void lose_leadership(struct group *g)
         leaders_resign(g->consensus, g->id, term);
 }
 
-static bool advance_role(struct group *g)
+static bool advance_role(struct raft_group *g)
 {
-    bool leads = group_leads(g);
+    bool leads = raft_group_leads(g);
     if (g->lead_term != 0 && (!leads || g->lead_term != g->raft.current_term)) {
         lose_leadership(g);
         return true;
@@ -239,33 +240,33 @@ static bool advance_role(struct group *g)
     return false;
 }
 
-static const char *role_name(enum group_role role)
+static const char *role_name(enum raft_group_role role)
 {
     static const char *const names[] = {"follower", "candidate", "leader", "failed"};
     return names[role];
 }
 
 /* Tells the rooms above and the peers what has changed. */
-static void tell_role(struct group *g)
+static void tell_role(struct raft_group *g)
 {
     if (!g->running)
         return;
-    enum group_role role = group_role(g);
+    enum raft_group_role role = raft_group_role(g);
     uint64_t term = g->raft.current_term;
-    uint32_t leader = group_leader(g);
-    if (role != GROUP_LEADER && leader != 0 && (leader != g->told_leader || term != g->told_term))
+    uint32_t leader = raft_group_leader(g);
+    if (role != RAFT_GROUP_LEADER && leader != 0 && (leader != g->told_leader || term != g->told_term))
         leaders_set(g->consensus, g->id, leader, term);
     g->told_leader = leader;
     if (role == g->told_role && term == g->told_term && g->ready == g->told_ready)
         return;
-    if (role == GROUP_CANDIDATE && g->told_role != GROUP_CANDIDATE)
+    if (role == RAFT_GROUP_CANDIDATE && g->told_role != RAFT_GROUP_CANDIDATE)
         g->consensus->counts.elections_begun++;
     ticks_soon(&g->consensus->ticks, g);
     bool became_ready = g->ready && !(g->told_ready && term == g->told_term);
     g->told_role = role;
     g->told_term = term;
     g->told_ready = g->ready;
-    LOG(g->consensus->options.logger, role == GROUP_CANDIDATE ? LOG_DEBUG : LOG_INFO, "role",
+    LOG(g->consensus->options.logger, role == RAFT_GROUP_CANDIDATE ? LOG_DEBUG : LOG_INFO, "role",
         "group=%s role=%s term=%llu ready=%d last=%llu commit=%llu", g->name, role_name(role),
         (unsigned long long)term, g->ready, (unsigned long long)raft_last_index((struct raft *)&g->raft),
         (unsigned long long)g->raft.commit_index);
@@ -277,11 +278,11 @@ static void tell_role(struct group *g)
 
 /* The core tells with its heartbeats what is committed: the next one of whoever can commit more is made due.
  */
-static void tell_commits(struct group *g)
+static void tell_commits(struct raft_group *g)
 {
     bool due = false;
     for (unsigned i = 0; g->ready && i < g->replica_count; i++) {
-        struct raft_progress *progress = group_progress(g, g->replicas[i]);
+        struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
         if (progress == NULL || g->replicas[i] == g->consensus->options.node_id)
             continue;
         uint64_t known =
@@ -300,11 +301,11 @@ static void tell_commits(struct group *g)
 
 /* ---- after ---- */
 
-static bool release_append(struct group *g)
+static bool release_append(struct raft_group *g)
 {
     if (queue_empty(&g->appends))
         return false;
-    bool newest = env_sabotaged(group_env(g), SABOTAGE_COMPLETED_OUT_OF_ORDER);
+    bool newest = env_sabotaged(raft_group_env(g), SABOTAGE_COMPLETED_OUT_OF_ORDER);
     struct append_op *op =
         QUEUE_ENTRY(newest ? g->appends.prev : queue_first(&g->appends), struct append_op, node);
     if (op->durable ? guard_release_step(g, op) : !quorum_is_elsewhere(g, op))
@@ -313,7 +314,7 @@ static bool release_append(struct group *g)
     return true;
 }
 
-static bool deliver_first(struct group *g, struct queue *queue)
+static bool deliver_first(struct raft_group *g, struct queue *queue)
 {
     struct message *message = QUEUE_ENTRY(queue_first(queue), struct message, node);
     queue_remove(&message->node);
@@ -323,9 +324,9 @@ static bool deliver_first(struct group *g, struct queue *queue)
     return true;
 }
 
-static bool deliver_held(struct group *g)
+static bool deliver_held(struct raft_group *g)
 {
-    if (!queue_empty(&g->held_results) && (g->raft.state != RAFT_LEADER || group_barrier_is_stored(g)))
+    if (!queue_empty(&g->held_results) && (g->raft.state != RAFT_LEADER || raft_group_barrier_is_stored(g)))
         return deliver_first(g, &g->held_results);
     if (!queue_empty(&g->held) && g->inflight == 0 && g->reload_from == 0)
         return deliver_first(g, &g->held);
@@ -334,7 +335,7 @@ static bool deliver_held(struct group *g)
 
 /* A reload, asked for by G9, a repair or a catch-up: once the disk is quiet, the core is closed, the log cut,
  * and the core loaded again. */
-static bool advance_reload(struct group *g)
+static bool advance_reload(struct raft_group *g)
 {
     if (g->reload_from == 0 || g->inflight > 0)
         return false;
@@ -344,32 +345,32 @@ static bool advance_reload(struct group *g)
     g->reload_from = 0;
     LOG(g->consensus->options.logger, LOG_WARN, "loading the core again", "group=%s from=%llu", g->name,
         (unsigned long long)from);
-    group_stop_core(g);
+    raft_group_stop_core(g);
     if (g->start_empty)
         log_reset(g->log, 1, 0, 0);
     else if (from <= log_last_index(g->log))
         log_truncate_suffix(g->log, from);
     char message[256] = "";
-    int rv = group_start_core(g, message, sizeof message);
+    int rv = raft_group_start_core(g, message, sizeof message);
     if (rv != 0)
-        group_fail(g, rv, message);
+        raft_group_fail(g, rv, message);
     return true;
 }
 
-static bool advance(struct group *g)
+static bool advance(struct raft_group *g)
 {
     if (!g->running)
         return false;
     if (g->raft.state == RAFT_UNAVAILABLE) {
         const char *reason = raft_errmsg(&g->raft);
-        group_fail(g, ERR_UNKNOWN, reason[0] ? reason : "a leader contradicts what is committed here");
+        raft_group_fail(g, ERR_UNKNOWN, reason[0] ? reason : "a leader contradicts what is committed here");
         return false;
     }
     return outbox_complete_sends(g) || snapshot_complete(g) || advance_role(g) || release_append(g) ||
            deliver_held(g) || advance_reload(g);
 }
 
-void group_after(struct group *g)
+void raft_group_after(struct raft_group *g)
 {
     if (g->busy) {
         g->again = true;
@@ -396,21 +397,21 @@ void group_after(struct group *g)
         g->held_count = 0;
     }
     if (g->close_asked)
-        group_close_now(g);
+        raft_group_close_now(g);
 }
 
-void group_wait_journal(struct group *g)
+void raft_group_wait_journal(struct raft_group *g)
 {
     if (queue_empty(&g->waiting))
         queue_push(&g->consensus->waiting, &g->waiting);
 }
 
-void group_journal_durable(struct group *g, uint64_t sequence)
+void raft_group_journal_durable(struct raft_group *g, uint64_t sequence)
 {
     if (sequence < g->hard_sequence || sequence < g->damaged_sequence ||
         (g->put.req && sequence < g->put.sequence))
-        group_wait_journal(g);
+        raft_group_wait_journal(g);
     outbox_flush(g);
     catchup_journal_durable(g);
-    group_after(g);
+    raft_group_after(g);
 }

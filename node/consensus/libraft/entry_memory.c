@@ -14,7 +14,7 @@ static bool is_plenty(const struct consensus *c)
     return c->entry_bytes <= c->options.entry_memory_total_bytes / 2;
 }
 
-uint64_t entry_memory_budget(const struct group *g)
+uint64_t entry_memory_budget(const struct raft_group *g)
 {
     const struct consensus *c = g->consensus;
     uint64_t own = c->options.entry_memory_bytes, half = c->options.entry_memory_total_bytes / 2;
@@ -26,7 +26,7 @@ uint64_t entry_memory_budget(const struct group *g)
     return share < own ? share : own;
 }
 
-bool entry_memory_needs_snapshot(const struct group *g)
+bool entry_memory_needs_snapshot(const struct raft_group *g)
 {
     uint64_t budget = entry_memory_budget(g);
     uint64_t worth = APPENDED_PER_SNAPSHOT * g->snapshot_bytes;
@@ -35,18 +35,18 @@ bool entry_memory_needs_snapshot(const struct group *g)
     return g->applied_bytes > worth || g->applied_bytes > BUDGETS_MAX * budget || !is_plenty(g->consensus);
 }
 
-void entry_memory_add(struct group *g, size_t size)
+void entry_memory_add(struct raft_group *g, size_t size)
 {
     entry_memory_set(g, g->entry_bytes + size);
 }
 
-void entry_memory_set(struct group *g, uint64_t bytes)
+void entry_memory_set(struct raft_group *g, uint64_t bytes)
 {
     g->consensus->entry_bytes += bytes - g->entry_bytes;
     g->entry_bytes = bytes;
 }
 
-void entry_memory_note_started(struct group *g)
+void entry_memory_note_started(struct raft_group *g)
 {
     uint64_t bytes = 0;
     for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--)

@@ -8,18 +8,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct group;
+struct raft_group;
 
 /* What the group may hold now. */
-uint64_t entry_memory_budget(const struct group *g);
+uint64_t entry_memory_budget(const struct raft_group *g);
 /* Half of that has been applied since the last snapshot; more when that was a large one, as long as the node
  * has plenty. */
-bool entry_memory_needs_snapshot(const struct group *g);
+bool entry_memory_needs_snapshot(const struct raft_group *g);
 /* An entry of `size` bytes was applied, and stays until a snapshot. */
-void entry_memory_add(struct group *g, size_t size);
+void entry_memory_add(struct raft_group *g, size_t size);
 /* That much is left of it. */
-void entry_memory_set(struct group *g, uint64_t bytes);
+void entry_memory_set(struct raft_group *g, uint64_t bytes);
 /* The core has started with the newest applied entries in memory. */
-void entry_memory_note_started(struct group *g);
+void entry_memory_note_started(struct raft_group *g);
 
 #endif

@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* The snapshot that this makes possible keeps up to half of the budget as the in-memory tail. */
-static void bound_memory(struct group *g, size_t size)
+static void bound_memory(struct raft_group *g, size_t size)
 {
     g->applied_bytes += size;
     entry_memory_add(g, size);
@@ -16,7 +16,7 @@ static void bound_memory(struct group *g, size_t size)
 }
 
 /* A command frees nothing on disk until a snapshot covers it, and an idle Raft group would never take one. */
-static void apply_command(struct group *g, const struct slice *bytes)
+static void apply_command(struct raft_group *g, const struct slice *bytes)
 {
     struct batch_control control;
     int rv = batch_control_decode(bytes->data, bytes->size, &control);
@@ -28,7 +28,7 @@ static void apply_command(struct group *g, const struct slice *bytes)
 
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
-    struct group *g = fsm->data;
+    struct raft_group *g = fsm->data;
     const struct entry_ref *ref = buf->base;
     uint64_t index = g->raft.last_applied + 1;
     struct batch_header header;
@@ -47,7 +47,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 
 /* How many applied entries, from the newest back, fit into half of the budget: at least one, because 0 means
  * an install. */
-static unsigned trailing_entries(const struct group *g, size_t *kept)
+static unsigned trailing_entries(const struct raft_group *g, size_t *kept)
 {
     const uint64_t budget = entry_memory_budget(g);
     size_t bytes = 0;
@@ -66,7 +66,7 @@ static unsigned trailing_entries(const struct group *g, size_t *kept)
     return n > 0 ? n : 1;
 }
 
-static int64_t offset_after_applied(const struct group *g)
+static int64_t offset_after_applied(const struct raft_group *g)
 {
     for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--) {
         const struct raft_entry *entry = group_entry(g, index);
@@ -84,7 +84,7 @@ static int64_t offset_after_applied(const struct group *g)
 
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
-    struct group *g = fsm->data;
+    struct raft_group *g = fsm->data;
     if (guard_configuration_snapshot(g) || g->raft.last_applied < g->apply_floor)
         return RAFT_BUSY;
     struct bytes state;
@@ -113,7 +113,7 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
 
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
-    struct group *g = fsm->data;
+    struct raft_group *g = fsm->data;
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, buf->len, buf->base);
     if (!record)
         return RAFT_CORRUPT;
@@ -133,7 +133,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     return 0;
 }
 
-void fsm_init(struct group *g)
+void fsm_init(struct raft_group *g)
 {
     g->fsm = (struct raft_fsm){
         .version = 1, .data = g, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore};

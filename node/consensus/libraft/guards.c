@@ -1,10 +1,10 @@
 /* libraft 0.15.0 is not safe or live without these. One function per guard, each with the defect of the core
  * that it makes up for; each can be switched off to prove that the simulator catches the defect. */
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include <string.h>
 
-static void count(struct group *g, enum consensus_guard guard)
+static void count(struct raft_group *g, enum consensus_guard guard)
 {
     g->consensus->guard_counts[__builtin_ctz((unsigned)guard)]++;
 }
@@ -19,7 +19,7 @@ static void count(struct group *g, enum consensus_guard guard)
  * the log's very beginning, where `rejected` is 0. It must get out as what it is, or an old leader never
  * hears of the newer term, and goes on without the replica that is ahead of it. */
 
-static void guard_match_reset(struct group *g)
+static void guard_match_reset(struct raft_group *g)
 {
     if (g->match_term != g->raft.current_term) {
         g->match = 0;
@@ -27,7 +27,7 @@ static void guard_match_reset(struct group *g)
     }
 }
 
-void guard_match_accept(struct group *g)
+void guard_match_accept(struct raft_group *g)
 {
     guard_match_reset(g);
     if (!g->current || message_term(g->current) != g->raft.current_term)
@@ -41,14 +41,14 @@ void guard_match_accept(struct group *g)
         g->match = verified;
 }
 
-void guard_match_truncate(struct group *g, uint64_t index)
+void guard_match_truncate(struct raft_group *g, uint64_t index)
 {
     if (index <= g->match)
         g->match = index - 1;
 }
 
 /* False: the reply must not be sent at all. */
-bool guard_ack_cap(struct group *g, struct raft_append_entries_result *result)
+bool guard_ack_cap(struct raft_group *g, struct raft_append_entries_result *result)
 {
     if (!guard_on(g, GUARD_ACK_CAP) || result->rejected != 0)
         return true;
@@ -74,22 +74,22 @@ bool guard_ack_cap(struct group *g, struct raft_append_entries_result *result)
  * leader appends a barrier at once, and answers count only when it is stored. As a sign of life they count at
  * once, for a while, or a leader whose disk is busy would take itself for cut off. */
 
-static void note_sign_of_life(struct group *g, const struct message *message)
+static void note_sign_of_life(struct raft_group *g, const struct message *message)
 {
     enum { TIMEOUTS = 8 };
-    struct raft_progress *progress = group_progress(g, message->m.server_id);
-    uint64_t leads_ms = env_now_ms(group_env(g)) - g->leads_since_ms;
+    struct raft_progress *progress = raft_group_progress(g, message->m.server_id);
+    uint64_t leads_ms = env_now_ms(raft_group_env(g)) - g->leads_since_ms;
     if (progress && leads_ms < TIMEOUTS * g->consensus->options.election_timeout_ms)
         progress->recent_recv = true;
 }
 
 /* True: hold the message back. */
-bool guard_own_term_commit(struct group *g, const struct message *message)
+bool guard_own_term_commit(struct raft_group *g, const struct message *message)
 {
     if (!guard_on(g, GUARD_OWN_TERM_COMMIT) || message->m.type != RAFT_IO_APPEND_ENTRIES_RESULT)
         return false;
     if (g->raft.state != RAFT_LEADER || message->m.append_entries_result.term != g->raft.current_term ||
-        group_barrier_is_stored(g))
+        raft_group_barrier_is_stored(g))
         return false;
     note_sign_of_life(g, message);
     count(g, GUARD_OWN_TERM_COMMIT);
@@ -101,7 +101,7 @@ bool guard_own_term_commit(struct group *g, const struct message *message)
  * Defect: an append that is still in flight when the term changes is acknowledged to the newer leader, and
  * votes are cast on a log that is not on disk. What brings a newer term waits until the disk is quiet. True:
  * hold the message back. */
-bool guard_term_hold(struct group *g, const struct message *message)
+bool guard_term_hold(struct raft_group *g, const struct message *message)
 {
     if (!guard_on(g, GUARD_TERM_HOLD))
         return false;
@@ -123,7 +123,7 @@ bool guard_term_hold(struct group *g, const struct message *message)
  *
  * Defect: a follower that campaigns while its own appends are in flight claims entries that it may not have.
  * True: no tick. */
-bool guard_tick_gate(struct group *g)
+bool guard_tick_gate(struct raft_group *g)
 {
     if (!guard_on(g, GUARD_TICK_GATE) || g->raft.state == RAFT_LEADER)
         return false;
@@ -139,13 +139,13 @@ bool guard_tick_gate(struct group *g)
  * index is always ahead of the followers, nothing commits until the load pauses. Appends are therefore
  * completed to the core only as far as a majority has them. True: hold the completion back. */
 
-bool guard_release_step(struct group *g, const struct append_op *op)
+bool guard_release_step(struct raft_group *g, const struct append_op *op)
 {
     if (!guard_on(g, GUARD_RELEASE_STEP))
         return false;
     if (g->raft.state != RAFT_LEADER || g->barrier_index == 0 || op->first <= g->barrier_index)
         return false;
-    if (group_is_interrupted(g) || g->raft.leader_state.change != NULL)
+    if (raft_group_is_interrupted(g) || g->raft.leader_state.change != NULL)
         return false;
     if (op->last <= quorum_match(g, op->last))
         return false;
@@ -157,7 +157,7 @@ bool guard_release_step(struct group *g, const struct append_op *op)
  *
  * Defect: on a conflict the leader steps back one index per heartbeat. A follower's commit index is a match
  * for sure. */
-void guard_backoff_hint(struct group *g, struct raft_append_entries_result *result)
+void guard_backoff_hint(struct raft_group *g, struct raft_append_entries_result *result)
 {
     if (!guard_on(g, GUARD_BACKOFF_HINT) || result->rejected == 0 || g->raft.state != RAFT_FOLLOWER)
         return;
@@ -172,7 +172,7 @@ void guard_backoff_hint(struct group *g, struct raft_append_entries_result *resu
 /* ---- G7: one vote per term ----
  *
  * Defect: during a leadership transfer the core forgets for whom it has voted. True: drop the message. */
-bool guard_one_vote(struct group *g, const struct message *message)
+bool guard_one_vote(struct raft_group *g, const struct message *message)
 {
     const struct raft_request_vote *vote = &message->m.request_vote;
     if (!guard_on(g, GUARD_ONE_VOTE) || message->m.type != RAFT_IO_REQUEST_VOTE || vote->pre_vote)
@@ -188,7 +188,7 @@ bool guard_one_vote(struct group *g, const struct message *message)
  *
  * Defect: to the core an installed snapshot is all that it covers, and it says so to the leader at once. Ours
  * is metadata: what it covers is in the leader's files. True: fetch that before the core hears of it. */
-bool guard_install(struct group *g)
+bool guard_install(struct raft_group *g)
 {
     if (!guard_on(g, GUARD_INSTALL))
         return false;
@@ -198,7 +198,7 @@ bool guard_install(struct group *g)
 
 /* A snapshot that arrives while one is being installed, or a TimeoutNow meanwhile, would find the core with
  * an empty log. True: drop the message. */
-bool guard_during_install(const struct group *g, const struct message *message)
+bool guard_during_install(const struct raft_group *g, const struct message *message)
 {
     return (message->m.type == RAFT_IO_TIMEOUT_NOW && (g->catchup || g->put.req)) ||
            (message->m.type == RAFT_IO_INSTALL_SNAPSHOT && g->put.req);
@@ -210,7 +210,7 @@ bool guard_during_install(const struct group *g, const struct message *message)
  */
 
 /* True: no snapshot now. */
-bool guard_configuration_snapshot(struct group *g)
+bool guard_configuration_snapshot(struct raft_group *g)
 {
     if (!guard_on(g, GUARD_CONFIGURATION))
         return false;
@@ -220,7 +220,7 @@ bool guard_configuration_snapshot(struct group *g)
     return true;
 }
 
-void guard_configuration_installed(struct group *g, uint64_t index)
+void guard_configuration_installed(struct raft_group *g, uint64_t index)
 {
     if (guard_on(g, GUARD_CONFIGURATION) && g->raft.configuration_uncommitted_index <= index)
         g->raft.configuration_uncommitted_index = 0;
@@ -228,7 +228,7 @@ void guard_configuration_installed(struct group *g, uint64_t index)
 
 /* The index at which the message would truncate a configuration away: the core must be closed, truncated on
  * disk and loaded again before it gets the message. 0: it would not. */
-uint64_t guard_configuration_rollback(struct group *g, const struct message *message)
+uint64_t guard_configuration_rollback(struct raft_group *g, const struct message *message)
 {
     const struct raft_append_entries *a = &message->m.append_entries;
     if (!guard_on(g, GUARD_CONFIGURATION) || message->m.type != RAFT_IO_APPEND_ENTRIES ||
@@ -236,7 +236,7 @@ uint64_t guard_configuration_rollback(struct group *g, const struct message *mes
         return 0;
     for (unsigned i = 0; i < a->n_entries; i++) {
         uint64_t index = a->prev_log_index + 1 + i;
-        uint64_t term = group_term_of(g, index);
+        uint64_t term = raft_group_term_of(g, index);
         if (term == 0)
             return 0;
         if (term == a->entries[i].term)
@@ -256,7 +256,7 @@ uint64_t guard_configuration_rollback(struct group *g, const struct message *mes
 
 /* Defect: the reject of a pre-vote may carry a term older than our own, and the candidate never catches up.
  */
-void guard_prevote_term(struct group *g, struct raft_request_vote_result *result)
+void guard_prevote_term(struct raft_group *g, struct raft_request_vote_result *result)
 {
     if (!guard_on(g, GUARD_PREVOTE_TERM) || result->pre_vote != raft_tribool_true || result->vote_granted)
         return;
@@ -268,7 +268,7 @@ void guard_prevote_term(struct group *g, struct raft_request_vote_result *result
 
 /* Defect: the only voter elects itself without a new term, and could then write another entry at an index of
  * the same term. True: load with the next term. */
-bool guard_single_voter(struct group *g, const struct raft_configuration *configuration)
+bool guard_single_voter(struct raft_group *g, const struct raft_configuration *configuration)
 {
     unsigned voters = 0;
     bool self = false;
@@ -288,12 +288,12 @@ bool guard_single_voter(struct group *g, const struct raft_configuration *config
  *
  * Defect: while probing, a leader sends one message per heartbeat, so that a follower that lacks a few
  * entries costs it two heartbeats before the first commit. */
-void guard_retry_at_once(struct group *g, const struct message *message)
+void guard_retry_at_once(struct raft_group *g, const struct message *message)
 {
     if (!guard_on(g, GUARD_RETRY_AT_ONCE) || message->m.type != RAFT_IO_APPEND_ENTRIES_RESULT ||
         message->m.append_entries_result.rejected == 0 || g->raft.state != RAFT_LEADER)
         return;
-    struct raft_progress *progress = group_progress(g, message->m.server_id);
+    struct raft_progress *progress = raft_group_progress(g, message->m.server_id);
     if (!progress)
         return;
     count(g, GUARD_RETRY_AT_ONCE);
@@ -311,7 +311,7 @@ void guard_retry_at_once(struct group *g, const struct message *message)
  * entry of a newer term than the snapshot's down there shows that this leader has something else; the core
  * then sees the contradiction with what is committed, and stops. */
 
-static bool begins_below_memory(const struct group *g, const struct raft_append_entries *a)
+static bool begins_below_memory(const struct raft_group *g, const struct raft_append_entries *a)
 {
     uint64_t offset = g->raft.log.offset;
     return offset > 0 && a->prev_log_index <= offset && a->prev_log_index < g->raft.log.snapshot.last_index;
@@ -336,7 +336,7 @@ static void cap_commit(struct raft_append_entries *a)
         a->leader_commit = a->prev_log_index + a->n_entries;
 }
 
-void guard_log_start(struct group *g, struct message *message)
+void guard_log_start(struct raft_group *g, struct message *message)
 {
     struct raft_append_entries *a = &message->m.append_entries;
     if (!guard_on(g, GUARD_LOG_START) || message->m.type != RAFT_IO_APPEND_ENTRIES ||
@@ -371,14 +371,14 @@ static bool is_small(const struct raft_append_entries *a)
     return bytes <= SMALL_BYTES;
 }
 
-static bool has_room(const struct group *g, const struct raft_append_entries *a)
+static bool has_room(const struct raft_group *g, const struct raft_append_entries *a)
 {
     const uint64_t unstored = g->consensus->unstored_bytes;
     const uint64_t most = g->consensus->options.entry_memory_total_bytes;
     return unstored <= most / 2 || (g->inflight == 0 && (unstored <= most || is_small(a)));
 }
 
-void guard_window(const struct group *g, struct message *message)
+void guard_window(const struct raft_group *g, struct message *message)
 {
     struct raft_append_entries *a = &message->m.append_entries;
     if (message->m.type != RAFT_IO_APPEND_ENTRIES || a->n_entries == 0 || has_room(g, a))
@@ -391,7 +391,7 @@ void guard_window(const struct group *g, struct message *message)
  *
  * set_term and set_vote return at once; nothing that was said on their ground may be heard before they are on
  * disk. True: hold outgoing messages back. */
-bool guard_hold_until_durable(struct group *g)
+bool guard_hold_until_durable(struct raft_group *g)
 {
     if (!guard_on(g, GUARD_HOLD_UNTIL_DURABLE) ||
         journal_durable(g->consensus->options.journal) >= g->hard_sequence)

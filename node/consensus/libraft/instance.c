@@ -4,7 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-const struct raft_entry *group_entry(const struct group *g, uint64_t index)
+const struct raft_entry *group_entry(const struct raft_group *g, uint64_t index)
 {
     const struct raft_log *l = &g->raft.log;
     size_t n = l->front <= l->back ? l->back - l->front : l->size - l->front + l->back;
@@ -13,7 +13,7 @@ const struct raft_entry *group_entry(const struct group *g, uint64_t index)
     return &l->entries[(l->front + (size_t)(index - 1 - l->offset)) % l->size];
 }
 
-uint64_t group_term_of(const struct group *g, uint64_t index)
+uint64_t raft_group_term_of(const struct raft_group *g, uint64_t index)
 {
     if (index != 0 && index == g->raft.log.snapshot.last_index)
         return g->raft.log.snapshot.last_term;
@@ -21,9 +21,9 @@ uint64_t group_term_of(const struct group *g, uint64_t index)
     return entry ? entry->term : 0;
 }
 
-struct raft_progress *group_progress(struct group *g, uint64_t node_id)
+struct raft_progress *raft_group_progress(struct raft_group *g, uint64_t node_id)
 {
-    if (!group_leads(g) || !g->raft.leader_state.progress)
+    if (!raft_group_leads(g) || !g->raft.leader_state.progress)
         return NULL;
     for (unsigned i = 0; i < g->raft.configuration.n; i++)
         if (g->raft.configuration.servers[i].id == node_id)
@@ -33,7 +33,7 @@ struct raft_progress *group_progress(struct group *g, uint64_t node_id)
 
 /* ---- start and end ---- */
 
-static void core_settings(struct group *g)
+static void core_settings(struct raft_group *g)
 {
     const struct consensus_options *o = &g->consensus->options;
     raft_set_heartbeat_timeout(&g->raft, (unsigned)o->heartbeat_ms);
@@ -49,7 +49,7 @@ static int core_error(int rv)
     return rv == RAFT_CORRUPT || rv == RAFT_MALFORMED ? ERR_CORRUPT : rv == RAFT_IOERR ? ERR_IO : ERR_UNKNOWN;
 }
 
-int group_start_core(struct group *g, char *message, size_t message_size)
+int raft_group_start_core(struct raft_group *g, char *message, size_t message_size)
 {
     char address[16];
     uint32_t id = g->consensus->options.node_id;
@@ -83,7 +83,7 @@ int group_start_core(struct group *g, char *message, size_t message_size)
                  raft_errmsg(&g->raft), g->directory);
     else
         snprintf(message, message_size, "can't load the replica of %s: %s", g->name, raft_errmsg(&g->raft));
-    group_stop_core(g);
+    raft_group_stop_core(g);
     return core_error(rv);
 }
 
@@ -92,7 +92,7 @@ static void on_core_closed(struct raft *raft)
     (void)raft;
 }
 
-void group_stop_core(struct group *g)
+void raft_group_stop_core(struct raft_group *g)
 {
     if (!g->running)
         return;
@@ -112,9 +112,9 @@ void group_stop_core(struct group *g)
 
 /* A peer's new process may have lost what its old one acknowledged (a damaged disk): forget what we knew of
  * it. */
-void group_peer_restarted(struct group *g, uint32_t node_id)
+void raft_group_peer_restarted(struct raft_group *g, uint32_t node_id)
 {
-    struct raft_progress *progress = group_progress(g, node_id);
+    struct raft_progress *progress = raft_group_progress(g, node_id);
     if (!progress)
         return;
     *progress = (struct raft_progress){.next_index = raft_last_index(&g->raft) + 1,

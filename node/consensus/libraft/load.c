@@ -9,9 +9,9 @@
  *
  * In both cases the replica is marked damaged first, so that it neither votes nor campaigns until it is whole
  * again. */
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 #include <string.h>
@@ -69,7 +69,7 @@ struct load_plan {
     uint64_t last;                  /* start - 1: none */
 };
 
-static void mark_damaged(struct group *g, const char *why)
+static void mark_damaged(struct raft_group *g, const char *why)
 {
     LOG(g->consensus->options.logger, LOG_ERROR, "replica is damaged and will be repaired from a leader",
         "group=%s cause=\"%s\"", g->name, why);
@@ -77,7 +77,7 @@ static void mark_damaged(struct group *g, const char *why)
     journal_put_damaged(g->consensus->options.journal, g->id, true);
 }
 
-static void plan_empty(struct group *g, struct load_plan *plan)
+static void plan_empty(struct raft_group *g, struct load_plan *plan)
 {
     snapshot_destroy(plan->snapshot);
     *plan = (struct load_plan){.snapshot = NULL, .start = 1, .last = 0};
@@ -96,28 +96,28 @@ static void plan_empty(struct group *g, struct load_plan *plan)
  * It may be gigabytes, and has never been acknowledged: it is left where it is, and the next catch-up goes on
  * behind it. */
 
-static bool ends_with_fetched(const struct group *g)
+static bool ends_with_fetched(const struct raft_group *g)
 {
     return g->fetched_from != 0 && g->fetched_from <= log_last_index(g->log);
 }
 
-static uint64_t own_last_index(const struct group *g)
+static uint64_t own_last_index(const struct raft_group *g)
 {
     return ends_with_fetched(g) ? g->fetched_from - 1 : log_last_index(g->log);
 }
 
-static uint64_t own_last_term(const struct group *g)
+static uint64_t own_last_term(const struct raft_group *g)
 {
     return ends_with_fetched(g) ? g->fetched_after_term : log_last_term(g->log);
 }
 
-bool load_finds_nothing(const struct group *g)
+bool load_finds_nothing(const struct raft_group *g)
 {
     return g->start_empty || (ends_with_fetched(g) && g->fetched_from <= log_first_index(g->log));
 }
 
 /* The core as of the log's end, with the state of the later snapshot. */
-static void plan_before_snapshot(struct group *g, struct load_plan *plan)
+static void plan_before_snapshot(struct raft_group *g, struct load_plan *plan)
 {
     g->apply_floor = plan->snapshot->index;
     plan->snapshot->index = own_last_index(g);
@@ -128,7 +128,7 @@ static void plan_before_snapshot(struct group *g, struct load_plan *plan)
 
 /* A tail before the snapshot, so that followers which lag a little get entries: about a quarter of the
  * budget. */
-static uint64_t tail_start(const struct group *g, uint64_t snapshot_index)
+static uint64_t tail_start(const struct raft_group *g, uint64_t snapshot_index)
 {
     uint64_t first = log_first_index(g->log);
     uint64_t count = log_last_index(g->log) - first + 1;
@@ -140,7 +140,7 @@ static uint64_t tail_start(const struct group *g, uint64_t snapshot_index)
     return snapshot_index + 1 - (tail < available ? tail : available);
 }
 
-static void plan_load(struct group *g, struct load_plan *plan)
+static void plan_load(struct raft_group *g, struct load_plan *plan)
 {
     uint64_t first = log_first_index(g->log);
     uint64_t last = own_last_index(g);
@@ -166,7 +166,7 @@ static void plan_load(struct group *g, struct load_plan *plan)
 
 /* ---- raft_io.load ---- */
 
-static void load_term(struct group *g, const struct load_plan *plan, raft_term *term, raft_id *voted_for)
+static void load_term(struct raft_group *g, const struct load_plan *plan, raft_term *term, raft_id *voted_for)
 {
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
@@ -174,7 +174,7 @@ static void load_term(struct group *g, const struct load_plan *plan, raft_term *
     if (plan->snapshot && plan->snapshot->term > seen)
         seen = plan->snapshot->term;
     *term = state.term;
-    *voted_for = env_sabotaged(group_env(g), SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
+    *voted_for = env_sabotaged(raft_group_env(g), SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
     if (seen > state.term) {
         /* Entries can be durable before the journal is; a vote of that term was never heard by anybody then.
          */
@@ -184,7 +184,7 @@ static void load_term(struct group *g, const struct load_plan *plan, raft_term *
 }
 
 /* A new replica's need not be waited for: see bootstrap. */
-static void put_hard_state(struct group *g, uint64_t term, uint64_t vote)
+static void put_hard_state(struct raft_group *g, uint64_t term, uint64_t vote)
 {
     struct journal *journal = g->consensus->options.journal;
     struct journal_group on_record;
@@ -219,7 +219,7 @@ static bool contents_fit(const struct load_plan *plan, const struct loader *load
 }
 
 /* What the core loads it takes for stored. The first entry may be on its way: see bootstrap. */
-static int load_entries(struct group *g, const struct load_plan *plan, struct loader *loader)
+static int load_entries(struct raft_group *g, const struct load_plan *plan, struct loader *loader)
 {
     if (plan->last < plan->start)
         return 0;
@@ -231,7 +231,7 @@ static int load_entries(struct group *g, const struct load_plan *plan, struct lo
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
                  raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     struct load_plan plan = {.snapshot = NULL};
     struct loader loader = {.entries = NULL};
     struct raft_configuration decoded;

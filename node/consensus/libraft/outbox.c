@@ -1,7 +1,7 @@
 /* The core's network. A send never fails and never calls back from inside; its entries are kept alive by
  * references, so that the core hears of completion as soon as its call is over. */
-#include "node/consensus/wire/heartbeat.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/heartbeat.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
@@ -17,7 +17,7 @@ enum {
 
 /* ---- frames ---- */
 
-static int hold_frame(struct group *g, uint32_t to, const struct message_encoder *e)
+static int hold_frame(struct raft_group *g, uint32_t to, const struct message_encoder *e)
 {
     size_t header_size = flotilla__raft_message__get_packed_size(&e->header);
     size_t payload_bytes = e->n_payload * sizeof e->payload[0];
@@ -31,7 +31,7 @@ static int hold_frame(struct group *g, uint32_t to, const struct message_encoder
         memcpy(f->payload, e->payload, payload_bytes);
     queue_push(&g->outbox, &f->node);
     g->outbox_count++;
-    group_wait_journal(g);
+    raft_group_wait_journal(g);
     return 0;
 }
 
@@ -48,7 +48,7 @@ static int send_beat(struct peer *p, const struct message *message)
 }
 
 /* Hands the message to the link, or holds it until the hard state is durable. */
-static int send_or_hold(struct group *g, const struct message *message)
+static int send_or_hold(struct raft_group *g, const struct message *message)
 {
     struct message_encoder *e = &g->consensus->encoder;
     uint32_t to = (uint32_t)message->m.server_id;
@@ -67,7 +67,7 @@ static int send_or_hold(struct group *g, const struct message *message)
     return peer_send(p, FRAME_PEER_RAFT, 0, 0, &e->header.base, e->payload, e->n_payload);
 }
 
-void outbox_flush(struct group *g)
+void outbox_flush(struct raft_group *g)
 {
     while (!queue_empty(&g->outbox) && !guard_hold_until_durable(g)) {
         struct held_frame *f = QUEUE_ENTRY(queue_first(&g->outbox), struct held_frame, node);
@@ -83,7 +83,7 @@ void outbox_flush(struct group *g)
     }
 }
 
-void outbox_clear(struct group *g)
+void outbox_clear(struct raft_group *g)
 {
     while (!queue_empty(&g->outbox)) {
         struct held_frame *f = QUEUE_ENTRY(queue_first(&g->outbox), struct held_frame, node);
@@ -95,7 +95,7 @@ void outbox_clear(struct group *g)
     g->outbox_count = 0;
 }
 
-void outbox_send(struct group *g, const struct message *message)
+void outbox_send(struct raft_group *g, const struct message *message)
 {
     send_or_hold(g, message);
 }
@@ -118,12 +118,12 @@ static unsigned piece_size(const struct raft_append_entries *a, unsigned from, s
 
 /* A piece is a valid AppendEntries of its own. Its commit index is capped by what it proves: otherwise a
  * follower might commit a suffix that nobody has verified. */
-static int send_piece(struct group *g, const struct message *whole, unsigned from, unsigned n)
+static int send_piece(struct raft_group *g, const struct message *whole, unsigned from, unsigned n)
 {
     struct message piece = *whole;
     struct raft_append_entries *a = &piece.m.append_entries;
     if (from + n < a->n_entries)
-        env_bound_passed(group_env(g), BOUND_APPEND_PIECE);
+        env_bound_passed(raft_group_env(g), BOUND_APPEND_PIECE);
     if (from > 0) {
         a->prev_log_term = a->entries[from - 1].term;
         a->prev_log_index += from;
@@ -137,19 +137,19 @@ static int send_piece(struct group *g, const struct message *whole, unsigned fro
 
 /* While probing, the core resends its whole tail each heartbeat and advances nothing: one small piece is
  * enough. Once the follower has taken it, it is sent the rest. */
-static bool is_probing(struct group *g, uint64_t node_id)
+static bool is_probing(struct raft_group *g, uint64_t node_id)
 {
-    const struct raft_progress *progress = group_progress(g, node_id);
+    const struct raft_progress *progress = raft_group_progress(g, node_id);
     return progress && progress->state == PROGRESS_PROBE;
 }
 
 /* A follower that answers, and does not take the piece, has no room for it (guard_window), or is writing it
  * already. As long as this has gone on, so long it is left alone before it gets the same again. */
-static bool is_probe_due(struct group *g, uint64_t node_id, uint64_t first)
+static bool is_probe_due(struct raft_group *g, uint64_t node_id, uint64_t first)
 {
     enum { PAUSE_MAX_MS = 30000 };
-    int position = group_replica_position(g, (uint32_t)node_id);
-    uint64_t now_ms = env_now_ms(group_env(g));
+    int position = raft_group_replica_position(g, (uint32_t)node_id);
+    uint64_t now_ms = env_now_ms(raft_group_env(g));
     if (position < 0)
         return true;
     struct probe *p = &g->probes[position];
@@ -163,7 +163,7 @@ static bool is_probe_due(struct group *g, uint64_t node_id, uint64_t first)
     return true;
 }
 
-static int send_append(struct group *g, struct message *message)
+static int send_append(struct raft_group *g, struct message *message)
 {
     const struct raft_append_entries *a = &message->m.append_entries;
     bool probes = is_probing(g, message->m.server_id);
@@ -171,8 +171,8 @@ static int send_append(struct group *g, struct message *message)
         message->prev_digest = contradiction_digest(group_entry(g, a->prev_log_index));
     if (probes && a->n_entries > 0 && !is_probe_due(g, message->m.server_id, a->prev_log_index + 1))
         return send_piece(g, message, 0, 0);
-    size_t most =
-        env_bound(group_env(g), BOUND_APPEND_PIECE, probes ? PROBE_BYTES : PIECE_BYTES, SMALL_PIECE_BYTES);
+    size_t most = env_bound(raft_group_env(g), BOUND_APPEND_PIECE, probes ? PROBE_BYTES : PIECE_BYTES,
+                            SMALL_PIECE_BYTES);
     unsigned from = 0;
     int rv;
     do {
@@ -185,7 +185,7 @@ static int send_append(struct group *g, struct message *message)
 
 /* ---- raft_io.send ---- */
 
-static void note_completion(struct group *g, struct raft_io_send *req, raft_io_send_cb cb, int status)
+static void note_completion(struct raft_group *g, struct raft_io_send *req, raft_io_send_cb cb, int status)
 {
     if (!cb)
         return; /* TimeoutNow: the core does not want to know, and its request may be gone */
@@ -196,7 +196,7 @@ static void note_completion(struct group *g, struct raft_io_send *req, raft_io_s
     g->sends[g->n_sends++] = (struct send_done){req, cb, status};
 }
 
-static int send_result(struct group *g, struct message *message)
+static int send_result(struct raft_group *g, struct message *message)
 {
     struct raft_append_entries_result *result = &message->m.append_entries_result;
     guard_backoff_hint(g, result);
@@ -207,17 +207,17 @@ static int send_result(struct group *g, struct message *message)
 
 /* No peer would take it, and each would close the link on which it came. To the core it is as good as lost on
  * the way, and is tried again after a while, not at once. */
-static int refuse_large_state(struct group *g, const struct message *message)
+static int refuse_large_state(struct raft_group *g, const struct message *message)
 {
     struct consensus *c = g->consensus;
-    LOG_LIMITED(&c->refusals, env_now_ms(group_env(g)), g->name, c->options.logger, LOG_ERROR,
+    LOG_LIMITED(&c->refusals, env_now_ms(raft_group_env(g)), g->name, c->options.logger, LOG_ERROR,
                 "a partition's state is too large to be sent to a replica that is behind",
                 "group=%s peer=%u bytes=%zu most=%d", g->name, (unsigned)message->m.server_id,
                 message->m.install_snapshot.data.len, MESSAGE_SNAPSHOT_MAX_BYTES);
     return 0;
 }
 
-static int send_message(struct group *g, struct message *message)
+static int send_message(struct raft_group *g, struct message *message)
 {
     if (message->m.server_id == 0 || message->m.server_id > UINT32_MAX)
         return 0; /* the core answers a leader that it does not know any more */
@@ -242,9 +242,9 @@ static int send_message(struct group *g, struct message *message)
 int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,
                  raft_io_send_cb cb)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     /* What a leader knows before an entry of its own term is committed may be less than what is. */
-    struct message message = {.group_id = g->id,
+    struct message message = {.raft_group_id = g->id,
                               .m = *m,
                               .commit = g->ready ? g->raft.commit_index : 0,
                               .founding = newcomer_is_founder(g, m->server_id),
@@ -252,10 +252,10 @@ int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft
                               .incarnation = newcomer_incarnation(g, m)};
     int status = send_message(g, &message);
     note_completion(g, req, cb, status == 0 ? 0 : RAFT_NOCONNECTION);
-    return env_sabotaged(group_env(g), SABOTAGE_SEND_FAILS) ? status : 0;
+    return env_sabotaged(raft_group_env(g), SABOTAGE_SEND_FAILS) ? status : 0;
 }
 
-bool outbox_complete_sends(struct group *g)
+bool outbox_complete_sends(struct raft_group *g)
 {
     if (g->n_sends == 0)
         return false;

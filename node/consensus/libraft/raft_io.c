@@ -9,20 +9,20 @@
 /* ---- appends ---- */
 
 /* Complete, and on its way to the disk. */
-static void go_ahead(struct group *g, struct append_op *op)
+static void go_ahead(struct raft_group *g, struct append_op *op)
 {
     queue_push(&g->ahead, &op->node);
     g->consensus->ahead_bytes += op->bytes;
 }
 
-static void leave_ahead(struct group *g, struct append_op *op)
+static void leave_ahead(struct raft_group *g, struct append_op *op)
 {
     queue_remove(&op->node);
     g->consensus->ahead_bytes -= op->bytes;
 }
 
 /* Complete and durable. */
-static void end_append(struct group *g, struct append_op *op)
+static void end_append(struct raft_group *g, struct append_op *op)
 {
     g->inflight--;
     free(op);
@@ -31,7 +31,7 @@ static void end_append(struct group *g, struct append_op *op)
 static void on_durable(struct log_append_req *req, int status)
 {
     struct append_op *op = container_of(req, struct append_op, req);
-    struct group *g = op->group;
+    struct raft_group *g = op->group;
     if (!g) {
         free(op);
         return;
@@ -50,17 +50,17 @@ static void on_durable(struct log_append_req *req, int status)
         leave_ahead(g, op);
         end_append(g, op);
     }
-    group_after(g);
+    raft_group_after(g);
 }
 
 /* Simulator only: with this sabotage on, one call in ONE_OF breaks the promise. */
-static bool is_failed(const struct group *g, enum sabotage sabotage)
+static bool is_failed(const struct raft_group *g, enum sabotage sabotage)
 {
     enum { ONE_OF = 16 };
-    return env_sabotaged(group_env(g), sabotage) && env_random(group_env(g)) % ONE_OF == 0;
+    return env_sabotaged(raft_group_env(g), sabotage) && env_random(raft_group_env(g)) % ONE_OF == 0;
 }
 
-void raft_io_append_released(struct group *g, struct append_op *op)
+void raft_io_append_released(struct raft_group *g, struct append_op *op)
 {
     struct raft_io_append *core = op->core;
     raft_io_append_cb cb = op->cb;
@@ -83,7 +83,7 @@ static void adopt_entries(const struct raft_entry entries[], unsigned n)
 }
 
 /* What a peer sent must continue this log; inside one message that has been checked already. */
-static bool entries_continue(const struct group *g, const struct log_entry *entries, unsigned n)
+static bool entries_continue(const struct raft_group *g, const struct log_entry *entries, unsigned n)
 {
     unsigned fitting = log_continues(g->log, entries, n);
     if (fitting == n)
@@ -99,7 +99,7 @@ static bool entries_continue(const struct group *g, const struct log_entry *entr
 
 /* Entries beyond the core's last one are fetched ranges of an abandoned catch-up: never acknowledged, so they
  * may go. */
-static bool drop_abandoned_suffix(struct group *g, uint64_t first)
+static bool drop_abandoned_suffix(struct raft_group *g, uint64_t first)
 {
     if (first == log_last_index(g->log) + 1)
         return true;
@@ -129,7 +129,7 @@ static struct log_entry *log_entries(uint64_t first, const struct raft_entry ent
     return converted;
 }
 
-static void append_to_log(struct group *g, struct append_op *op, const struct raft_entry entries[],
+static void append_to_log(struct raft_group *g, struct append_op *op, const struct raft_entry entries[],
                           unsigned n)
 {
     struct log_entry *converted = log_entries(op->first, entries, n);
@@ -144,7 +144,7 @@ static void append_to_log(struct group *g, struct append_op *op, const struct ra
         g->consensus->unstored_bytes += op->bytes;
         log_append(g->log, &op->req, converted, n, on_durable);
     } else {
-        group_fail(g, ERR_CORRUPT, "a leader's entries do not continue this replica's log");
+        raft_group_fail(g, ERR_CORRUPT, "a leader's entries do not continue this replica's log");
     }
     for (unsigned i = 0; i < n; i++)
         slice_unref(&converted[i].bytes);
@@ -162,7 +162,7 @@ static void forget_append(struct append_op *op)
         free(op);
 }
 
-static void complete_at_once(struct group *g, struct append_op *op)
+static void complete_at_once(struct raft_group *g, struct append_op *op)
 {
     struct raft_io_append *core = op->core;
     raft_io_append_cb cb = op->cb;
@@ -175,7 +175,7 @@ static void complete_at_once(struct group *g, struct append_op *op)
 static int io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
                      unsigned n, raft_io_append_cb cb)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     adopt_entries(entries, n);
     struct append_op *op = memory_zalloc(sizeof *op);
     catchup_forget_fetched(g);
@@ -197,7 +197,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
 
 static int io_truncate(struct raft_io *io, raft_index index)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     if (index <= log_last_index(g->log))
         log_truncate_suffix(g->log, index);
     g->next_index = index;
@@ -210,11 +210,11 @@ static int io_truncate(struct raft_io *io, raft_index index)
 /* ---- hard state ---- */
 
 /* The core updates its own copy of the term only after both calls, so that ours is kept here. */
-static void put_hard_state(struct group *g, uint64_t term, uint64_t vote)
+static void put_hard_state(struct raft_group *g, uint64_t term, uint64_t vote)
 {
     g->hard_term = term;
     g->hard_sequence = journal_put_hard_state(g->consensus->options.journal, g->id, term, vote);
-    group_wait_journal(g);
+    raft_group_wait_journal(g);
 }
 
 static int io_set_term(struct raft_io *io, raft_term term)
@@ -225,7 +225,7 @@ static int io_set_term(struct raft_io *io, raft_term term)
 
 static int io_set_vote(struct raft_io *io, raft_id server_id)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     put_hard_state(g, g->hard_term, server_id);
     return 0;
 }
@@ -240,7 +240,7 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
     return 0;
 }
 
-static void close_appends(struct group *g)
+static void close_appends(struct raft_group *g)
 {
     while (!queue_empty(&g->ahead)) {
         struct append_op *op = QUEUE_ENTRY(queue_first(&g->ahead), struct append_op, node);
@@ -260,7 +260,7 @@ static void close_appends(struct group *g)
 /* Everything outstanding completes, appends with status 0 as the core wants it, then the core is gone. */
 static void io_close(struct raft_io *io, raft_io_close_cb cb)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     while (outbox_complete_sends(g))
         ;
     close_appends(g);
@@ -273,7 +273,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
 
 static int io_start(struct raft_io *io, unsigned heartbeat_ms, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     (void)heartbeat_ms;
     g->tick = tick;
     g->recv = recv;
@@ -290,16 +290,16 @@ static int io_refuse(struct raft_io *io, const struct raft_configuration *config
 
 static raft_time io_time(struct raft_io *io)
 {
-    return env_now_ms(group_env(io->impl));
+    return env_now_ms(raft_group_env(io->impl));
 }
 
 static int io_random(struct raft_io *io, int min, int max)
 {
     uint64_t range = (uint64_t)(max - min) + 1;
-    return min + (int)(env_random(group_env(io->impl)) % range);
+    return min + (int)(env_random(raft_group_env(io->impl)) % range);
 }
 
-void raft_io_init(struct group *g)
+void raft_io_init(struct raft_group *g)
 {
     g->io = (struct raft_io){
         .version = 2,

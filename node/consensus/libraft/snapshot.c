@@ -1,7 +1,7 @@
 /* Snapshots. One is a record in the journal: the state machine's state, and where in the log it stands. The
  * records that it covers stay in the log's files. */
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 
@@ -51,7 +51,7 @@ static struct raft_snapshot *snapshot_create(const Flotilla__SnapshotRecord *rec
     return snapshot;
 }
 
-struct raft_snapshot *snapshot_from_journal(struct group *g)
+struct raft_snapshot *snapshot_from_journal(struct raft_group *g)
 {
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
@@ -80,7 +80,7 @@ void snapshot_destroy(struct raft_snapshot *snapshot)
 
 /* ---- the core puts and gets them ---- */
 
-static void note_snapshot(struct group *g, uint64_t index, uint64_t sequence)
+static void note_snapshot(struct raft_group *g, uint64_t index, uint64_t sequence)
 {
     if (journal_durable(g->consensus->options.journal) >= g->snapshot_sequence)
         g->snapshot_durable_index = g->snapshot_index;
@@ -89,7 +89,7 @@ static void note_snapshot(struct group *g, uint64_t index, uint64_t sequence)
 }
 
 /* Never before the log reaches it: a state without what comes behind it would look like damage. */
-static void record_snapshot(struct group *g)
+static void record_snapshot(struct raft_group *g)
 {
     struct journal *journal = g->consensus->options.journal;
     if (!g->put.record.owner || (!g->put.install && g->stored_index < g->put.index))
@@ -104,7 +104,7 @@ static void record_snapshot(struct group *g)
 int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     bool install = trailing == 0;
     g->put.req = req;
     g->put.cb = cb;
@@ -120,12 +120,12 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
         g->stored_index = snapshot->index;
         guard_match_accept(g);
         catchup_forget_fetched(g); /* together with the snapshot, which covers it */
-        group_wait_journal(g);
+        raft_group_wait_journal(g);
     }
     return 0;
 }
 
-static bool complete_put(struct group *g)
+static bool complete_put(struct raft_group *g)
 {
     record_snapshot(g);
     if (!g->put.req || g->put.record.owner ||
@@ -134,7 +134,8 @@ static bool complete_put(struct group *g)
     struct raft_io_snapshot_put *req = g->put.req;
     g->put.req = NULL;
     g->inflight--;
-    g->put.cb(req, g->put.install && env_sabotaged(group_env(g), SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
+    g->put.cb(req,
+              g->put.install && env_sabotaged(raft_group_env(g), SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
     if (g->put.install)
         guard_configuration_installed(g, g->put.index);
     return true;
@@ -142,7 +143,7 @@ static bool complete_put(struct group *g)
 
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
-    struct group *g = io->impl;
+    struct raft_group *g = io->impl;
     g->gets = memory_realloc(g->gets, (g->n_gets + 1) * sizeof *g->gets);
     g->gets[g->n_gets].req = req;
     g->gets[g->n_gets].cb = cb;
@@ -151,10 +152,10 @@ int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_s
 }
 
 /* The core wants to send the snapshot with each append to whoever is behind, be it dead. */
-static bool somebody_takes_snapshot(struct group *g)
+static bool somebody_takes_snapshot(struct raft_group *g)
 {
     for (unsigned i = 0; i < g->replica_count; i++) {
-        const struct raft_progress *progress = group_progress(g, g->replicas[i]);
+        const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
         if (progress && progress->state == PROGRESS_SNAPSHOT &&
             consensus_peer_up(g->consensus, g->replicas[i]))
             return true;
@@ -162,7 +163,7 @@ static bool somebody_takes_snapshot(struct group *g)
     return false;
 }
 
-static bool complete_get(struct group *g)
+static bool complete_get(struct raft_group *g)
 {
     if (g->n_gets == 0)
         return false;
@@ -177,12 +178,12 @@ static bool complete_get(struct group *g)
     return true;
 }
 
-bool snapshot_complete(struct group *g)
+bool snapshot_complete(struct raft_group *g)
 {
     return complete_put(g) || complete_get(g);
 }
 
-void snapshot_cancel(struct group *g)
+void snapshot_cancel(struct raft_group *g)
 {
     if (g->put.req) {
         struct raft_io_snapshot_put *req = g->put.req;

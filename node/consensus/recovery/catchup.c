@@ -1,6 +1,6 @@
 #include "node/consensus/recovery/catchup.h"
-#include "proto/util/units.h"
 #include "node/env/limits.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,12 +96,12 @@ static uint64_t target_index(const struct catchup *u)
 
 static void catchup_free(struct catchup *u)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     queue_remove(&u->node);
     end_turn(u, 0);
     if (queue_empty(&g->consensus->catchups_waiting))
-        env_timer_stop(group_env(g), &g->consensus->catchup_timer);
-    env_timer_stop(group_env(g), &u->timer);
+        env_timer_stop(raft_group_env(g), &g->consensus->catchup_timer);
+    env_timer_stop(raft_group_env(g), &u->timer);
     if (u->append)
         u->append->catchup = NULL;
     message_clear(&u->install);
@@ -111,7 +111,7 @@ static void catchup_free(struct catchup *u)
 
 /* What has been fetched stays in the log behind the core's last entry, committed and never acknowledged: the
  * next catch-up goes on from there, and an ordinary append replaces it. */
-void catchup_abort(struct group *g, const char *why)
+void catchup_abort(struct raft_group *g, const char *why)
 {
     if (!g->catchup)
         return;
@@ -120,7 +120,7 @@ void catchup_abort(struct group *g, const char *why)
     catchup_free(g->catchup);
 }
 
-void catchup_peer_lost(struct group *g, uint32_t node_id)
+void catchup_peer_lost(struct raft_group *g, uint32_t node_id)
 {
     if (g->catchup && g->catchup->from == node_id)
         catchup_abort(g, "link lost");
@@ -131,24 +131,24 @@ void catchup_peer_lost(struct group *g, uint32_t node_id)
 /* Everything up to the snapshot is in the log and durable: for the core, the rest is metadata. */
 static void deliver_install(struct catchup *u)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     struct message install = u->install;
     g->consensus->counts.catchups_done++;
     LOG(g->consensus->options.logger, LOG_INFO, "catch-up done", "group=%s index=%llu bytes=%llu", g->name,
         (unsigned long long)target_index(u), (unsigned long long)u->bytes);
     u->install.m.install_snapshot.data.base = NULL; /* moved */
     catchup_free(u);
-    group_receive(g, &install);
+    raft_group_receive(g, &install);
 }
 
 static void on_step(struct env_timer *timer);
 
 static void advance_after(struct catchup *u, uint64_t delay_ns)
 {
-    env_timer_start(group_env(u->group), &u->timer, delay_ns, on_step);
+    env_timer_start(raft_group_env(u->group), &u->timer, delay_ns, on_step);
 }
 
-static bool fetching_is_on_record(const struct group *g)
+static bool fetching_is_on_record(const struct raft_group *g)
 {
     return journal_durable(g->consensus->options.journal) >= g->fetched_sequence;
 }
@@ -156,10 +156,10 @@ static bool fetching_is_on_record(const struct group *g)
 static void advance(struct catchup *u)
 {
     enum { DURABLE_POLL_NS = 10 * NS_PER_MS };
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     u->waits_for_record = !fetching_is_on_record(g);
     if (u->waits_for_record) {
-        group_wait_journal(g);
+        raft_group_wait_journal(g);
         return;
     }
     if (u->next <= target_index(u)) {
@@ -181,7 +181,7 @@ static void on_step(struct env_timer *timer)
     advance(container_of(timer, struct catchup, timer));
 }
 
-void catchup_journal_durable(struct group *g)
+void catchup_journal_durable(struct raft_group *g)
 {
     if (g->catchup && g->catchup->waits_for_record)
         advance(g->catchup);
@@ -197,11 +197,11 @@ static void on_deadline(struct env_timer *timer)
 
 static void request(struct catchup *u)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     struct consensus *c = g->consensus;
     struct peer *p = peer_find(c, u->from);
     Flotilla__CatchupRequest message = FLOTILLA__CATCHUP_REQUEST__INIT;
-    message.group_id = g->id;
+    message.raft_group_id = g->id;
     message.from_index = u->next;
     message.to_index = target_index(u);
     message.max_bytes = (uint32_t)governor_piece(&c->governor, chunk_bytes(c), u->turn_took_ns);
@@ -212,7 +212,7 @@ static void request(struct catchup *u)
         return;
     }
     queue_push(&c->catchups, &u->node);
-    env_timer_start(group_env(g), &u->timer, ANSWER_TIMEOUT_MS * NS_PER_MS, on_deadline);
+    env_timer_start(raft_group_env(g), &u->timer, ANSWER_TIMEOUT_MS * NS_PER_MS, on_deadline);
 }
 
 static void on_append_durable(struct log_append_req *req, int status)
@@ -241,7 +241,7 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     u->next += n;
     u->bytes += bytes;
     if (u->next <= target_index(u))
-        env_bound_passed(group_env(u->group), BOUND_CATCHUP_CHUNK);
+        env_bound_passed(raft_group_env(u->group), BOUND_CATCHUP_CHUNK);
     u->group->consensus->counts.catchup_bytes += bytes;
     append->req.journal_sequence = u->group->hard_sequence;
     append->req.is_bulk = governor_has_time(&u->group->consensus->governor);
@@ -252,10 +252,10 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
 /* The follower's own suffix contradicts committed entries: it has to go, from the core's memory as well. */
 static void roll_back(struct catchup *u, uint64_t index)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     catchup_abort(g, "own suffix conflicts with committed entries");
     g->reload_from = index;
-    group_after(g);
+    raft_group_after(g);
 }
 
 static void reject_response(struct catchup *u, const char *reason)
@@ -286,7 +286,7 @@ static bool entries_are_valid(const struct catchup *u, const struct log_entry *e
 /* Entries that the core has are compared, the others appended. */
 static void take_entries(struct catchup *u, const struct log_entry *entries, unsigned n, size_t bytes)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     unsigned skip = 0;
     for (unsigned i = 0; i < n; i++) {
         if (contradiction_rejects_fetched(g, u->from, &entries[i])) {
@@ -295,7 +295,7 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
         }
     }
     while (skip < n && entries[skip].index <= raft_last_index(&g->raft)) {
-        if (group_term_of(g, entries[skip].index) != entries[skip].term) {
+        if (raft_group_term_of(g, entries[skip].index) != entries[skip].term) {
             roll_back(u, entries[skip].index);
             return;
         }
@@ -314,7 +314,7 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
 
 static void take_payload(struct catchup *u, const struct slice *payload)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     struct log_entry *entries;
     bool appends = u->next == log_last_index(g->log) + 1;
     int n = catchup_parse(payload, u->next, appends ? log_end_offset(g->log) : -1,
@@ -334,7 +334,7 @@ static void take_payload(struct catchup *u, const struct slice *payload)
  * again. */
 static void start_over(struct catchup *u, const Flotilla__CatchupResponse *response)
 {
-    struct group *g = u->group;
+    struct raft_group *g = u->group;
     if (raft_last_index(&g->raft) == 0) {
         log_reset(g->log, response->first_index, response->first_term, response->first_offset);
         u->next = response->first_index;
@@ -344,11 +344,11 @@ static void start_over(struct catchup *u, const Flotilla__CatchupResponse *respo
     }
     catchup_abort(g, "the leader does not keep the range any more");
     uint64_t last = raft_last_index(&g->raft);
-    repair_note_end(g, group_term_of(g, last), last);
+    repair_note_end(g, raft_group_term_of(g, last), last);
     g->start_empty = true;
     g->reload_from = 1;
-    group_wait_journal(g);
-    group_after(g);
+    raft_group_wait_journal(g);
+    raft_group_after(g);
 }
 
 static bool response_is_in_range(const struct catchup *u, const Flotilla__CatchupResponse *r)
@@ -385,9 +385,9 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
 
 /* ---- starting ---- */
 
-static bool needs_data(struct group *g, const struct raft_install_snapshot *s)
+static bool needs_data(struct raft_group *g, const struct raft_install_snapshot *s)
 {
-    uint64_t term = group_term_of(g, s->last_index);
+    uint64_t term = raft_group_term_of(g, s->last_index);
     if (g->raft.log.snapshot.last_index >= s->last_index || (term != 0 && term >= s->last_term))
         return false; /* the core has it all and says so */
     return !(log_last_index(g->log) == s->last_index && log_last_term(g->log) == s->last_term &&
@@ -405,7 +405,7 @@ static bool snapshot_is_valid(const struct raft_install_snapshot *s)
 }
 
 /* Without G8: the log becomes what a core that takes the snapshot for everything believes it to be. */
-static void go_without_data(struct group *g, const struct raft_install_snapshot *s)
+static void go_without_data(struct raft_group *g, const struct raft_install_snapshot *s)
 {
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.len, s->data.base);
     log_reset(g->log, s->last_index + 1, s->last_term, record->next_offset);
@@ -413,7 +413,7 @@ static void go_without_data(struct group *g, const struct raft_install_snapshot 
 }
 
 /* Where to go on: behind what an earlier catch-up fetched, else behind what is committed here for sure. */
-static uint64_t start_index(struct group *g, uint64_t target)
+static uint64_t start_index(struct raft_group *g, uint64_t target)
 {
     uint64_t core_last = raft_last_index(&g->raft);
     if (core_last == 0 && log_first_index(g->log) > target + 1)
@@ -426,29 +426,29 @@ static uint64_t start_index(struct group *g, uint64_t target)
 }
 
 /* Durable before anything is fetched: after a crash, no more than the core's own entries may be loaded. */
-static void mark_fetched(struct group *g)
+static void mark_fetched(struct raft_group *g)
 {
     uint64_t last = raft_last_index(&g->raft);
     if (g->fetched_from == last + 1)
         return;
     g->fetched_from = last + 1;
-    g->fetched_after_term = group_term_of(g, last);
+    g->fetched_after_term = raft_group_term_of(g, last);
     g->fetched_sequence =
         journal_put_fetched(g->consensus->options.journal, g->id, g->fetched_from, g->fetched_after_term);
 }
 
 /* What the core appends is its own. Nothing may be said on its ground before that is on record, or a crash
  * would make it a fetched one again. */
-void catchup_forget_fetched(struct group *g)
+void catchup_forget_fetched(struct raft_group *g)
 {
     if (g->fetched_from == 0)
         return;
     g->fetched_from = g->fetched_after_term = 0;
     g->hard_sequence = journal_put_fetched(g->consensus->options.journal, g->id, 0, 0);
-    group_wait_journal(g);
+    raft_group_wait_journal(g);
 }
 
-static void start(struct group *g, struct message *message)
+static void start(struct raft_group *g, struct message *message)
 {
     struct catchup *u = memory_zalloc(sizeof *u);
     queue_init(&u->node);
@@ -480,7 +480,7 @@ static void moved(struct message *message)
     message->m.install_snapshot.data.base = NULL;
 }
 
-bool catchup_intercept(struct group *g, struct message *message)
+bool catchup_intercept(struct raft_group *g, struct message *message)
 {
     const struct raft_install_snapshot *s = &message->m.install_snapshot;
     if (g->catchup && message_term(message) > g->catchup->install.m.install_snapshot.term)

@@ -12,7 +12,7 @@ struct catchup {
     struct governor_turn bulk; /* its request waits for the node's other work */
     bool gives_way;            /* while it does */
     bool waits_for_record;     /* that what it fetches is fetched */
-    struct group *group;
+    struct raft_group *group;
     struct message install; /* the newest one; delivered at the end */
     uint32_t from;
     uint64_t correlation;

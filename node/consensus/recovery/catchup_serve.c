@@ -56,10 +56,10 @@ static void on_first_range(struct log_range_req *req, int status)
     free(s);
 }
 
-static int serve(struct group *g, uint32_t from, uint64_t correlation,
+static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
                  const Flotilla__CatchupRequest *request)
 {
-    if (!g->running || group_replica_position(g, from) < 0)
+    if (!g->running || raft_group_replica_position(g, from) < 0)
         return ERR_NOT_REPLICA;
     uint64_t first = log_first_index(g->log);
     uint64_t to = request->to_index < g->raft.commit_index ? request->to_index : g->raft.commit_index;
@@ -86,7 +86,7 @@ void catchup_receive_request(struct consensus *c, uint32_t from, const struct fr
         consensus_reject(c, from, NULL, "malformed catch-up request");
         return;
     }
-    struct group *g = consensus_group(c, request->group_id);
+    struct raft_group *g = consensus_group(c, request->raft_group_id);
     int rv = g ? serve(g, from, frame->head.correlation, request) : ERR_NOT_REPLICA;
     if (rv == 0)
         return;

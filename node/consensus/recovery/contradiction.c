@@ -10,39 +10,41 @@
 
 /* ---- the commit index, across restarts ---- */
 
-void contradiction_load_commit(struct group *g)
+void contradiction_load_commit(struct raft_group *g)
 {
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
-    bool is_in_log = state.commit_index != 0 && group_term_of(g, state.commit_index) == state.commit_term;
+    bool is_in_log =
+        state.commit_index != 0 && raft_group_term_of(g, state.commit_index) == state.commit_term;
     g->saved_commit = is_in_log ? state.commit_index : 0;
 }
 
-void contradiction_save_commit(struct group *g)
+void contradiction_save_commit(struct raft_group *g)
 {
-    if (!g->running || g->replica_count == 1 || env_sabotaged(group_env(g), SABOTAGE_COMMIT_INDEX_FORGOTTEN))
+    if (!g->running || g->replica_count == 1 ||
+        env_sabotaged(raft_group_env(g), SABOTAGE_COMMIT_INDEX_FORGOTTEN))
         return;
     uint64_t durable = log_durable_index(g->log);
     uint64_t index = g->raft.commit_index < durable ? g->raft.commit_index : durable;
-    uint64_t term = group_term_of(g, index);
+    uint64_t term = raft_group_term_of(g, index);
     if (index <= g->saved_commit || index <= FIRST_INDEX || term == 0)
         return;
     g->saved_commit = index;
-    g->saved_commit_ms = env_now_ms(group_env(g));
+    g->saved_commit_ms = env_now_ms(raft_group_env(g));
     journal_put_commit_lazy(g->consensus->options.journal, g->id, index, term);
 }
 
 /* The metadata log saves every commit: the journal is written in order, so the creation of a topic is then on
  * record before any term of its partitions. */
-void contradiction_advance(struct group *g)
+void contradiction_advance(struct raft_group *g)
 {
     enum { SAVE_INTERVAL_MS = 250 };
     if (g->raft.commit_index > g->saved_commit &&
-        (g->abstains_when_new || env_now_ms(group_env(g)) - g->saved_commit_ms >= SAVE_INTERVAL_MS))
+        (g->abstains_when_new || env_now_ms(raft_group_env(g)) - g->saved_commit_ms >= SAVE_INTERVAL_MS))
         contradiction_save_commit(g);
 }
 
-static uint64_t known_commit(const struct group *g)
+static uint64_t known_commit(const struct raft_group *g)
 {
     return g->saved_commit > g->raft.commit_index ? g->saved_commit : g->raft.commit_index;
 }
@@ -65,9 +67,9 @@ uint64_t contradiction_digest(const struct raft_entry *entry)
 }
 
 /* Returns true if a leader cannot have an entry with this index, term and digest (0: unknown). */
-static bool entry_contradicts(const struct group *g, uint64_t index, uint64_t term, uint64_t digest)
+static bool entry_contradicts(const struct raft_group *g, uint64_t index, uint64_t term, uint64_t digest)
 {
-    uint64_t commit = known_commit(g), own_term = group_term_of(g, index);
+    uint64_t commit = known_commit(g), own_term = raft_group_term_of(g, index);
     if (index == 0 || term == 0)
         return false;
     if (term == own_term) {
@@ -76,19 +78,19 @@ static bool entry_contradicts(const struct group *g, uint64_t index, uint64_t te
     }
     /* Terms never decrease along a log, which also decides entries that are not in memory. */
     if (index > commit)
-        return term < group_term_of(g, commit);
+        return term < raft_group_term_of(g, commit);
     return own_term != 0 || term > g->raft.log.snapshot.last_term;
 }
 
 /* Returns the first index at which the message contradicts this replica, or 0. */
-static uint64_t find_in_append(const struct group *g, const struct message *message)
+static uint64_t find_in_append(const struct raft_group *g, const struct message *message)
 {
     const struct raft_append_entries *a = &message->m.append_entries;
     if (entry_contradicts(g, a->prev_log_index, a->prev_log_term, message->prev_digest))
         return a->prev_log_index;
     for (unsigned i = 0; i < a->n_entries; i++) {
         uint64_t index = a->prev_log_index + 1 + i;
-        bool is_known = group_term_of(g, index) == a->entries[i].term;
+        bool is_known = raft_group_term_of(g, index) == a->entries[i].term;
         if (entry_contradicts(g, index, a->entries[i].term,
                               is_known ? contradiction_digest(&a->entries[i]) : 0))
             return index;
@@ -102,7 +104,7 @@ static uint64_t find_in_append(const struct group *g, const struct message *mess
 /* ---- stopping ---- */
 
 /* The first messages are only dropped, so that a single forged one cannot stop a replica. */
-static void note(struct group *g, uint64_t leader, uint64_t index)
+static void note(struct raft_group *g, uint64_t leader, uint64_t index)
 {
     char reason[200];
     if (!streak_is_confirmed(g, &g->contradictions))
@@ -112,15 +114,15 @@ static void note(struct group *g, uint64_t leader, uint64_t index)
              (unsigned long long)leader, (unsigned long long)index, (unsigned long long)known_commit(g));
     g->mark = JOURNAL_MARK_CONTRADICTED;
     journal_put_mark(g->consensus->options.journal, g->id, g->mark);
-    group_fail(g, GROUP_CONTRADICTED, reason);
+    raft_group_fail(g, RAFT_GROUP_CONTRADICTED, reason);
 }
 
-static bool is_on(const struct group *g)
+static bool is_on(const struct raft_group *g)
 {
-    return !env_sabotaged(group_env(g), SABOTAGE_CONTRADICTION_IGNORED);
+    return !env_sabotaged(raft_group_env(g), SABOTAGE_CONTRADICTION_IGNORED);
 }
 
-bool contradiction_rejects(struct group *g, const struct message *message)
+bool contradiction_rejects(struct raft_group *g, const struct message *message)
 {
     const struct raft_install_snapshot *s = &message->m.install_snapshot;
     uint64_t index = 0;
@@ -136,7 +138,7 @@ bool contradiction_rejects(struct group *g, const struct message *message)
     return index != 0;
 }
 
-bool contradiction_rejects_fetched(struct group *g, uint32_t leader, const struct log_entry *entry)
+bool contradiction_rejects_fetched(struct raft_group *g, uint32_t leader, const struct log_entry *entry)
 {
     uint64_t digest = entry->kind == LOG_DATA ? batch_digest(entry->bytes) : (uint64_t)entry->kind;
     if (!is_on(g) || !entry_contradicts(g, entry->index, entry->term, digest))

@@ -6,7 +6,7 @@
  * nothing is left that it could continue, the log begins anew behind the snapshot. */
 #include "node/consensus/raft_group_internal.h"
 
-static void accept_damage(struct group *g)
+static void accept_damage(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_ERROR,
         "single replica goes on with what is left of its damaged log", "group=%s", g->name);
@@ -14,7 +14,7 @@ static void accept_damage(struct group *g)
     journal_put_damaged(g->consensus->options.journal, g->id, false);
 }
 
-static void put_snapshot(struct group *g, const Flotilla__SnapshotRecord *record)
+static void put_snapshot(struct raft_group *g, const Flotilla__SnapshotRecord *record)
 {
     struct buf *b = buf_create(flotilla__snapshot_record__get_packed_size(record));
     struct slice packed = slice_of(b, b->data, b->capacity);
@@ -24,7 +24,7 @@ static void put_snapshot(struct group *g, const Flotilla__SnapshotRecord *record
     buf_unref(b);
 }
 
-static void fit_to_log(struct group *g, Flotilla__SnapshotRecord *record)
+static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
 {
     uint64_t last = log_last_index(g->log);
     if (last < log_first_index(g->log) || log_first_index(g->log) > record->index + 1) {
@@ -39,7 +39,7 @@ static void fit_to_log(struct group *g, Flotilla__SnapshotRecord *record)
     }
 }
 
-void only_replica_note_opened(struct group *g)
+void only_replica_note_opened(struct raft_group *g)
 {
     struct journal_group state;
     if (g->replica_count != 1)

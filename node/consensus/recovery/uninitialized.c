@@ -27,21 +27,21 @@ struct group_search {
     bool found;
 };
 
-static void look_for_other(void *data, uint64_t group_id)
+static void look_for_other(void *data, uint64_t raft_group_id)
 {
     struct group_search *search = data;
-    search->found |= group_id != search->other_than;
+    search->found |= raft_group_id != search->other_than;
 }
 
 /* A node starts no other replica before it has joined. */
-bool newcomer_has_other_groups(const struct group *g)
+bool newcomer_has_other_groups(const struct raft_group *g)
 {
     struct group_search search = {.other_than = g->id};
     journal_each(g->consensus->options.journal, look_for_other, &search);
     return search.found;
 }
 
-static void mark_emptied(struct group *g)
+static void mark_emptied(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_WARN,
         "this node's disk is new to a cluster that is not: its replicas vote again once they are repaired",
@@ -49,14 +49,14 @@ static void mark_emptied(struct group *g)
     g->damaged = g->emptied = true;
     g->known_end_term = g->known_end_index = 0;
     g->repair_term = 0;
-    if (!env_sabotaged(group_env(g), SABOTAGE_NEWCOMER_FORGETS))
+    if (!env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_FORGETS))
         g->damaged_sequence = journal_put_emptied(g->consensus->options.journal, g->id);
 }
 
-void newcomer_note_opened(struct group *g, bool has_snapshot)
+void newcomer_note_opened(struct raft_group *g, bool has_snapshot)
 {
     if (!g->abstains_when_new || g->replica_count == 1 ||
-        env_sabotaged(group_env(g), SABOTAGE_NEWCOMER_VOTES))
+        env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_VOTES))
         return;
     bool is_blank = !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !newcomer_has_other_groups(g);
     g->newcomer = is_blank || g->emptied;
@@ -64,17 +64,17 @@ void newcomer_note_opened(struct group *g, bool has_snapshot)
         mark_emptied(g);
 }
 
-bool group_joined(const struct group *g)
+bool raft_group_joined(const struct raft_group *g)
 {
     return !g->newcomer;
 }
 
-static bool needs_proof(const struct group *g)
+static bool needs_proof(const struct raft_group *g)
 {
     return g->replica_count > 2;
 }
 
-bool newcomer_is_told(const struct group *g, const struct message *message)
+bool newcomer_is_told(const struct raft_group *g, const struct message *message)
 {
     return !g->emptied || !needs_proof(g) || message->incarnation == g->consensus->session;
 }
@@ -88,7 +88,7 @@ static bool brings_entries(const struct message *message)
 }
 
 /* Of two replicas the other one has everything, and may always have the vote. */
-bool newcomer_refuses(struct group *g, const struct message *message)
+bool newcomer_refuses(struct raft_group *g, const struct message *message)
 {
     bool knows_nothing = g->newcomer && !g->damaged;
     if (knows_nothing && message->m.type == RAFT_IO_REQUEST_VOTE)
@@ -106,13 +106,13 @@ bool newcomer_refuses(struct group *g, const struct message *message)
 }
 
 /* A founder: it would have been marked before anything else got into its log. */
-static void note_founder(struct group *g)
+static void note_founder(struct raft_group *g)
 {
     if (g->newcomer && !g->damaged && raft_last_index(&g->raft) > FIRST_INDEX)
         g->newcomer = false;
 }
 
-void newcomer_note_repaired(struct group *g)
+void newcomer_note_repaired(struct raft_group *g)
 {
     g->emptied = false;
     if (!g->newcomer)
@@ -124,40 +124,40 @@ void newcomer_note_repaired(struct group *g)
 
 /* ---- the leader's side ---- */
 
-void newcomer_note_leading(struct group *g)
+void newcomer_note_leading(struct raft_group *g)
 {
     g->founding = raft_last_index(&g->raft) <= FIRST_INDEX;
     g->has_acknowledged = 0;
     memset(g->strangers, 0, g->replica_count * sizeof *g->strangers);
 }
 
-void newcomer_note_acknowledged(struct group *g, unsigned position,
+void newcomer_note_acknowledged(struct raft_group *g, unsigned position,
                                 const struct raft_append_entries_result *result)
 {
     if (result->rejected == 0 && result->last_log_index > FIRST_INDEX)
         g->has_acknowledged |= UINT64_C(1) << position;
 }
 
-bool newcomer_is_founder(const struct group *g, uint64_t node_id)
+bool newcomer_is_founder(const struct raft_group *g, uint64_t node_id)
 {
-    int position = group_replica_position(g, (uint32_t)node_id);
-    return g->founding && g->lead_term == g->raft.current_term && group_leads(g) && position >= 0 &&
+    int position = raft_group_replica_position(g, (uint32_t)node_id);
+    return g->founding && g->lead_term == g->raft.current_term && raft_group_leads(g) && position >= 0 &&
            (g->has_acknowledged >> position & 1) == 0;
 }
 
 /* ---- proof ---- */
 
-static bool is_proven(const struct group *g, int position)
+static bool is_proven(const struct raft_group *g, int position)
 {
     uint64_t index = g->strangers[position].proof_index;
     return survey_forces(g) || (index != 0 && g->raft.commit_index >= index);
 }
 
-void newcomer_cap(struct group *g, struct message *message)
+void newcomer_cap(struct raft_group *g, struct message *message)
 {
     struct raft_append_entries_result *result = &message->m.append_entries_result;
-    int position = group_replica_position(g, (uint32_t)message->m.server_id);
-    if (message->m.type != RAFT_IO_APPEND_ENTRIES_RESULT || !group_leads(g) || position < 0 ||
+    int position = raft_group_replica_position(g, (uint32_t)message->m.server_id);
+    if (message->m.type != RAFT_IO_APPEND_ENTRIES_RESULT || !raft_group_leads(g) || position < 0 ||
         result->term != g->raft.current_term || !needs_proof(g))
         return;
     if (g->strangers[position].incarnation != message->incarnation) {
@@ -169,12 +169,12 @@ void newcomer_cap(struct group *g, struct message *message)
         result->last_log_index = g->raft.commit_index;
 }
 
-uint64_t newcomer_incarnation(const struct group *g, const struct raft_message *m)
+uint64_t newcomer_incarnation(const struct raft_group *g, const struct raft_message *m)
 {
-    int position = group_replica_position(g, (uint32_t)m->server_id);
+    int position = raft_group_replica_position(g, (uint32_t)m->server_id);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT)
         return g->emptied ? g->consensus->session : 0;
-    if (m->type != RAFT_IO_APPEND_ENTRIES || g->lead_term != g->raft.current_term || !group_leads(g) ||
+    if (m->type != RAFT_IO_APPEND_ENTRIES || g->lead_term != g->raft.current_term || !raft_group_leads(g) ||
         position < 0 || !is_proven(g, position))
         return 0;
     return g->strangers[position].incarnation;
@@ -186,7 +186,7 @@ static void on_proof(struct raft_barrier *req, int status)
     free(req);
 }
 
-static bool needs_entry(const struct group *g)
+static bool needs_entry(const struct raft_group *g)
 {
     for (unsigned i = 0; i < g->replica_count; i++)
         if (g->strangers[i].incarnation != 0 && g->strangers[i].proof_index == 0)
@@ -196,10 +196,10 @@ static bool needs_entry(const struct group *g)
 
 /* One entry for all that have been heard meanwhile. Proposals that have a place in the log already go first.
  */
-static void append_proof(struct group *g)
+static void append_proof(struct raft_group *g)
 {
-    if (!group_is_ready_leader(g) || !needs_entry(g) || g->gathered_count > 0 || g->raft.transfer != NULL ||
-        group_is_interrupted(g))
+    if (!raft_group_is_ready_leader(g) || !needs_entry(g) || g->gathered_count > 0 ||
+        g->raft.transfer != NULL || raft_group_is_interrupted(g))
         return;
     struct raft_barrier *barrier = memory_zalloc(sizeof *barrier);
     uint64_t index = raft_last_index(&g->raft) + 1;
@@ -213,7 +213,7 @@ static void append_proof(struct group *g)
     g->again = true; /* the core has something to send */
 }
 
-void newcomer_advance(struct group *g)
+void newcomer_advance(struct raft_group *g)
 {
     if (!g->running)
         return;

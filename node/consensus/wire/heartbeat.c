@@ -22,7 +22,7 @@ size_t beat_encode(const struct message *message, unsigned char *out)
     bool is_append = message->m.type == RAFT_IO_APPEND_ENTRIES;
     unsigned char *at = out;
     *at++ = is_append ? BEAT_APPEND : BEAT_RESULT;
-    at = put(at, message->group_id);
+    at = put(at, message->raft_group_id);
     at = put(at, message_term(message));
     if (is_append) {
         at = put(at, a->prev_log_index);
@@ -45,7 +45,7 @@ int beat_decode(struct reader *r, uint32_t from, struct message *message)
 {
     struct raft_append_entries *a = &message->m.append_entries;
     unsigned kind = reader_u8(r);
-    *message = (struct message){.group_id = get(r), .m = {.server_id = from}};
+    *message = (struct message){.raft_group_id = get(r), .m = {.server_id = from}};
     queue_init(&message->node);
     uint64_t term = get(r);
     if (kind == BEAT_APPEND) {

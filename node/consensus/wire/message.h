@@ -39,7 +39,7 @@ struct replica_report {
 
 struct message {
     struct queue node; /* of the queue that holds it */
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t read_term; /* of the types above */
     uint64_t read_round;
     uint64_t commit; /* AppendEntries: the sender's commit index; the core's own field is capped by what it

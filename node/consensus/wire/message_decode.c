@@ -243,7 +243,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
 {
     memset(message, 0, sizeof *message);
     queue_init(&message->node);
-    message->group_id = h->group_id;
+    message->raft_group_id = h->raft_group_id;
     message->m.type = (unsigned short)h->type;
     message->m.server_id = from;
     *reason = "malformed message";

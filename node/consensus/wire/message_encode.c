@@ -138,7 +138,7 @@ void message_encode(struct message_encoder *e, const struct message *message)
 {
     configuration_drop(e);
     flotilla__raft_message__init(&e->header);
-    e->header.group_id = message->group_id;
+    e->header.raft_group_id = message->raft_group_id;
     e->header.type = message->m.type;
     e->n_payload = 0;
     switch (message->m.type) {

@@ -1,7 +1,7 @@
 #include "node/coordinator/classic/classic_coordinator.h"
 #include "node/base/memory.h"
-#include "node/env/sabotage.h"
 #include "node/coordinator/coordinator_internal.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include <stdio.h>

@@ -4,8 +4,8 @@
 #ifndef COORDINATOR_CLASSIC_CLASSIC_COORDINATOR_H
 #define COORDINATOR_CLASSIC_CLASSIC_COORDINATOR_H
 
-#include "node/env/env.h"
 #include "node/coordinator/classic/classic.h"
+#include "node/env/env.h"
 
 struct classic_coordinator;
 struct coordinator;

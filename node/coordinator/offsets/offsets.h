@@ -8,9 +8,9 @@
 #ifndef COORDINATOR_OFFSETS_OFFSETS_H
 #define COORDINATOR_OFFSETS_OFFSETS_H
 
-#include "node/partition/partition.h"
 #include "node/coordinator/native/engine.h"
 #include "node/coordinator/outbox.h"
+#include "node/partition/partition.h"
 #include "proto/group.pb-c.h"
 
 enum {
@@ -68,9 +68,9 @@ void offsets_commit(struct partition *coordinator, struct offsets_commit_req *re
 void offsets_commit_as(struct partition *coordinator, struct offsets_commit_req *req, const char *group,
                        const char *member_id, int64_t member_epoch, const struct offset_commit *commits,
                        size_t count, void (*cb)(struct offsets_commit_req *req, int status));
-/* Reads the table, in no particular order; the caller has confirmed leadership (group_read_index). `topic_id`
- * NULL: all topics. An unknown group has no offsets: 0. ERR_INVALID_ARGUMENT for a partition that is not a
- * coordinator's. */
+/* Reads the table, in no particular order; the caller has confirmed leadership (raft_group_read_index).
+ * `topic_id` NULL: all topics. An unknown group has no offsets: 0. ERR_INVALID_ARGUMENT for a partition that
+ * is not a coordinator's. */
 int offsets_each(struct partition *coordinator, const char *group, const uint8_t *topic_id,
                  void (*each)(void *data, const struct offset_commit *commit), void *data);
 /* Likewise that of one partition. False: there is none. */

@@ -2,8 +2,8 @@
 #include "node/coordinator/offsets/offsets.h"
 
 #include "node/base/memory.h"
-#include "node/env/sabotage.h"
 #include "node/coordinator/coordinator_internal.h"
+#include "node/env/sabotage.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 #include "node/frontend/common/admission.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,6 +1,5 @@
 #include "node/frontend/common/server.h"
 #include "node/base/assert.h"
-#include "proto/util/units.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/kafka/kafka_connection.h"
@@ -9,6 +8,7 @@
 #include "node/frontend/native/request.h"
 #include "node/service/leader_wait_queue.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

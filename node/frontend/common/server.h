@@ -5,9 +5,9 @@
 #define FRONTEND_COMMON_SERVER_H
 
 #include "node/base/log_limit.h"
-#include "node/partition/partition.h"
 #include "node/config/config.h"
 #include "node/net/frame_input.h"
+#include "node/partition/partition.h"
 #include "proto/frame.h"
 
 enum {

@@ -40,7 +40,7 @@ bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *
     *view = (struct kafka_partition_view){0};
     if (!fill_replicas(r, meta, view))
         return false;
-    uint32_t leader = cluster_leader(cluster, meta->group_id, &view->leader_epoch);
+    uint32_t leader = cluster_leader(cluster, meta->raft_group_id, &view->leader_epoch);
     view->leader_id = (int32_t)leader;
     if (leader == 0 && view->leader_epoch == 0 && cluster_partition_is_new(cluster, meta) &&
         cluster_node_alive(cluster, meta->replicas[0])) {

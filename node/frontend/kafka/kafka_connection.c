@@ -1,9 +1,9 @@
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/frontend/kafka/kafka_request.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/util/units.h"
 
 enum { LENGTH_SIZE = 4, HEADER_MIN_SIZE = 8 };
 

@@ -2,9 +2,9 @@
 #ifndef FRONTEND_KAFKA_KAFKA_FRONTEND_H
 #define FRONTEND_KAFKA_KAFKA_FRONTEND_H
 
-#include "node/service/quota.h"
-#include "node/frontend/kafka/data/unacked.h"
 #include "node/frontend/common/server.h"
+#include "node/frontend/kafka/data/unacked.h"
+#include "node/service/quota.h"
 #include "proto/bytes.h"
 #include "proto/kafka/apis.h"
 

@@ -57,7 +57,7 @@ int16_t kafka_find_leader(const struct server *s, const struct topic_meta *topic
     *group_id = 0;
     if (topic == NULL || index < 0 || (uint32_t)index >= topic->partition_count)
         return kafka_unknown_topic(s);
-    *group_id = topic->partitions[index].group_id;
+    *group_id = topic->partitions[index].raft_group_id;
     *partition = broker_partition(s->broker, *group_id);
     if (*partition == NULL)
         return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
@@ -99,7 +99,7 @@ static const struct partition_meta *coordinator_meta(const struct server *s, con
 uint64_t kafka_coordinator_partition(const struct server *s, const char *group)
 {
     const struct partition_meta *meta = coordinator_meta(s, group);
-    return meta != NULL ? meta->group_id : 0;
+    return meta != NULL ? meta->raft_group_id : 0;
 }
 
 uint32_t kafka_coordinator_of(const struct server *s, const char *group)
@@ -114,7 +114,7 @@ int16_t kafka_local_coordinator(const struct server *s, const char *group, struc
     const struct partition_meta *meta = coordinator_meta(s, group);
     if (meta == NULL)
         return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
-    *partition = broker_partition(s->broker, meta->group_id);
+    *partition = broker_partition(s->broker, meta->raft_group_id);
     uint32_t leader_id;
     int32_t leader_epoch;
     int rv =

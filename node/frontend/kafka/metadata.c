@@ -3,14 +3,14 @@
  * another node may have created them a moment ago. */
 #include "node/cluster/metadata/metadata.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/duplicate_names.h"
 #include "node/frontend/kafka/leader_wait.h"
 #include "node/frontend/kafka/lookup.h"
-#include "node/frontend/kafka/duplicate_names.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <string.h>
 
 enum {
@@ -212,7 +212,7 @@ static bool all_are_led(const struct kafka_request *r, uint64_t *leaderless)
     for (int32_t i = 0; i < m->topics.count && m->topics.count <= AWAIT_MAX; i++) {
         const struct topic_meta *topic = find_topic(r->server, &m->topics.items[i]);
         for (uint32_t k = 0; topic != NULL && k < topic->partition_count && looks > 0; k++, looks--) {
-            *leaderless = topic->partitions[k].group_id;
+            *leaderless = topic->partitions[k].raft_group_id;
             if (!kafka_is_led(r->server, *leaderless))
                 return false;
         }

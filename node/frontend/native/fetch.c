@@ -1,7 +1,7 @@
-#include "proto/util/units.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/lookup.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 
 enum {
     FETCH_DEFAULT_BYTES = 1024 * 1024,

@@ -1,14 +1,14 @@
 /* Groups as operators see them: which there are, who is in them, and away with them. */
 #include "node/frontend/native/groups.h"
-#include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/app/coordinator_wiring.h"
+#include "node/base/memory.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/lookup.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -132,7 +132,7 @@ void native_list_groups(struct request *r, const ProtobufCMessage *message)
     struct list_call call = {.request = r};
     const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), OFFSETS_TOPIC);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
-        list_partition(&call, topic->partitions[i].group_id);
+        list_partition(&call, topic->partitions[i].raft_group_id);
     if (r->arena.ran_out) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
@@ -380,7 +380,7 @@ void native_describe_group(struct request *r, const ProtobufCMessage *message)
     call->request = r;
     call->group_id = partition_group_id(p);
     call->read_index.data = call;
-    int rv = group_read_index(partition_group(p), &call->read_index, on_confirmed);
+    int rv = raft_group_read_index(partition_group(p), &call->read_index, on_confirmed);
     if (rv != 0)
         lookup_fail(r, rv, NULL, call->group_id);
 }

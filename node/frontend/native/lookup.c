@@ -67,7 +67,7 @@ struct partition *lookup_leader(struct request *r, const ProtobufCBinaryData *to
         request_fail(r, lookup_missing(r->server, error), NULL);
         return NULL;
     }
-    return find_leader(r, topic->partitions[index].group_id);
+    return find_leader(r, topic->partitions[index].raft_group_id);
 }
 
 struct partition *lookup_coordinator(struct request *r, const char *group)
@@ -77,5 +77,6 @@ struct partition *lookup_coordinator(struct request *r, const char *group)
         request_fail(r, ERR_LEADER_NOT_AVAILABLE, "the cluster has not created " OFFSETS_TOPIC " yet");
         return NULL;
     }
-    return find_leader(r, topic->partitions[offsets_partition_for(group, topic->partition_count)].group_id);
+    return find_leader(r,
+                       topic->partitions[offsets_partition_for(group, topic->partition_count)].raft_group_id);
 }

@@ -24,8 +24,8 @@ static Flotilla__PartitionInfo *partition_info(struct request *r, const struct p
         return NULL;
     flotilla__partition_info__init(info);
     info->index = p->index;
-    info->group_id = p->group_id;
-    info->leader_id = cluster_leader(r->server->cluster, p->group_id, &info->leader_epoch);
+    info->group_id = p->raft_group_id;
+    info->leader_id = cluster_leader(r->server->cluster, p->raft_group_id, &info->leader_epoch);
     memcpy(replicas, p->replicas, p->replica_count * sizeof(*replicas));
     info->replicas = replicas;
     info->n_replicas = p->replica_count;

@@ -1,10 +1,10 @@
 #include "node/frontend/native/native_connection.h"
-#include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/app/coordinator_wiring.h"
+#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/subscription.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 
 static struct native_connection *native_of(struct connection *c)
 {

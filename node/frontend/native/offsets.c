@@ -169,7 +169,7 @@ void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)
     call->group_id = partition_group_id(coordinator);
     call->message = m;
     call->read_index.data = call;
-    int rv = group_read_index(partition_group(coordinator), &call->read_index, on_leadership_confirmed);
+    int rv = raft_group_read_index(partition_group(coordinator), &call->read_index, on_leadership_confirmed);
     if (rv != 0)
         lookup_fail(r, rv, NULL, call->group_id);
 }

@@ -1,8 +1,8 @@
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/lookup.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 
 struct produce_call {

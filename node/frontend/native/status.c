@@ -1,10 +1,10 @@
 /* The state of the cluster and of one topic, as far as the answering node knows. */
-#include "proto/util/units.h"
 #include "node/cluster/health.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/lookup.h"
 #include "node/frontend/native/node_info.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -33,7 +33,7 @@ static void count_partition(struct cluster_count *count, const struct partition_
 {
     Flotilla__ClusterStatusResponse *response = count->response;
     int32_t epoch;
-    uint32_t leader = cluster_leader(count->server->cluster, p->group_id, &epoch);
+    uint32_t leader = cluster_leader(count->server->cluster, p->raft_group_id, &epoch);
     response->partitions++;
     if (!cluster_node_alive(count->server->cluster, leader))
         leader = 0;
@@ -154,11 +154,11 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
 /* Describes the replica on this node. */
 static void fill_replica(Flotilla__PartitionStatus *status, const struct partition *p)
 {
-    const struct group *group = partition_group(p);
+    const struct raft_group *group = partition_group(p);
     status->log_start_offset = partition_start_offset(p);
     status->high_watermark = partition_high_watermark(p);
     status->end_offset = partition_end_offset(p);
-    status->size_bytes = log_size_bytes(group_log(group));
+    status->size_bytes = log_size_bytes(raft_group_log(group));
 }
 
 static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta)
@@ -169,14 +169,14 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
         return NULL;
     flotilla__partition_status__init(status);
     status->index = meta->index;
-    status->leader_id = cluster_leader(r->server->cluster, meta->group_id, &status->leader_epoch);
+    status->leader_id = cluster_leader(r->server->cluster, meta->raft_group_id, &status->leader_epoch);
     memcpy(ids, meta->replicas, meta->replica_count * sizeof(*ids));
     status->replicas = ids;
     status->n_replicas = meta->replica_count;
     status->in_sync = ids + meta->replica_count;
     status->n_in_sync = cluster_in_sync(r->server->cluster, meta, status->in_sync);
     status->log_start_offset = status->high_watermark = status->end_offset = -1;
-    const struct partition *p = broker_partition(r->server->broker, meta->group_id);
+    const struct partition *p = broker_partition(r->server->broker, meta->raft_group_id);
     if (p != NULL)
         fill_replica(status, p);
     return status;

@@ -52,10 +52,10 @@ static void list_number(uint64_t **numbers, size_t *count, uint64_t number)
     (*numbers)[(*count)++] = number;
 }
 
-static bool group_name_parse(const char *name, uint64_t *group_id)
+static bool group_name_parse(const char *name, uint64_t *raft_group_id)
 {
     return strlen(name) == 16 && strspn(name, "0123456789abcdef") == 16 &&
-           sscanf(name, "%16" SCNx64, group_id) == 1;
+           sscanf(name, "%16" SCNx64, raft_group_id) == 1;
 }
 
 static void list_entry(void *data, const char *name)
@@ -92,9 +92,9 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
     struct inspect_chain chain = {0};
     int status = 0;
 
-    if (!group_name_parse(base_name(directory), &chain.group_id))
-        chain.group_id = 0;
-    chain.floor_index = inspect_floor_of(in, chain.group_id);
+    if (!group_name_parse(base_name(directory), &chain.raft_group_id))
+        chain.raft_group_id = 0;
+    chain.floor_index = inspect_floor_of(in, chain.raft_group_id);
     chain.at = (struct place){.index = 1};
     if (l->damaged > 0)
         inspect_problem(in, INSPECT_NOTE, directory, 0,
@@ -180,11 +180,11 @@ static int inspect_data_directory(struct inspect *in, const char *directory)
 
 static int inspect_directory(struct inspect *in, const char *path, const struct listing *l)
 {
-    uint64_t group_id;
+    uint64_t raft_group_id;
 
     if (l->has_identity || l->has_groups)
         return inspect_data_directory(in, path);
-    if (l->segment_count > 0 || group_name_parse(base_name(path), &group_id))
+    if (l->segment_count > 0 || group_name_parse(base_name(path), &raft_group_id))
         return inspect_group(in, path, l);
     snprintf(in->message, in->message_size, "%s is neither a data directory nor the directory of a replica",
              path);
@@ -204,8 +204,8 @@ static int inspect_segment_file(struct inspect *in, const char *path, uint64_t b
         *slash = '\0';
     else
         snprintf(directory, sizeof(directory), ".");
-    if (!group_name_parse(base_name(directory), &chain.group_id))
-        chain.group_id = 0;
+    if (!group_name_parse(base_name(directory), &chain.raft_group_id))
+        chain.raft_group_id = 0;
     return inspect_segment(in, directory, base_index, &chain);
 }
 

@@ -20,7 +20,7 @@ struct inspect_identity {
 
 struct inspect_segment {
     const char *path;
-    uint64_t group_id; /* 0 when it cannot be told from the path */
+    uint64_t raft_group_id; /* 0 when it cannot be told from the path */
     uint64_t base_index;
     int64_t base_offset; /* -1: unknown (no usable index file and nothing in the segment) */
     uint64_t previous_term;
@@ -71,7 +71,7 @@ struct inspect_journal_record {
     uint64_t position; /* of the frame (sync round) that holds it */
     uint64_t round;
     enum inspect_journal_type type;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t term, vote;                /* HARD_STATE */
     uint64_t floor_index;               /* FLOOR */
     bool damaged;                       /* DAMAGED */

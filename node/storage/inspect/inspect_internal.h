@@ -8,7 +8,7 @@
 enum { INSPECT_BATCH_MAX = 128 * 1024 * 1024, INSPECT_UNCOMPRESSED_MAX = 256 * 1024 * 1024 };
 
 struct inspect_floor {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t index;
 };
 
@@ -32,11 +32,11 @@ int inspect_failed(struct inspect *in, int status, const char *path);
 /* inspect_journal.c */
 int inspect_journal(struct inspect *in, const char *path);
 int inspect_journals(struct inspect *in, const char *directory); /* both copies of a data directory's */
-uint64_t inspect_floor_of(const struct inspect *in, uint64_t group_id);
+uint64_t inspect_floor_of(const struct inspect *in, uint64_t raft_group_id);
 
 /* inspect_segment.c */
 struct inspect_chain {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     bool known; /* `at` is the place behind the segment before */
     bool last;  /* no segment follows */
     uint64_t floor_index;

@@ -41,28 +41,28 @@ static const char *mark_name(uint64_t mark)
 
 /* ---- floors ---- */
 
-static struct inspect_floor *find_floor(const struct inspect *in, uint64_t group_id)
+static struct inspect_floor *find_floor(const struct inspect *in, uint64_t raft_group_id)
 {
     for (size_t i = 0; i < in->floor_count; i++)
-        if (in->floors[i].group_id == group_id)
+        if (in->floors[i].raft_group_id == raft_group_id)
             return &in->floors[i];
     return NULL;
 }
 
-static void inspect_note_floor(struct inspect *in, uint64_t group_id, uint64_t index)
+static void inspect_note_floor(struct inspect *in, uint64_t raft_group_id, uint64_t index)
 {
-    struct inspect_floor *floor = find_floor(in, group_id);
+    struct inspect_floor *floor = find_floor(in, raft_group_id);
 
     if (floor == NULL) {
         in->floors = memory_realloc(in->floors, (in->floor_count + 1) * sizeof(*in->floors));
         floor = &in->floors[in->floor_count++];
     }
-    *floor = (struct inspect_floor){group_id, index};
+    *floor = (struct inspect_floor){raft_group_id, index};
 }
 
-uint64_t inspect_floor_of(const struct inspect *in, uint64_t group_id)
+uint64_t inspect_floor_of(const struct inspect *in, uint64_t raft_group_id)
 {
-    const struct inspect_floor *floor = find_floor(in, group_id);
+    const struct inspect_floor *floor = find_floor(in, raft_group_id);
 
     return floor == NULL ? 0 : floor->index;
 }
@@ -76,7 +76,7 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
                                            .position = position,
                                            .round = round,
                                            .type = (enum inspect_journal_type)r->type,
-                                           .group_id = r->group_id};
+                                           .raft_group_id = r->raft_group_id};
 
     shown.term = r->type == JOURNAL_HARD_STATE ? r->numbers[0] : 0;
     shown.vote = r->type == JOURNAL_HARD_STATE ? r->numbers[1] : 0;
@@ -98,7 +98,7 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     if (in->callbacks->journal_record != NULL)
         in->callbacks->journal_record(in->data, &shown);
     if (r->type == JOURNAL_FLOOR || r->type == JOURNAL_FORGET)
-        inspect_note_floor(in, r->group_id, shown.floor_index);
+        inspect_note_floor(in, r->raft_group_id, shown.floor_index);
 }
 
 /* The frames that do not end within the first `skip` bytes. */

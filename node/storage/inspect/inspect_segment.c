@@ -270,7 +270,7 @@ int inspect_segment(struct inspect *in, const char *directory, uint64_t base_ind
     struct segment_walk s = {
         .in = in,
         .chain = chain,
-        .segment = {.path = path, .group_id = chain->group_id, .base_index = base_index}};
+        .segment = {.path = path, .raft_group_id = chain->raft_group_id, .base_index = base_index}};
 
     format_segment_path(path, directory, base_index, ".idx");
     int status = index_file_read(in, path, &s.index);

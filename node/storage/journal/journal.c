@@ -1,10 +1,10 @@
 #include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/limits.h"
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/transient.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -352,7 +352,8 @@ void journal_close(struct journal *j, void (*closed)(void *data), void *data)
 
 static uint64_t journal_put(struct journal *j, const struct journal_record *record, bool lazy)
 {
-    journal_record_encode(&j->pending, record->type, record->group_id, record->payload, record->payload_size);
+    journal_record_encode(&j->pending, record->type, record->raft_group_id, record->payload,
+                          record->payload_size);
     journal_apply(j, record);
     j->sequence++;
     if (lazy) {
@@ -364,57 +365,58 @@ static uint64_t journal_put(struct journal *j, const struct journal_record *reco
     return j->sequence;
 }
 
-static uint64_t journal_put_numbers(struct journal *j, enum journal_record_type type, uint64_t group_id,
+static uint64_t journal_put_numbers(struct journal *j, enum journal_record_type type, uint64_t raft_group_id,
                                     uint64_t a, uint64_t b, size_t size, bool lazy)
 {
     unsigned char payload[16];
 
     store_be64(payload, a);
     store_be64(payload + 8, b);
-    struct journal_record record = {type, group_id, payload, size, {a, b, 0}};
+    struct journal_record record = {type, raft_group_id, payload, size, {a, b, 0}};
     return journal_put(j, &record, lazy);
 }
 
-uint64_t journal_put_hard_state(struct journal *j, uint64_t group_id, uint64_t term, uint64_t vote)
+uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote)
 {
-    return journal_put_numbers(j, JOURNAL_HARD_STATE, group_id, term, vote, 16, false);
+    return journal_put_numbers(j, JOURNAL_HARD_STATE, raft_group_id, term, vote, 16, false);
 }
 
-void journal_put_hard_state_lazy(struct journal *j, uint64_t group_id, uint64_t term, uint64_t vote)
+void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote)
 {
-    (void)journal_put_numbers(j, JOURNAL_HARD_STATE, group_id, term, vote, 16, true);
+    (void)journal_put_numbers(j, JOURNAL_HARD_STATE, raft_group_id, term, vote, 16, true);
 }
 
-uint64_t journal_put_floor(struct journal *j, uint64_t group_id, uint64_t floor_index)
+uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
 {
-    return journal_put_numbers(j, JOURNAL_FLOOR, group_id, floor_index, 0, 8, false);
+    return journal_put_numbers(j, JOURNAL_FLOOR, raft_group_id, floor_index, 0, 8, false);
 }
 
-void journal_put_floor_lazy(struct journal *j, uint64_t group_id, uint64_t floor_index)
+void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
 {
-    (void)journal_put_numbers(j, JOURNAL_FLOOR, group_id, floor_index, 0, 8, true);
+    (void)journal_put_numbers(j, JOURNAL_FLOOR, raft_group_id, floor_index, 0, 8, true);
 }
 
-static uint64_t journal_put_flags(struct journal *j, uint64_t group_id, unsigned char flags)
+static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, unsigned char flags)
 {
-    struct journal_record record = {JOURNAL_DAMAGED, group_id, &flags, JOURNAL_DAMAGED_SIZE, {flags, 0, 0}};
+    struct journal_record record = {
+        JOURNAL_DAMAGED, raft_group_id, &flags, JOURNAL_DAMAGED_SIZE, {flags, 0, 0}};
 
     return journal_put(j, &record, false);
 }
 
-uint64_t journal_put_damaged(struct journal *j, uint64_t group_id, bool damaged)
+uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged)
 {
     struct journal_group on_record;
 
-    journal_get(j, group_id, &on_record);
+    journal_get(j, raft_group_id, &on_record);
     if (damaged && on_record.emptied)
-        return journal_put_emptied(j, group_id);
-    return journal_put_flags(j, group_id, damaged ? JOURNAL_IS_DAMAGED : 0);
+        return journal_put_emptied(j, raft_group_id);
+    return journal_put_flags(j, raft_group_id, damaged ? JOURNAL_IS_DAMAGED : 0);
 }
 
-uint64_t journal_put_emptied(struct journal *j, uint64_t group_id)
+uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id)
 {
-    return journal_put_flags(j, group_id, JOURNAL_IS_DAMAGED | JOURNAL_IS_EMPTIED);
+    return journal_put_flags(j, raft_group_id, JOURNAL_IS_DAMAGED | JOURNAL_IS_EMPTIED);
 }
 
 static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64_t other_index)
@@ -422,16 +424,16 @@ static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64
     return term < other_term || (term == other_term && index < other_index);
 }
 
-static uint64_t journal_put_end(struct journal *j, uint64_t group_id, uint64_t end_term, uint64_t end_index,
-                                bool at_rest)
+static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
+                                uint64_t end_index, bool at_rest)
 {
     unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_DAMAGED | (at_rest ? JOURNAL_IS_AT_REST : 0)};
     struct journal_group on_record;
 
-    journal_get(j, group_id, &on_record);
+    journal_get(j, raft_group_id, &on_record);
     bool unknown = end_index == 0 || (on_record.damaged && on_record.known_end_index == 0);
     if (unknown && !on_record.at_rest)
-        return journal_put_damaged(j, group_id, true);
+        return journal_put_damaged(j, raft_group_id, true);
     if (unknown || (on_record.damaged &&
                     is_before(end_term, end_index, on_record.known_end_term, on_record.known_end_index))) {
         end_term = on_record.known_end_term;
@@ -440,58 +442,58 @@ static uint64_t journal_put_end(struct journal *j, uint64_t group_id, uint64_t e
     store_be64(payload + 1, end_term);
     store_be64(payload + 9, end_index);
     struct journal_record record = {
-        JOURNAL_DAMAGED, group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
+        JOURNAL_DAMAGED, raft_group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
     return journal_put(j, &record, false);
 }
 
-uint64_t journal_put_damaged_before(struct journal *j, uint64_t group_id, uint64_t end_term,
+uint64_t journal_put_damaged_before(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                     uint64_t end_index)
 {
-    return journal_put_end(j, group_id, end_term, end_index, false);
+    return journal_put_end(j, raft_group_id, end_term, end_index, false);
 }
 
-uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t group_id, uint64_t end_term,
+uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                      uint64_t end_index)
 {
-    return journal_put_end(j, group_id, end_term, end_index, true);
+    return journal_put_end(j, raft_group_id, end_term, end_index, true);
 }
 
-static uint64_t journal_put_snapshot_record(struct journal *j, uint64_t group_id, struct slice snapshot,
+static uint64_t journal_put_snapshot_record(struct journal *j, uint64_t raft_group_id, struct slice snapshot,
                                             bool lazy)
 {
-    struct journal_record record = {JOURNAL_SNAPSHOT, group_id, snapshot.data, snapshot.size, {0}};
+    struct journal_record record = {JOURNAL_SNAPSHOT, raft_group_id, snapshot.data, snapshot.size, {0}};
 
     return journal_put(j, &record, lazy);
 }
 
-uint64_t journal_put_snapshot(struct journal *j, uint64_t group_id, struct slice snapshot)
+uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot)
 {
-    return journal_put_snapshot_record(j, group_id, snapshot, false);
+    return journal_put_snapshot_record(j, raft_group_id, snapshot, false);
 }
 
-uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t group_id, struct slice snapshot)
+uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot)
 {
-    return journal_put_snapshot_record(j, group_id, snapshot, true);
+    return journal_put_snapshot_record(j, raft_group_id, snapshot, true);
 }
 
-uint64_t journal_put_fetched(struct journal *j, uint64_t group_id, uint64_t from, uint64_t after_term)
+uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term)
 {
-    return journal_put_numbers(j, JOURNAL_FETCHED, group_id, from, after_term, 16, false);
+    return journal_put_numbers(j, JOURNAL_FETCHED, raft_group_id, from, after_term, 16, false);
 }
 
-void journal_put_commit_lazy(struct journal *j, uint64_t group_id, uint64_t index, uint64_t term)
+void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term)
 {
-    (void)journal_put_numbers(j, JOURNAL_COMMIT, group_id, index, term, 16, true);
+    (void)journal_put_numbers(j, JOURNAL_COMMIT, raft_group_id, index, term, 16, true);
 }
 
-uint64_t journal_put_mark(struct journal *j, uint64_t group_id, enum journal_mark mark)
+uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark)
 {
-    return journal_put_numbers(j, JOURNAL_MARK, group_id, mark, 0, 8, false);
+    return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, mark, 0, 8, false);
 }
 
-uint64_t journal_forget(struct journal *j, uint64_t group_id)
+uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
 {
-    struct journal_record record = {JOURNAL_FORGET, group_id, NULL, 0, {0}};
+    struct journal_record record = {JOURNAL_FORGET, raft_group_id, NULL, 0, {0}};
 
     return journal_put(j, &record, false);
 }

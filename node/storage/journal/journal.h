@@ -76,39 +76,39 @@ struct journal_group {
     struct slice
         snapshot; /* SnapshotRecord, packed; a view owned by the journal until the next put for the group */
 };
-void journal_get(const struct journal *j, uint64_t group_id, struct journal_group *state);
-void journal_each(const struct journal *j, void (*each)(void *data, uint64_t group_id), void *data);
+void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal_group *state);
+void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data);
 
 /* Each returns the sequence number to wait for; what is put in one turn of the loop becomes durable together.
  * The *_lazy ones do not start a sync of their own: they become durable with the next one that somebody
  * needs, at the latest after a second. */
-uint64_t journal_put_hard_state(struct journal *j, uint64_t group_id, uint64_t term, uint64_t vote);
-void journal_put_hard_state_lazy(struct journal *j, uint64_t group_id, uint64_t term, uint64_t vote);
-uint64_t journal_put_snapshot(struct journal *j, uint64_t group_id, struct slice snapshot);
-uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t group_id, struct slice snapshot);
-void journal_put_floor_lazy(struct journal *j, uint64_t group_id, uint64_t floor_index);
+uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
+void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
+uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
+uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
+void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
 /* Damaged: with an end that is not known. An emptied replica stays one until it is not damaged any more. */
-uint64_t journal_put_damaged(struct journal *j, uint64_t group_id, bool damaged);
-uint64_t journal_put_emptied(struct journal *j, uint64_t group_id);
+uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged);
+uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id);
 /* Damaged, and all that was ever acknowledged is at or before this entry (index 0: not known). What is on
  * record counts as well: an end that was lost stays lost until the replica is repaired, and of two ends the
  * later one holds. */
-uint64_t journal_put_damaged_before(struct journal *j, uint64_t group_id, uint64_t end_term,
+uint64_t journal_put_damaged_before(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                     uint64_t end_index);
 /* Likewise, and nothing will be appended to the log before journal_put_damaged_before has been called again
  * and is durable: until then a known end stays known, and is never earlier than this one. */
-uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t group_id, uint64_t end_term,
+uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                      uint64_t end_index);
-uint64_t journal_put_fetched(struct journal *j, uint64_t group_id, uint64_t from, uint64_t after_term);
-void journal_put_commit_lazy(struct journal *j, uint64_t group_id, uint64_t index, uint64_t term);
-uint64_t journal_put_mark(struct journal *j, uint64_t group_id, enum journal_mark mark);
-uint64_t journal_forget(struct journal *j, uint64_t group_id); /* a deleted group */
+uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);
+void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
+uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
+uint64_t journal_forget(struct journal *j, uint64_t raft_group_id); /* a deleted group */
 uint64_t journal_durable(const struct journal *j);
 /* The disk is full: what has been put becomes durable when there is room again. */
 bool journal_waits_for_room(const struct journal *j);
 
 /* Puts the floor and starts a sync: for lowering it before a log is cut below it. */
-uint64_t journal_put_floor(struct journal *j, uint64_t group_id, uint64_t floor_index);
+uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
 /* Calls `cb` once `sequence` is durable, or with an error once the journal has failed; from inside the call
  * when it is so already. The caller owns the struct; cancel it before its memory goes. */
 struct journal_wait {

@@ -42,11 +42,11 @@ int journal_header_decode(const void *data, size_t size, struct journal_header *
 
 /* ---- records ---- */
 
-void journal_record_encode(struct bytes *out, enum journal_record_type type, uint64_t group_id,
+void journal_record_encode(struct bytes *out, enum journal_record_type type, uint64_t raft_group_id,
                            const void *payload, size_t payload_size)
 {
     bytes_put_u8(out, (uint8_t)type);
-    bytes_put_u64(out, group_id);
+    bytes_put_u64(out, raft_group_id);
     bytes_put_u32(out, (uint32_t)payload_size);
     bytes_append(out, payload, payload_size);
 }
@@ -89,7 +89,7 @@ int journal_record_decode(struct reader *r, struct journal_record *record)
     if (reader_left(r) == 0)
         return 0;
     *record = (struct journal_record){.type = (enum journal_record_type)reader_u8(r)};
-    record->group_id = reader_u64(r);
+    record->raft_group_id = reader_u64(r);
     record->payload_size = reader_u32(r);
     record->payload = reader_bytes(r, record->payload_size);
     return r->failed ? ERR_CORRUPT : journal_record_numbers(record);

@@ -36,7 +36,7 @@ enum journal_record_type {
 
 struct journal_record {
     enum journal_record_type type;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     const unsigned char *payload;
     size_t payload_size;
     uint64_t numbers[3]; /* as they stand there */
@@ -51,7 +51,7 @@ void journal_header_encode(struct bytes *out, uint64_t first_round, uint64_t own
 /* 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int journal_header_decode(const void *data, size_t size, struct journal_header *header);
 
-void journal_record_encode(struct bytes *out, enum journal_record_type type, uint64_t group_id,
+void journal_record_encode(struct bytes *out, enum journal_record_type type, uint64_t raft_group_id,
                            const void *payload, size_t payload_size);
 /* 1: filled; 0: end; ERR_CORRUPT. */
 int journal_record_decode(struct reader *r, struct journal_record *record);

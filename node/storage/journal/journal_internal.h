@@ -7,7 +7,7 @@
 #include "node/storage/journal/journal_format.h"
 
 struct journal_entry {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     struct journal_group state; /* owns a reference of its snapshot */
     UT_hash_handle hh;
 };

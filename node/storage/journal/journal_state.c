@@ -6,24 +6,24 @@
  * fetched, commit, mark. */
 enum { GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 7 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 };
 
-static struct journal_entry *journal_find(const struct journal *j, uint64_t group_id)
+static struct journal_entry *journal_find(const struct journal *j, uint64_t raft_group_id)
 {
     struct journal_entry *e;
 
-    HASH_FIND(hh, j->groups, &group_id, sizeof(group_id), e);
+    HASH_FIND(hh, j->groups, &raft_group_id, sizeof(raft_group_id), e);
     return e;
 }
 
 /* Made when missing. */
-static struct journal_entry *journal_entry(struct journal *j, uint64_t group_id)
+static struct journal_entry *journal_entry(struct journal *j, uint64_t raft_group_id)
 {
-    struct journal_entry *e = journal_find(j, group_id);
+    struct journal_entry *e = journal_find(j, raft_group_id);
 
     if (e != NULL)
         return e;
     e = memory_zalloc(sizeof(*e));
-    e->group_id = group_id;
-    HASH_ADD(hh, j->groups, group_id, sizeof(e->group_id), e);
+    e->raft_group_id = raft_group_id;
+    HASH_ADD(hh, j->groups, raft_group_id, sizeof(e->raft_group_id), e);
     j->live_bytes += GROUP_BYTES;
     return e;
 }
@@ -48,7 +48,7 @@ static void journal_set_snapshot(struct journal *j, struct journal_entry *e, con
 
 void journal_apply(struct journal *j, const struct journal_record *record)
 {
-    struct journal_entry *e = journal_entry(j, record->group_id);
+    struct journal_entry *e = journal_entry(j, record->raft_group_id);
 
     switch (record->type) {
     case JOURNAL_HARD_STATE:
@@ -102,29 +102,29 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
 
     store_be64(numbers, e->state.term);
     store_be64(numbers + 8, e->state.vote);
-    journal_record_encode(out, JOURNAL_HARD_STATE, e->group_id, numbers, 16);
+    journal_record_encode(out, JOURNAL_HARD_STATE, e->raft_group_id, numbers, 16);
     if (e->state.snapshot.size > 0)
-        journal_record_encode(out, JOURNAL_SNAPSHOT, e->group_id, e->state.snapshot.data,
+        journal_record_encode(out, JOURNAL_SNAPSHOT, e->raft_group_id, e->state.snapshot.data,
                               e->state.snapshot.size);
     store_be64(numbers, e->state.floor_index);
-    journal_record_encode(out, JOURNAL_FLOOR, e->group_id, numbers, 8);
+    journal_record_encode(out, JOURNAL_FLOOR, e->raft_group_id, numbers, 8);
     numbers[0] = damage_flags(&e->state);
     store_be64(numbers + 1, e->state.known_end_term);
     store_be64(numbers + 9, e->state.known_end_index);
     if (e->state.damaged)
-        journal_record_encode(out, JOURNAL_DAMAGED, e->group_id, numbers,
+        journal_record_encode(out, JOURNAL_DAMAGED, e->raft_group_id, numbers,
                               e->state.known_end_index != 0 ? JOURNAL_KNOWN_END_SIZE : JOURNAL_DAMAGED_SIZE);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)
-        journal_record_encode(out, JOURNAL_FETCHED, e->group_id, numbers, 16);
+        journal_record_encode(out, JOURNAL_FETCHED, e->raft_group_id, numbers, 16);
     store_be64(numbers, e->state.commit_index);
     store_be64(numbers + 8, e->state.commit_term);
     if (e->state.commit_index != 0)
-        journal_record_encode(out, JOURNAL_COMMIT, e->group_id, numbers, 16);
+        journal_record_encode(out, JOURNAL_COMMIT, e->raft_group_id, numbers, 16);
     store_be64(numbers, e->state.mark);
     if (e->state.mark != JOURNAL_MARK_NONE)
-        journal_record_encode(out, JOURNAL_MARK, e->group_id, numbers, 8);
+        journal_record_encode(out, JOURNAL_MARK, e->raft_group_id, numbers, 8);
 }
 
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
@@ -143,19 +143,19 @@ void journal_free_state(struct journal *j)
         journal_drop(j, e);
 }
 
-void journal_get(const struct journal *j, uint64_t group_id, struct journal_group *state)
+void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal_group *state)
 {
-    const struct journal_entry *e = journal_find(j, group_id);
+    const struct journal_entry *e = journal_find(j, raft_group_id);
 
     *state = e != NULL ? e->state : (struct journal_group){0};
 }
 
-void journal_each(const struct journal *j, void (*each)(void *data, uint64_t group_id), void *data)
+void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)
 {
     const struct journal_entry *next;
 
     for (const struct journal_entry *e = j->groups; e != NULL; e = next) {
         next = e->hh.next;
-        each(data, e->group_id);
+        each(data, e->raft_group_id);
     }
 }

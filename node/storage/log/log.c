@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 /* ---- segments ---- */

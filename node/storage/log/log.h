@@ -48,7 +48,7 @@ struct log_options {
     struct logger *logger;
     struct flusher *flusher;
     struct journal *journal; /* for the durability floor */
-    uint64_t group_id;
+    uint64_t raft_group_id;
     const char *name;       /* for log lines: "orders/3"; must outlive the log */
     const char *directory;  /* created when missing; copied */
     bool is_blank;          /* the directory has just been made, synced, and is empty: nothing to look for */

@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/units.h"
 
 /* Above it a write goes into an operation of its own, so that a round can stop at its bound. */
 enum { OPERATION_BYTES = 1024 * 1024 };
@@ -26,7 +26,7 @@ void log_start_segment(struct log *log)
                                     .base_offset = log->end.offset,
                                     .previous_term = log->end.term,
                                     .created_ms = env_wall_ms(log->options.env),
-                                    .group_id = log->options.group_id};
+                                    .raft_group_id = log->options.raft_group_id};
 
     if (old != NULL)
         log_finish_segment(log, old);

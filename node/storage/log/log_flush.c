@@ -1,7 +1,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/units.h"
 
 static const uint64_t retry_ns = 200 * NS_PER_MS;
 static const uint64_t floor_ns = NS_PER_S;
@@ -306,7 +306,7 @@ void log_put_floor(struct log *log)
 {
     if (log->options.journal != NULL && log->status == 0 && log->durable_index > log->floor_index) {
         log->floor_index = log->durable_index;
-        journal_put_floor_lazy(log->options.journal, log->options.group_id, log->floor_index);
+        journal_put_floor_lazy(log->options.journal, log->options.raft_group_id, log->floor_index);
     }
 }
 
@@ -328,8 +328,9 @@ void log_note_floor(struct log *log)
 uint64_t log_clear_floor(struct log *log, uint64_t last_index)
 {
     log->floor_index = last_index;
-    return log->options.journal != NULL ? journal_put_floor(log->options.journal, log->options.group_id, 0)
-                                        : 0;
+    return log->options.journal != NULL
+               ? journal_put_floor(log->options.journal, log->options.raft_group_id, 0)
+               : 0;
 }
 
 uint64_t log_lower_floor(struct log *log, uint64_t index)
@@ -337,5 +338,5 @@ uint64_t log_lower_floor(struct log *log, uint64_t index)
     if (log->options.journal == NULL || log->floor_index <= index)
         return 0;
     log->floor_index = index;
-    return journal_put_floor(log->options.journal, log->options.group_id, index);
+    return journal_put_floor(log->options.journal, log->options.raft_group_id, index);
 }

@@ -1,8 +1,8 @@
 /* The memory of a log to which nothing is appended any more: most topics of a cluster, most of the time.
  * Their readers are served from the page cache as well. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/units.h"
 
 enum { QUIET_CACHE_BYTES = 64 * 1024 };
 

@@ -2,8 +2,8 @@
 #ifndef STORAGE_LOG_LOG_INTERNAL_H
 #define STORAGE_LOG_LOG_INTERNAL_H
 
-#include "node/storage/log/flusher.h"
 #include "node/storage/log/flush.h"
+#include "node/storage/log/flusher.h"
 #include "node/storage/log/tail.h"
 
 enum { LOG_CURSORS = 4 };

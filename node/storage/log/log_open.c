@@ -91,13 +91,13 @@ static void opening_note(struct opening *o)
         opening_finish(o);
         return;
     }
-    journal_get(journal, o->options.group_id, &state);
+    journal_get(journal, o->options.raft_group_id, &state);
     if (state.floor_index > last_index) {
         o->recovery.floor_index = last_index;
-        sequence = journal_put_floor(journal, o->options.group_id, last_index);
+        sequence = journal_put_floor(journal, o->options.raft_group_id, last_index);
     }
     if (state.at_rest)
-        sequence = journal_put_damaged_before(journal, o->options.group_id, state.known_end_term,
+        sequence = journal_put_damaged_before(journal, o->options.raft_group_id, state.known_end_term,
                                               state.known_end_index);
     journal_wait(journal, &o->wait, sequence, opening_noted);
 }
@@ -158,8 +158,9 @@ static void opening_inspected(struct env_work *job)
     }
     /* On record before anything is cut: a crash in between must not turn the loss into a shorter,
      * healthy-looking log, nor, by what is cut already, the known end into an unknown one. */
-    uint64_t sequence = journal_put_damaged_at_rest(
-        journal, o->options.group_id, o->recovery.report.known_end_term, o->recovery.report.known_end_index);
+    uint64_t sequence =
+        journal_put_damaged_at_rest(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
+                                    o->recovery.report.known_end_index);
     journal_wait(journal, &o->wait, sequence, opening_damage_recorded);
 }
 
@@ -182,9 +183,9 @@ int log_open(const struct log_options *options, struct log_open_req *req,
     o->req = req;
     o->cb = cb;
     if (options->journal != NULL)
-        journal_get(options->journal, options->group_id, &state);
+        journal_get(options->journal, options->raft_group_id, &state);
     recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options), state.floor_index);
-    o->recovery.group_id = options->group_id;
+    o->recovery.raft_group_id = options->raft_group_id;
     o->recovery.distrust = state.damaged;
     req->private_ = o;
     if (options->is_blank && state.floor_index == 0 && !state.damaged)

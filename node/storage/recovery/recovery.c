@@ -165,7 +165,7 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
     format_segment_path(path, r->directory, base_index, ".idx");
     bool valid = segment_read_file(r->env, path, FORMAT_INDEX_MAX_SIZE, &content) == 0 &&
                  format_index_header_decode(content.data, content.size, &header) == 0;
-    c->foreign = valid && header.group_id != r->group_id;
+    c->foreign = valid && header.raft_group_id != r->raft_group_id;
     c->header_ok = valid && !c->foreign && header.base_index == base_index &&
                    (at == NULL || (header.base_offset == at->offset && header.previous_term == at->term));
     if (c->header_ok) {
@@ -215,7 +215,7 @@ static bool candidate_first_batch_fits(const struct recovery *r, const struct ca
 static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base_index,
                           const struct place *at)
 {
-    struct segment_header header = {.base_index = base_index, .group_id = r->group_id};
+    struct segment_header header = {.base_index = base_index, .raft_group_id = r->raft_group_id};
     char path[FORMAT_PATH_MAX];
 
     *c = (struct candidate){.segment = segment_create(r->env, &header), .doubted = UINT64_MAX};

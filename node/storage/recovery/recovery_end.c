@@ -111,7 +111,7 @@ static bool begin_search(struct end_search *s, uint64_t base_index)
     format_segment_path(path, r->directory, base_index, ".idx");
     bool valid = segment_read_file(r->env, path, FORMAT_INDEX_MAX_SIZE, &content) == 0 &&
                  format_index_header_decode(content.data, content.size, &header) == 0 &&
-                 header.group_id == r->group_id && header.base_index == base_index &&
+                 header.raft_group_id == r->raft_group_id && header.base_index == base_index &&
                  !is_foreign(s, &content, header.version);
     bytes_close(&content);
     if (valid)

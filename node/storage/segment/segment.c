@@ -1,8 +1,8 @@
 #include "node/storage/segment/segment.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/env/sabotage.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

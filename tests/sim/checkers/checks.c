@@ -1,9 +1,9 @@
 #include "tests/sim/checkers/checks.h"
 #include "node/base/memory.h"
-#include "node/partition/internal.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_log.h"
+#include "node/partition/internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "tests/sim/checkers/probe.h"
@@ -120,9 +120,9 @@ static void check_start_offset(struct checks *c, struct checked_group *k, uint64
 
 /* A log that has become shorter within one life of its node had a suffix that was never committed. */
 static void count_truncation(struct checks *c, struct checked_group *k, const struct sim_node *n,
-                             const struct group *g)
+                             const struct raft_group *g)
 {
-    uint64_t last_index = log_last_index(group_log(g));
+    uint64_t last_index = log_last_index(raft_group_log(g));
     if (k->logs[n->id - 1].life == n->life && last_index < k->logs[n->id - 1].last_index)
         counters_add(c->history->counters, "truncations", 1);
     if (k->logs[n->id - 1].life != n->life)
@@ -160,9 +160,9 @@ static void check_applied_entry(struct checks *c, struct checked_group *k, uint3
 /* Byte for byte, while they are in memory; those that have left it were seen before, or come with a snapshot.
  */
 static void check_applied(struct checks *c, struct checked_group *k, const struct sim_node *n,
-                          const struct group *g)
+                          const struct raft_group *g)
 {
-    uint64_t *seen = &k->logs[n->id - 1].applied, applied = group_applied_index(g);
+    uint64_t *seen = &k->logs[n->id - 1].applied, applied = raft_group_applied_index(g);
     for (; *seen < applied; ++*seen) {
         struct applied now;
         if (probe_entry(g, *seen + 1, &now.term, &now.crc))
@@ -174,9 +174,9 @@ static void check_applied(struct checks *c, struct checked_group *k, const struc
 
 /* Whoever loses power now must not find a state without the entries that have led to it. */
 static void check_snapshot(struct checks *c, const struct checked_group *k, const struct sim_node *n,
-                           const struct group *g)
+                           const struct raft_group *g)
 {
-    uint64_t index = probe_snapshot_index(g), durable = log_durable_index(group_log(g));
+    uint64_t index = probe_snapshot_index(g), durable = log_durable_index(raft_group_log(g));
     if (index > durable)
         history_fail(c->history,
                      "%s: node %u has recorded a snapshot up to index %" PRIu64 ", but only %" PRIu64
@@ -190,9 +190,9 @@ static void check_snapshot(struct checks *c, const struct checked_group *k, cons
 enum { LARGEST_BATCH = 64 * 1024 };
 
 static void check_bounds(struct checks *c, const struct checked_group *k, const struct sim_node *n,
-                         const struct group *g)
+                         const struct raft_group *g)
 {
-    size_t in_flight = group_inflight_bytes(g);
+    size_t in_flight = raft_group_inflight_bytes(g);
     if (in_flight > n->config.inflight_bytes && in_flight > LARGEST_BATCH)
         history_fail(c->history, "%s: %zu bytes are in flight on node %u, the limit is %" PRIu64, k->name,
                      in_flight, n->id, n->config.inflight_bytes);
@@ -211,14 +211,15 @@ static void check_node_bounds(struct checks *c, const struct sim_node *n)
 }
 
 /* Retention leaves at least what the topic's limit says, but for a suffix that was cut away since. */
-static void check_retention(struct checks *c, const struct checked_group *k, const struct group *g)
+static void check_retention(struct checks *c, const struct checked_group *k, const struct raft_group *g)
 {
-    if (k->topic != HISTORY_RETAINED || !group_is_ready_leader(g) || log_start_offset(group_log(g)) == 0)
+    if (k->topic != HISTORY_RETAINED || !raft_group_is_ready_leader(g) ||
+        log_start_offset(raft_group_log(g)) == 0)
         return;
     counters_add(c->history->counters, "retained_partitions_checked", 1);
-    if (log_size_bytes(group_log(g)) < HISTORY_RETENTION_BYTES / 4)
+    if (log_size_bytes(raft_group_log(g)) < HISTORY_RETENTION_BYTES / 4)
         history_fail(c->history, "%s begins at offset %" PRId64 ", but has only %" PRIu64 " bytes left",
-                     k->name, log_start_offset(group_log(g)), log_size_bytes(group_log(g)));
+                     k->name, log_start_offset(raft_group_log(g)), log_size_bytes(raft_group_log(g)));
 }
 
 /* No record reaches the default retention within a run, whatever a minority of the clocks shows. */
@@ -231,10 +232,10 @@ static void check_nothing_expires(struct checks *c, const struct checked_group *
 }
 
 /* Nothing is promised of a partition whose only replica was on a disk that is empty now: it begins anew. */
-static void forget_lost(struct checked_group *k, const struct sim_node *n, const struct group *g)
+static void forget_lost(struct checked_group *k, const struct sim_node *n, const struct raft_group *g)
 {
     unsigned replicas;
-    group_replicas(g, &replicas);
+    raft_group_replicas(g, &replicas);
     if (replicas != 1 || k->disks == n->disks)
         return;
     k->disks = n->disks;
@@ -244,11 +245,11 @@ static void forget_lost(struct checked_group *k, const struct sim_node *n, const
     k->high_watermark = k->start_offset = 0;
 }
 
-static void check_group(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void check_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct checks *c = data;
-    struct checked_group *k = checked_get(c, group_id(g), p);
-    if (group_log(g) == NULL)
+    struct checked_group *k = checked_get(c, raft_group_id(g), p);
+    if (raft_group_log(g) == NULL)
         return;
     forget_lost(k, n, g);
     count_truncation(c, k, n, g);
@@ -258,18 +259,18 @@ static void check_group(void *data, struct sim_node *n, struct group *g, struct 
     check_retention(c, k, g);
     if (p != NULL)
         check_nothing_expires(c, k, n, p);
-    if (group_role(g) != GROUP_LEADER)
+    if (raft_group_role(g) != RAFT_GROUP_LEADER)
         return;
-    check_leader(c, k, group_term(g), n->id);
+    check_leader(c, k, raft_group_term(g), n->id);
     if (probe_is_damaged(g))
         history_fail(c->history, "%s: node %u leads in term %" PRIu64 ", but its replica is damaged", k->name,
-                     n->id, group_term(g));
-    if (!group_is_ready_leader(g))
+                     n->id, raft_group_term(g));
+    if (!raft_group_is_ready_leader(g))
         return;
     if (p != NULL && !k->is_coordinator)
-        check_start_offset(c, k, group_term(g), n->id, p);
-    check_high_watermark(c, k, group_term(g), n->id,
-                         p != NULL ? partition_high_watermark(p) : (int64_t)group_commit_index(g));
+        check_start_offset(c, k, raft_group_term(g), n->id, p);
+    check_high_watermark(c, k, raft_group_term(g), n->id,
+                         p != NULL ? partition_high_watermark(p) : (int64_t)raft_group_commit_index(g));
 }
 
 void checks_step(struct checks *c)
@@ -290,12 +291,12 @@ void checks_step(struct checks *c)
 struct replicas {
     struct checks *checks;
     const struct sim_node *rotten;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     const char *name;
     unsigned index;
     unsigned count;
     struct sim_node *nodes[CLUSTER_MAX_NODES];
-    struct group *groups[CLUSTER_MAX_NODES];
+    struct raft_group *groups[CLUSTER_MAX_NODES];
     struct partition *partitions[CLUSTER_MAX_NODES]; /* all NULL for group 0 */
 };
 
@@ -304,9 +305,9 @@ typedef bool (*replicas_cb)(struct replicas *r, void *data);
 static bool add_replica(struct replicas *r, struct sim_node *n)
 {
     struct partition *p = NULL;
-    struct group *g = n->node->cluster->group0.group;
-    if (r->group_id != METADATA_GROUP_ID) {
-        p = broker_partition(n->node->broker, r->group_id);
+    struct raft_group *g = n->node->cluster->group0.group;
+    if (r->raft_group_id != METADATA_GROUP_ID) {
+        p = broker_partition(n->node->broker, r->raft_group_id);
         g = p != NULL ? partition_group(p) : NULL;
     }
     r->nodes[r->count] = n;
@@ -342,7 +343,8 @@ static void visit_topic(void *data, const struct topic_meta *t)
     struct every_group *e = data;
     for (uint32_t i = 0; i < t->partition_count && e->all; i++) {
         const struct partition_meta *p = &t->partitions[i];
-        struct replicas r = {.checks = e->checks, .group_id = p->group_id, .name = t->name, .index = i};
+        struct replicas r = {
+            .checks = e->checks, .raft_group_id = p->raft_group_id, .name = t->name, .index = i};
         visit(e, &r, p->replicas, p->replica_count);
     }
 }
@@ -351,7 +353,7 @@ static void visit_topic(void *data, const struct topic_meta *t)
 static bool visit_all(struct every_group *e, struct sim_node *controller)
 {
     static const uint32_t ids[CLUSTER_MAX_NODES] = {1, 2, 3, 4, 5, 6, 7};
-    struct replicas r = {.checks = e->checks, .group_id = METADATA_GROUP_ID, .name = "group 0"};
+    struct replicas r = {.checks = e->checks, .raft_group_id = METADATA_GROUP_ID, .name = "group 0"};
     e->all = true;
     visit(e, &r, ids, e->checks->cluster->count);
     if (e->all)
@@ -368,18 +370,18 @@ static bool stand_alike(struct replicas *r, void *data)
 {
     struct why *why = data;
     unsigned leaders = 0;
-    uint64_t last = log_last_index(group_log(r->groups[0]));
+    uint64_t last = log_last_index(raft_group_log(r->groups[0]));
     for (unsigned i = 0; i < r->count; i++) {
-        const struct group *g = r->groups[i];
-        leaders += group_is_ready_leader(g);
-        if (log_last_index(group_log(g)) != last || log_durable_index(group_log(g)) != last ||
-            group_applied_index(g) != last) {
+        const struct raft_group *g = r->groups[i];
+        leaders += raft_group_is_ready_leader(g);
+        if (log_last_index(raft_group_log(g)) != last || log_durable_index(raft_group_log(g)) != last ||
+            raft_group_applied_index(g) != last) {
             snprintf(why->text, why->size,
                      "%s/%u: node %u (role %d, term %" PRIu64 ") has index %" PRIu64 " (durable %" PRIu64
                      ", applied %" PRIu64 "), node %u (term %" PRIu64 ") has %" PRIu64,
-                     r->name, r->index, r->nodes[i]->id, (int)group_role(g), group_term(g),
-                     log_last_index(group_log(g)), log_durable_index(group_log(g)), group_applied_index(g),
-                     r->nodes[0]->id, group_term(r->groups[0]), last);
+                     r->name, r->index, r->nodes[i]->id, (int)raft_group_role(g), raft_group_term(g),
+                     log_last_index(raft_group_log(g)), log_durable_index(raft_group_log(g)),
+                     raft_group_applied_index(g), r->nodes[0]->id, raft_group_term(r->groups[0]), last);
             return false;
         }
     }
@@ -437,7 +439,7 @@ static int add_digest(void *data, const struct log_entry *entry)
 
 static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, uint64_t to, struct digests *d)
 {
-    int rv = from > to ? 0 : log_load(group_log(r->groups[i]), from, to, add_digest, d);
+    int rv = from > to ? 0 : log_load(raft_group_log(r->groups[i]), from, to, add_digest, d);
     if (rv == ERR_CORRUPT && r->nodes[i] == r->rotten) {
         counters_add(r->checks->history->counters, "rot_found_at_the_end", 1);
         return true; /* what stands before it is compared */
@@ -465,9 +467,9 @@ static void compare(const struct replicas *r, unsigned i, const struct digests *
 static bool compare_replicas(struct replicas *r, void *data)
 {
     r->rotten = data;
-    uint64_t from = 1, to = log_last_index(group_log(r->groups[0]));
+    uint64_t from = 1, to = log_last_index(raft_group_log(r->groups[0]));
     for (unsigned i = 0; i < r->count; i++) {
-        uint64_t first = log_first_index(group_log(r->groups[i]));
+        uint64_t first = log_first_index(raft_group_log(r->groups[i]));
         from = first > from ? first : from;
     }
     struct digests reference = {0};

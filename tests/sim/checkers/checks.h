@@ -3,8 +3,8 @@
 #ifndef SIM_CHECKERS_CHECKS_H
 #define SIM_CHECKERS_CHECKS_H
 
-#include "tests/sim/cluster.h"
 #include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
 
 struct checked_group;
 

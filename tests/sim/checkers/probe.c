@@ -11,7 +11,7 @@ static uint32_t crc_of(const struct raft_entry *entry)
     return crc32c(0, ref->bytes.data, ref->bytes.size);
 }
 
-bool probe_entry(const struct group *g, uint64_t index, uint64_t *term, uint32_t *crc)
+bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc)
 {
     const struct raft_entry *entry = g->running ? group_entry(g, index) : NULL;
     if (entry == NULL)
@@ -21,12 +21,12 @@ bool probe_entry(const struct group *g, uint64_t index, uint64_t *term, uint32_t
     return true;
 }
 
-bool probe_is_damaged(const struct group *g)
+bool probe_is_damaged(const struct raft_group *g)
 {
     return g->damaged && g->replica_count > 2;
 }
 
-bool probe_vote(const struct group *g, struct probed_vote *v)
+bool probe_vote(const struct raft_group *g, struct probed_vote *v)
 {
     if (!g->running)
         return false;
@@ -42,27 +42,27 @@ bool probe_vote(const struct group *g, struct probed_vote *v)
     return true;
 }
 
-uint64_t probe_snapshot_index(const struct group *g)
+uint64_t probe_snapshot_index(const struct raft_group *g)
 {
     return g->snapshot_index;
 }
 
-uint64_t probe_term(const struct group *g, uint64_t index)
+uint64_t probe_term(const struct raft_group *g, uint64_t index)
 {
-    return group_term_of(g, index);
+    return raft_group_term_of(g, index);
 }
 
 /* What a catch-up has fetched is not the core's yet. */
-static void look_for_unstored(const struct group *g, struct probed_core *core)
+static void look_for_unstored(const struct raft_group *g, struct probed_core *core)
 {
     uint64_t next = log_durable_index(g->log) + 1;
     if (next > log_last_index(g->log) || g->fetched_from != 0)
         return;
     core->unstored_index = next;
-    core->unstored_term = group_term_of(g, next);
+    core->unstored_term = raft_group_term_of(g, next);
 }
 
-bool probe_core(const struct group *g, struct probed_core *core)
+bool probe_core(const struct raft_group *g, struct probed_core *core)
 {
     if (!g->running)
         return false;
@@ -84,13 +84,13 @@ static void on_changed(struct raft_change *req, int status)
     free(req);
 }
 
-bool probe_change_configuration(struct group *g, uint64_t server_id)
+bool probe_change_configuration(struct raft_group *g, uint64_t server_id)
 {
     struct raft_change *req = memory_zalloc(sizeof *req);
     bool done = g->running && raft_add(&g->raft, req, server_id, "spare", on_changed) == 0;
     if (!done)
         free(req);
-    group_after(g);
+    raft_group_after(g);
     return done;
 }
 

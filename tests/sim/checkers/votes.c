@@ -1,7 +1,7 @@
 #include "tests/sim/checkers/votes.h"
 #include "node/base/memory.h"
-#include "node/partition/internal.h"
 #include "node/cluster/cluster.h"
+#include "node/partition/internal.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -48,10 +48,10 @@ static bool is_there_for_good(const struct partition *p)
     return p == NULL || strncmp(partition_topic(p), "churn", 5) != 0;
 }
 
-static struct voted_group *group_add(struct votes *v, const struct group *g, const struct partition *p)
+static struct voted_group *group_add(struct votes *v, const struct raft_group *g, const struct partition *p)
 {
     struct voted_group *k = memory_zalloc(sizeof(*k));
-    k->id = group_id(g);
+    k->id = raft_group_id(g);
     k->is_judged = is_there_for_good(p);
     if (p == NULL)
         snprintf(k->name, sizeof(k->name), "group 0");
@@ -61,9 +61,9 @@ static struct voted_group *group_add(struct votes *v, const struct group *g, con
     return k;
 }
 
-static struct voted_group *group_of(struct votes *v, const struct group *g, const struct partition *p)
+static struct voted_group *group_of(struct votes *v, const struct raft_group *g, const struct partition *p)
 {
-    uint64_t id = group_id(g);
+    uint64_t id = raft_group_id(g);
     struct voted_group **recent = &v->recent[id % VOTES_RECENT];
     if (*recent == NULL || (*recent)->id != id)
         HASH_FIND(hh, v->groups, &id, sizeof(id), *recent);
@@ -84,7 +84,7 @@ static void check_memory(struct votes *v, const struct voted_group *k, unsigned 
                  k->name, i + 1, k->nodes[i].heard_vote, heard, term, k->nodes[i].vote);
 }
 
-static void look_at(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_at(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct round *r = data;
     struct probed_vote now;

@@ -4,8 +4,8 @@
 #ifndef SIM_CHECKERS_VOTES_H
 #define SIM_CHECKERS_VOTES_H
 
-#include "tests/sim/cluster.h"
 #include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
 
 enum { VOTES_RECENT = 64 };
 

@@ -4,8 +4,8 @@
 #ifndef SIM_CLIENTS_CONSUMER_H
 #define SIM_CLIENTS_CONSUMER_H
 
-#include "tests/sim/clients/client.h"
 #include "tests/sim/checkers/history.h"
+#include "tests/sim/clients/client.h"
 
 struct sim_consumer;
 

@@ -3,8 +3,8 @@
 #ifndef SIM_CLIENTS_MEMBER_H
 #define SIM_CLIENTS_MEMBER_H
 
-#include "tests/sim/clients/client.h"
 #include "tests/sim/checkers/group_history.h"
+#include "tests/sim/clients/client.h"
 
 struct sim_member;
 

@@ -3,9 +3,9 @@
 #ifndef SIM_CLIENTS_MEMBERS_H
 #define SIM_CLIENTS_MEMBERS_H
 
-#include "tests/sim/kafka/member.h"
 #include "tests/sim/clients/member.h"
 #include "tests/sim/clients/workload.h"
+#include "tests/sim/kafka/member.h"
 
 /* Native members form up to two groups. Kafka members form the last one. */
 enum { MEMBERS_MAX = 6, MEMBERS_KAFKA_MAX = 3, MEMBERS_SLOTS = MEMBERS_MAX + MEMBERS_KAFKA_MAX };

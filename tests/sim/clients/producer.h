@@ -3,8 +3,8 @@
 #ifndef SIM_CLIENTS_PRODUCER_H
 #define SIM_CLIENTS_PRODUCER_H
 
-#include "tests/sim/clients/client.h"
 #include "tests/sim/checkers/history.h"
+#include "tests/sim/clients/client.h"
 
 struct sim_producer;
 

@@ -3,11 +3,11 @@
 #ifndef SIM_CLIENTS_WORKLOAD_H
 #define SIM_CLIENTS_WORKLOAD_H
 
-#include "tests/sim/cluster.h"
 #include "tests/sim/clients/consumer.h"
+#include "tests/sim/clients/producer.h"
+#include "tests/sim/cluster.h"
 #include "tests/sim/kafka/producer.h"
 #include "tests/sim/kafka/reader.h"
-#include "tests/sim/clients/producer.h"
 
 enum { WORKLOAD_MACHINES = 4, WORKLOAD_CHURN = 4 };
 

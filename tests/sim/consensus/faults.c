@@ -25,7 +25,7 @@ static void transfer(struct one_group *r)
 {
     struct test_node *leader = cluster_leader(&r->cluster, 0);
     if (leader)
-        group_transfer(leader->groups[0].group, 0, on_transferred, NULL);
+        raft_group_transfer(leader->groups[0].group, 0, on_transferred, NULL);
 }
 
 /* Leaders, also those that are not ready yet, are where faults hurt. */
@@ -37,7 +37,7 @@ static unsigned victim(struct one_group *r)
         return a;
     for (unsigned i = 0; i < r->cluster.n; i++) {
         const struct test_node *node = &r->cluster.nodes[i];
-        if (node->up && node->groups[0].role == GROUP_LEADER && node->groups[0].term > term) {
+        if (node->up && node->groups[0].role == RAFT_GROUP_LEADER && node->groups[0].term > term) {
             term = node->groups[0].term;
             a = i;
         }
@@ -218,7 +218,7 @@ static void trim(struct one_group *r)
     int64_t offset = node->groups[0].next_offset;
     if (offset > r->judge.dropped_before)
         r->judge.dropped_before = offset;
-    group_trim(node->groups[0].group, offset);
+    raft_group_trim(node->groups[0].group, offset);
 }
 
 static void betray_elected(struct one_group *r, unsigned leader)
@@ -254,7 +254,7 @@ static void betray(struct random_run *f)
 {
     for (unsigned i = 0; i < f->group->cluster.n; i++) {
         const struct test_group *t = &f->group->cluster.nodes[i].groups[0];
-        if (!f->group->cluster.nodes[i].up || t->role != GROUP_LEADER)
+        if (!f->group->cluster.nodes[i].up || t->role != RAFT_GROUP_LEADER)
             continue;
         if (t->term > f->newest_term && f->profile->betrayal == BETRAY_THE_ELECTED)
             betray_elected(f->group, i);

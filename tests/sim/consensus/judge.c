@@ -34,7 +34,7 @@ __attribute__((format(printf, 2, 3))) static void violate(struct test_cluster *c
     va_end(arguments);
 }
 
-static const struct group *group_of(const struct test_cluster *c, unsigned i)
+static const struct raft_group *group_of(const struct test_cluster *c, unsigned i)
 {
     const struct test_node *node = &c->nodes[i];
     return node->up && node->groups[0].open ? node->groups[0].group : NULL;
@@ -42,7 +42,7 @@ static const struct group *group_of(const struct test_cluster *c, unsigned i)
 
 static bool look_at(const struct test_cluster *c, unsigned i, struct probed_core *core)
 {
-    const struct group *g = group_of(c, i);
+    const struct raft_group *g = group_of(c, i);
     return g != NULL && probe_core(g, core);
 }
 
@@ -109,7 +109,7 @@ static bool may_have(const struct test_cluster *c, unsigned i, uint64_t index, u
     if (!look_at(c, i, &core))
         return true;
     uint64_t own = probe_term(group_of(c, i), index);
-    return log_durable_index(group_log(group_of(c, i))) >= index && (own == term || own == 0);
+    return log_durable_index(raft_group_log(group_of(c, i))) >= index && (own == term || own == 0);
 }
 
 static void judge_commit(struct test_cluster *c, unsigned i, const struct probed_core *before,
@@ -133,9 +133,10 @@ static void judge_commit(struct test_cluster *c, unsigned i, const struct probed
 
 static void judge_entries(struct judge *j, struct test_cluster *c, unsigned i)
 {
-    const struct group *g = group_of(c, i);
-    uint64_t last = log_last_index(group_log(g));
-    for (uint64_t index = log_durable_index(group_log(g)); index <= last && index < ORACLE_SIZE; index++) {
+    const struct raft_group *g = group_of(c, i);
+    uint64_t last = log_last_index(raft_group_log(g));
+    for (uint64_t index = log_durable_index(raft_group_log(g)); index <= last && index < ORACLE_SIZE;
+         index++) {
         struct judged_entry now, *before = &j->entries[index];
         if (!probe_entry(g, index, &now.term, &now.crc))
             continue;
@@ -149,7 +150,7 @@ static void judge_entries(struct judge *j, struct test_cluster *c, unsigned i)
 /* A snapshot says what its log has told, but does not contain it. */
 static void judge_start(const struct judge *j, struct test_cluster *c, unsigned i)
 {
-    int64_t start = log_start_offset(group_log(group_of(c, i)));
+    int64_t start = log_start_offset(raft_group_log(group_of(c, i)));
     if (start > j->dropped_before)
         violate(c, "the log of node %u begins at offset %lld, although only what is before %lld was to go",
                 i + 1, (long long)start, (long long)j->dropped_before);

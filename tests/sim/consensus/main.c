@@ -29,10 +29,10 @@ static void print_state(struct one_group *r)
                (unsigned long long)t->applied);
         if (node->up && t->open)
             printf(" commit %llu snapshot %llu last %llu leader %u caught up %d",
-                   (unsigned long long)group_commit_index(t->group),
-                   (unsigned long long)group_snapshot_index(t->group),
-                   (unsigned long long)log_last_index(group_log(t->group)), group_leader(t->group),
-                   group_caught_up(t->group));
+                   (unsigned long long)raft_group_commit_index(t->group),
+                   (unsigned long long)raft_group_snapshot_index(t->group),
+                   (unsigned long long)log_last_index(raft_group_log(t->group)), raft_group_leader(t->group),
+                   raft_group_caught_up(t->group));
         printf("\n");
     }
 }

@@ -103,8 +103,9 @@ bool one_group_step(struct one_group *r, uint64_t ns)
 bool one_group_propose_to(struct one_group *r, unsigned i, size_t payload)
 {
     struct test_node *node = &r->cluster.nodes[i];
-    if (!node->up || r->frozen[i] || !node->groups[0].open || !group_is_ready_leader(node->groups[0].group) ||
-        group_inflight_bytes(node->groups[0].group) >= 200000)
+    if (!node->up || r->frozen[i] || !node->groups[0].open ||
+        !raft_group_is_ready_leader(node->groups[0].group) ||
+        raft_group_inflight_bytes(node->groups[0].group) >= 200000)
         return false;
     return cluster_propose(&r->cluster, node, 0, payload);
 }

@@ -46,7 +46,7 @@ static const struct test_group *group_on(const struct one_group *r, unsigned i)
 static bool leads_after(struct one_group *r, unsigned node, uint64_t term)
 {
     const struct test_group *t = group_on(r, node);
-    return t && t->role == GROUP_LEADER && t->term > term;
+    return t && t->role == RAFT_GROUP_LEADER && t->term > term;
 }
 
 static bool somebody_leads_after(struct one_group *r, unsigned but, uint64_t term)
@@ -61,7 +61,7 @@ static bool is_ready(struct one_group *r, unsigned node, uint64_t unused)
 {
     const struct test_group *t = group_on(r, node);
     (void)unused;
-    return t && group_is_ready_leader(t->group);
+    return t && raft_group_is_ready_leader(t->group);
 }
 
 static bool is_settled(struct one_group *r, unsigned node, uint64_t unused)
@@ -74,7 +74,7 @@ static bool is_settled(struct one_group *r, unsigned node, uint64_t unused)
 static bool is_stored(struct one_group *r, unsigned node, uint64_t index)
 {
     const struct test_group *t = group_on(r, node);
-    return t && log_durable_index(group_log(t->group)) >= index;
+    return t && log_durable_index(raft_group_log(t->group)) >= index;
 }
 
 static bool has_term(struct one_group *r, unsigned node, uint64_t term)
@@ -117,7 +117,7 @@ static bool assign(struct one_group *r, struct cast *cast)
 static uint64_t last_index(const struct one_group *r, unsigned i)
 {
     const struct test_group *t = group_on(r, i);
-    return t ? log_last_index(group_log(t->group)) : 0;
+    return t ? log_last_index(raft_group_log(t->group)) : 0;
 }
 
 static void slow_disk(struct one_group *r, unsigned i, uint64_t ms)
@@ -271,7 +271,7 @@ static void on_transferred(void *data, int status)
 static bool transfer(struct one_group *r, unsigned from, unsigned to)
 {
     const struct test_group *t = group_on(r, from);
-    return t && group_transfer(t->group, to + 1, on_transferred, NULL) == 0;
+    return t && raft_group_transfer(t->group, to + 1, on_transferred, NULL) == 0;
 }
 
 static bool may_transfer_again(struct one_group *r, unsigned from, uint64_t to)
@@ -422,7 +422,7 @@ static bool has_received(struct one_group *r, unsigned node, uint64_t after)
 static bool has_snapshot(struct one_group *r, unsigned node, uint64_t after)
 {
     const struct test_group *t = group_on(r, node);
-    return t && group_snapshot_index(t->group) > after;
+    return t && raft_group_snapshot_index(t->group) > after;
 }
 
 /* A new leader knows of no match. Its first entries arrive, the answer gets lost, and until it sends them

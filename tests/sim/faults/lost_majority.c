@@ -1,7 +1,7 @@
 #include "tests/sim/faults/lost_majority.h"
+#include "node/app/repair_command.h"
 #include "node/base/memory.h"
 #include "node/cluster/internal.h"
-#include "node/app/repair_command.h"
 #include "proto/crc32c.h"
 #include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
@@ -23,7 +23,7 @@ enum {
 /* What a surviving replica had committed. */
 struct kept_log {
     struct sim_node *node;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t first, last;
     uint32_t *crcs; /* by index - first */
     bool is_verified;
@@ -83,17 +83,17 @@ static int remember_entry(void *data, const struct log_entry *entry)
     return 0;
 }
 
-static void remember_log(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void remember_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct disaster *d = data;
-    struct kept_log k = {node, group_id(g), log_first_index(group_log(g)), group_commit_index(g),
-                         NULL, false};
+    struct kept_log k = {
+        node, raft_group_id(g), log_first_index(raft_group_log(g)), raft_group_commit_index(g), NULL, false};
     (void)p;
     if (k.last < k.first)
         return;
     k.crcs = memory_zalloc((k.last - k.first + 1) * sizeof(*k.crcs));
-    if (log_load(group_log(g), k.first, k.last, remember_entry, &k) != 0)
-        violate(d, "node %u cannot read its log of group %" PRIu64, node->id, k.group_id);
+    if (log_load(raft_group_log(g), k.first, k.last, remember_entry, &k) != 0)
+        violate(d, "node %u cannot read its log of group %" PRIu64, node->id, k.raft_group_id);
     d->logs = memory_realloc(d->logs, (d->log_count + 1) * sizeof(*d->logs));
     d->logs[d->log_count++] = k;
 }
@@ -105,13 +105,13 @@ static int compare_entry(void *data, const struct log_entry *entry)
 }
 
 /* Retention may have moved the log's start meanwhile. */
-static void verify_log(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void verify_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct disaster *d = data;
-    struct log *log = group_log(g);
+    struct log *log = raft_group_log(g);
     (void)p;
     for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++) {
-        if (k->node != node || k->group_id != group_id(g))
+        if (k->node != node || k->raft_group_id != raft_group_id(g))
             continue;
         uint64_t first = log_first_index(log) > k->first ? log_first_index(log) : k->first;
         k->is_verified = log_last_index(log) >= k->last &&
@@ -119,8 +119,8 @@ static void verify_log(void *data, struct sim_node *node, struct group *g, struc
     }
 }
 
-static void for_survivors(struct disaster *d,
-                          void (*each)(void *data, struct sim_node *n, struct group *g, struct partition *p))
+static void for_survivors(struct disaster *d, void (*each)(void *data, struct sim_node *n,
+                                                           struct raft_group *g, struct partition *p))
 {
     for (unsigned i = 0; i < d->cluster->count; i++)
         if (!d->is_lost[i] && cluster_node_works(&d->cluster->nodes[i]))
@@ -133,7 +133,7 @@ static void check_survivors(struct disaster *d)
     for (const struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
         if (!k->is_verified)
             violate(d, "the last copy is destroyed: node %u has lost committed entries of group %" PRIu64,
-                    k->node->id, k->group_id);
+                    k->node->id, k->raft_group_id);
     counters_add(d->cluster->counters, "surviving_logs_verified", d->log_count);
 }
 

@@ -63,10 +63,10 @@ uint64_t nemesis_draw_down_ns(struct nemesis *n)
     return nemesis_draw(n, nemesis_draw(n, 2) == 0 ? 50 : 1000) * MS;
 }
 
-static void look_for_leader(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_for_leader(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n;
-    if (p != NULL && group_role(g) == GROUP_LEADER)
+    if (p != NULL && raft_group_role(g) == RAFT_GROUP_LEADER)
         *(bool *)data = true;
 }
 

@@ -2,9 +2,9 @@
 #ifndef SIM_FAULTS_NEMESIS_H
 #define SIM_FAULTS_NEMESIS_H
 
+#include "tests/sim/clients/workload.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/faults/scenario.h"
-#include "tests/sim/clients/workload.h"
 
 /* X(NAME, "name", weight): the weight among all faults in a run that has them. */
 #define FAULT_TABLE(X)                                                                                       \
@@ -56,7 +56,7 @@ struct nemesis_profile;
  * the torn tail of a power loss. */
 struct old_bytes {
     struct sim_node *node; /* NULL: none chosen */
-    uint64_t group_id;
+    uint64_t raft_group_id;
     enum sim_damage damage;
     uint64_t index;
     uint64_t size; /* some of the beginning: a shorter log may have grown again */
@@ -68,7 +68,7 @@ struct old_bytes {
 
 /* A log that stood at `index` and so many bytes, and is longer by now. */
 struct old_log {
-    uint64_t group_id, index, end;
+    uint64_t raft_group_id, index, end;
     bool floored; /* the journal says that it is longer */
 };
 

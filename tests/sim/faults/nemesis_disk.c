@@ -56,40 +56,41 @@ void nemesis_break_reads(struct nemesis *n, struct sim_node *v)
 struct choice {
     struct nemesis *nemesis;
     unsigned seen;
-    struct group *group;
+    struct raft_group *group;
 };
 
 /* Each group as likely as the others, of those that can do without a replica. */
-static void choose(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void choose(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct choice *c = data;
     unsigned replicas;
     (void)node, (void)p;
-    group_replicas(g, &replicas);
-    if (replicas >= 3 && group_role(g) != GROUP_FAILED && nemesis_draw(c->nemesis, ++c->seen) == 0)
+    raft_group_replicas(g, &replicas);
+    if (replicas >= 3 && raft_group_role(g) != RAFT_GROUP_FAILED && nemesis_draw(c->nemesis, ++c->seen) == 0)
         c->group = g;
 }
 
 static bool is_noted(const struct nemesis *n, uint64_t group)
 {
     for (unsigned i = 0; i < n->old_log_count; i++)
-        if (n->old_logs[i].group_id == group)
+        if (n->old_logs[i].raft_group_id == group)
             return true;
     return false;
 }
 
 /* Without group 0: the others would not even begin while that is damaged. */
-static void note_old_log(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void note_old_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct nemesis *n = data;
-    const struct log *log = group_log(g);
+    const struct log *log = raft_group_log(g);
     unsigned replicas;
     (void)node;
-    group_replicas(g, &replicas);
-    if (p != NULL && n->old_log_count < OLD_LOGS_MAX && replicas >= 3 && group_role(g) != GROUP_FAILED &&
-        log_durable_index(log) == log_last_index(log) && !is_noted(n, group_id(g)))
+    raft_group_replicas(g, &replicas);
+    if (p != NULL && n->old_log_count < OLD_LOGS_MAX && replicas >= 3 &&
+        raft_group_role(g) != RAFT_GROUP_FAILED && log_durable_index(log) == log_last_index(log) &&
+        !is_noted(n, raft_group_id(g)))
         n->old_logs[n->old_log_count++] = (struct old_log){
-            .group_id = group_id(g), .index = log_last_index(log), .end = log_size_bytes(log)};
+            .raft_group_id = raft_group_id(g), .index = log_last_index(log), .end = log_size_bytes(log)};
 }
 
 void nemesis_choose_old_bytes(struct nemesis *n, struct sim_node *node, enum sim_damage damage)
@@ -100,10 +101,10 @@ void nemesis_choose_old_bytes(struct nemesis *n, struct sim_node *node, enum sim
     cluster_each_group(node, choose, &c);
     if (c.group == NULL)
         return;
-    const struct log *log = group_log(c.group);
+    const struct log *log = raft_group_log(c.group);
     if (log_durable_index(log) == log_last_index(log))
         n->old = (struct old_bytes){.node = node,
-                                    .group_id = group_id(c.group),
+                                    .raft_group_id = raft_group_id(c.group),
                                     .damage = damage,
                                     .index = log_last_index(log),
                                     .size = log_size_bytes(log) / 2 + 1,
@@ -125,7 +126,7 @@ void nemesis_note_floored(struct nemesis *n, const struct journal *journal)
 {
     for (unsigned i = 0; i < n->old_log_count; i++) {
         struct journal_group state = {0};
-        journal_get(journal, n->old_logs[i].group_id, &state);
+        journal_get(journal, n->old_logs[i].raft_group_id, &state);
         n->old_logs[i].floored = state.floor_index > n->old_logs[i].index;
     }
 }
@@ -137,7 +138,7 @@ void nemesis_check_floored(struct nemesis *n, const struct sim_node *node)
     for (unsigned i = 0; i < n->old_log_count; i++) {
         struct journal_group state = {0};
         if (cluster_node_works(node))
-            journal_get(node->node->journal, n->old_logs[i].group_id, &state);
+            journal_get(node->node->journal, n->old_logs[i].raft_group_id, &state);
         if (state.floor_index <= n->old_logs[i].index)
             n->old_logs[i].floored = false;
     }
@@ -151,7 +152,7 @@ bool nemesis_old_bytes_are_old(struct nemesis *n)
     if (o->node == NULL || !cluster_node_works(o->node))
         return false;
     struct journal *journal = o->node->node->journal;
-    journal_get(journal, o->group_id, &state);
+    journal_get(journal, o->raft_group_id, &state);
     if (state.floor_index < o->index) {
         o->journal_sequence = 0;
         return false;
@@ -170,7 +171,7 @@ void nemesis_damage_file(struct nemesis *n)
     char path[128];
     struct old_bytes *o = &n->old;
     bool index = o->damage != SIM_CUT_FILE && nemesis_draw(n, 4) == 0;
-    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.%s", o->group_id, 1,
+    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.%s", o->raft_group_id, 1,
              index ? "idx" : "log");
     if (n->verbose)
         fprintf(stderr, "[%7" PRIu64 " ms] node %u: %s in %s\n", sim_now_ns(n->sim) / MS, o->node->id,
@@ -190,7 +191,7 @@ void nemesis_cut_logs(struct nemesis *n)
         const struct old_log *o = &n->old_logs[i];
         if (!o->floored || o->end == 0) /* nothing old was in it */
             continue;
-        snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", o->group_id, 1);
+        snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", o->raft_group_id, 1);
         uint64_t end = nemesis_draw(n, 4) != 0 ? o->end : nemesis_draw(n, o->end);
         if (sim_disk_damage(n->old.node->host, path, end, SIM_CUT_FILE) == 0)
             counters_add(n->counters, "logs_shortened", 1);

@@ -5,28 +5,28 @@
 enum { MS = 1000000, REPLICAS = 3 };
 
 struct look {
-    uint64_t group_id;
-    struct group *group;
+    uint64_t raft_group_id;
+    struct raft_group *group;
 };
 
-static void look_at(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_at(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct look *l = data;
     (void)n, (void)p;
-    if (group_id(g) == l->group_id && group_role(g) != GROUP_FAILED)
+    if (raft_group_id(g) == l->raft_group_id && raft_group_role(g) != RAFT_GROUP_FAILED)
         l->group = g;
 }
 
 static const struct log *log_of(struct sim_node *n, uint64_t id)
 {
-    struct look l = {.group_id = id};
+    struct look l = {.raft_group_id = id};
     unsigned replicas = 0;
     if (cluster_node_works(n))
         cluster_each_group(n, look_at, &l);
     if (l.group == NULL)
         return NULL;
-    group_replicas(l.group, &replicas);
-    return replicas == REPLICAS ? group_log(l.group) : NULL;
+    raft_group_replicas(l.group, &replicas);
+    return replicas == REPLICAS ? raft_group_log(l.group) : NULL;
 }
 
 /* All of it on disk, and its first segment is finished. */
@@ -69,22 +69,22 @@ static void cut_first_segment(struct sim_node *node, uint64_t id, uint64_t posit
 struct choice {
     struct sim_cluster *cluster;
     unsigned seen;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint64_t size; /* of the first segment */
     struct sim_node *second;
 };
 
-static void choose(void *data, struct sim_node *first, struct group *g, struct partition *p)
+static void choose(void *data, struct sim_node *first, struct raft_group *g, struct partition *p)
 {
     struct choice *c = data;
-    const struct log *log = log_of(first, group_id(g));
+    const struct log *log = log_of(first, raft_group_id(g));
     (void)p;
     if (log == NULL || !can_be_cut(log))
         return;
-    struct sim_node *second = find_second(c->cluster, first, group_id(g), log);
+    struct sim_node *second = find_second(c->cluster, first, raft_group_id(g), log);
     if (second == NULL || sim_random(c->cluster->sim, ++c->seen) != 0)
         return;
-    c->group_id = group_id(g);
+    c->raft_group_id = raft_group_id(g);
     c->size = log_oldest(log)->end.position;
     c->second = second;
 }
@@ -98,7 +98,7 @@ bool nemesis_harm_pair(struct sim_cluster *cluster, struct sim_node *first)
     struct sim_node *pair[] = {first, c.second};
     for (int i = 0; i < 2; i++) {
         cluster_kill(pair[i], sim_random(cluster->sim, 1000) * MS);
-        cut_first_segment(pair[i], c.group_id, sim_random(cluster->sim, c.size));
+        cut_first_segment(pair[i], c.raft_group_id, sim_random(cluster->sim, c.size));
     }
     counters_add(cluster->counters, "pairs_harmed", 1);
     return true;

@@ -7,10 +7,10 @@
 
 enum { WHOLE_AGAIN_MS = 3000, PAIR_PATIENCE_MS = 3500 };
 
-static void look_for_any_leader(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_for_any_leader(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n, (void)p;
-    if (group_role(g) == GROUP_LEADER)
+    if (raft_group_role(g) == RAFT_GROUP_LEADER)
         *(bool *)data = true;
 }
 
@@ -60,15 +60,16 @@ struct damage_search {
     bool found;
 };
 
-static void look_into_journal(void *data, uint64_t group_id)
+static void look_into_journal(void *data, uint64_t raft_group_id)
 {
     struct damage_search *search = data;
     struct journal_group state = {0};
-    journal_get(search->journal, group_id, &state);
+    journal_get(search->journal, raft_group_id, &state);
     search->found |= state.damaged;
 }
 
-static void look_for_recent_repair(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void look_for_recent_repair(void *data, struct sim_node *node, struct raft_group *g,
+                                   struct partition *p)
 {
     struct damage_search *search = data;
     (void)node, (void)p;
@@ -171,11 +172,11 @@ static void begin_to_fill(struct nemesis *n)
     a->due_ns = sim_now_ns(n->sim) + PATIENCE_MS * (uint64_t)MS;
 }
 
-static void look_for_entries(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void look_for_entries(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     (void)node, (void)p;
-    if (group_id(g) == METADATA_GROUP_ID)
-        *(bool *)data = log_last_index(group_log(g)) > FIRST_INDEX;
+    if (raft_group_id(g) == METADATA_GROUP_ID)
+        *(bool *)data = log_last_index(raft_group_log(g)) > FIRST_INDEX;
 }
 
 /* At once when the first entries are there, or in the middle of the rest. */

@@ -102,12 +102,12 @@ static void cut_both_ways(struct sim_host *a, struct sim_host *b)
 
 /* ---- deposed ---- */
 
-static void note_led(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void note_led(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct nemesis *n = data;
     int topic = p != NULL ? history_topic_index(partition_topic(p)) : -1;
     (void)node;
-    if (topic < 0 || !group_is_ready_leader(g))
+    if (topic < 0 || !raft_group_is_ready_leader(g))
         return;
     unsigned i = (unsigned)partition_index(p);
     n->plot.ends[topic][i] = history_end(n->workload->history, (unsigned)topic, i);
@@ -237,28 +237,28 @@ static bool is_of_topic(const struct look *look, const struct partition *p)
     return p != NULL && history_topic_index(partition_topic(p)) == look->topic;
 }
 
-static void note_last(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void note_last(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct look *look = data;
     (void)node;
     if (!is_of_topic(look, p))
         return;
     int64_t *last = &look->nemesis->plot.ends[look->topic][partition_index(p)];
-    if ((int64_t)log_last_index(group_log(g)) > *last)
-        *last = (int64_t)log_last_index(group_log(g));
+    if ((int64_t)log_last_index(raft_group_log(g)) > *last)
+        *last = (int64_t)log_last_index(raft_group_log(g));
 }
 
-static void look_for_memory(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void look_for_memory(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct look *look = data;
     (void)node;
     if (is_of_topic(look, p) &&
-        (int64_t)group_snapshot_index(g) < look->nemesis->plot.ends[look->topic][partition_index(p)])
+        (int64_t)raft_group_snapshot_index(g) < look->nemesis->plot.ends[look->topic][partition_index(p)])
         look->forgotten = false;
 }
 
 static struct look look_at_all(struct nemesis *n, void (*each)(void *data, struct sim_node *node,
-                                                               struct group *g, struct partition *p))
+                                                               struct raft_group *g, struct partition *p))
 {
     struct look look = {.nemesis = n, .topic = -1, .forgotten = true};
     const struct sim_producer_options *o = producer_of(n, n->plot.machine);
@@ -331,11 +331,11 @@ static void step_amnesia(struct nemesis *n)
 
 /* ---- betrayed ---- */
 
-static void add_terms_led(void *data, struct sim_node *node, struct group *g, struct partition *p)
+static void add_terms_led(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     (void)node, (void)p;
-    if (group_role(g) == GROUP_LEADER)
-        *(unsigned *)data += (unsigned)group_term(g);
+    if (raft_group_role(g) == RAFT_GROUP_LEADER)
+        *(unsigned *)data += (unsigned)raft_group_term(g);
 }
 
 static unsigned terms_led(const struct nemesis *n)

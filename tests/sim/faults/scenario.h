@@ -10,8 +10,8 @@
 #ifndef SIM_FAULTS_SCENARIO_H
 #define SIM_FAULTS_SCENARIO_H
 
-#include "tests/sim/cluster.h"
 #include "tests/sim/clients/workload.h"
+#include "tests/sim/cluster.h"
 
 struct nemesis;
 

@@ -10,8 +10,8 @@
 #define SIM_KAFKA_CLIENT_H
 
 #include "proto/kafka/errors.h"
-#include "tests/sim/cluster.h"
 #include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
 #include "tests/sim/kafka/connection.h"
 #include "tests/sim/kafka/profile.h"
 

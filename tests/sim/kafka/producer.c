@@ -1,8 +1,8 @@
 #include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "proto/batch.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {

@@ -1,10 +1,10 @@
 /* The division of file descriptors, and what simulated nodes do when replicas or connections exceed it. */
-#include "proto/util/units.h"
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* Wrong wall clocks on simulated nodes. Node 1 holds the only replica of a partition and coordinates a group,
  * so its decisions alone determine what is deleted. */
-#include "proto/util/units.h"
 #include "node/app/node_internal.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -104,7 +104,8 @@ static bool has_record(void)
 {
     const struct node *n = fleet.nodes[0];
     const struct topic_meta *topic = metadata_topic(cluster_metadata(n->cluster), "t");
-    return partition_start_offset(broker_partition(n->broker, topic->partitions[partition].group_id)) == 0;
+    return partition_start_offset(broker_partition(n->broker, topic->partitions[partition].raft_group_id)) ==
+           0;
 }
 
 static bool node_1_is_preferred_leader_everywhere(void *data)
@@ -113,7 +114,7 @@ static bool node_1_is_preferred_leader_everywhere(void *data)
     const struct cluster *c = fleet.nodes[0]->cluster;
     const struct topic_meta *topic = metadata_topic(cluster_metadata(c), OFFSETS_TOPIC);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
-        if (cluster_leader(c, topic->partitions[i].group_id, NULL) != topic->partitions[i].replicas[0])
+        if (cluster_leader(c, topic->partitions[i].raft_group_id, NULL) != topic->partitions[i].replicas[0])
             return false;
     return topic != NULL;
 }

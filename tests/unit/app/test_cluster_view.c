@@ -1,9 +1,9 @@
 /* The brokers, topics and in-sync replicas that nodes report, after restarts, partitions and lost disks. */
-#include "proto/util/units.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* The lag that coordinators export, wherever the partitions are. */
-#include "proto/util/units.h"
-#include "node/coordinator/offsets/offsets.h"
 #include "node/app/node_internal.h"
+#include "node/coordinator/offsets/offsets.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* Two of three disks are lost or rolled back: the third node keeps its records, reports the condition, and
  * the operator's commands end it (decision 28). On simulated hosts. */
-#include "node/cluster/internal.h"
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
+#include "node/cluster/internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -394,7 +394,7 @@ static void test_partition_directory_missing_on_two_nodes_waits(void **state)
     char path[128];
     (void)state;
     uint64_t group =
-        metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "kept")->partitions[0].group_id;
+        metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
     write_and_kill_all();
     for (unsigned i = 0; i < SURVIVOR; i++) {
         snprintf(path, sizeof path, "%s/%u/groups/%016llx", fleet.directory, i + 1,

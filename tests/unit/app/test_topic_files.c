@@ -1,8 +1,8 @@
 /* A topic that is deleted leaves no files, whatever the nodes were about with it when they heard: also while
  * its replicas' directories are being made. On a simulated clock. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

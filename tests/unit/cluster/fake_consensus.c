@@ -109,23 +109,23 @@ struct consensus *fake_node(struct fake_world *w, uint32_t node_id)
     return &w->nodes[node_id - 1];
 }
 
-static struct fake_leader *leader_of(struct fake_world *w, uint64_t group_id)
+static struct fake_leader *leader_of(struct fake_world *w, uint64_t raft_group_id)
 {
     for (unsigned i = 0; i < w->leader_count; i++) {
-        if (w->leaders[i].group_id == group_id) {
+        if (w->leaders[i].raft_group_id == raft_group_id) {
             return &w->leaders[i];
         }
     }
     assert_true(w->leader_count < FAKE_GROUPS_MAX);
     struct fake_leader *leader = &w->leaders[w->leader_count];
     w->leader_count++;
-    *leader = (struct fake_leader){.group_id = group_id};
+    *leader = (struct fake_leader){.raft_group_id = raft_group_id};
     return leader;
 }
 
-uint32_t fake_world_leader(const struct fake_world *w, uint64_t group_id)
+uint32_t fake_world_leader(const struct fake_world *w, uint64_t raft_group_id)
 {
-    return leader_of((struct fake_world *)w, group_id)->node_id;
+    return leader_of((struct fake_world *)w, raft_group_id)->node_id;
 }
 
 static void lose_uncommitted(struct fake_world *w)
@@ -146,27 +146,28 @@ static void tell_group0(struct fake_world *w)
 {
     struct fake_leader *leader = leader_of(w, METADATA_GROUP_ID);
     for (unsigned i = 0; i < w->node_count; i++) {
-        struct group *g = w->nodes[i].group0;
+        struct raft_group *g = w->nodes[i].group0;
         if (g != NULL && g->opened == NULL && w->nodes[i].is_up) {
             bool leads = leader->node_id == g->node_id;
-            g->callbacks->role_changed(g->data, leads ? GROUP_LEADER : GROUP_FOLLOWER, leader->term, leads);
+            g->callbacks->role_changed(g->data, leads ? RAFT_GROUP_LEADER : RAFT_GROUP_FOLLOWER, leader->term,
+                                       leads);
         }
     }
 }
 
-void fake_world_elect(struct fake_world *w, uint64_t group_id, uint32_t node_id)
+void fake_world_elect(struct fake_world *w, uint64_t raft_group_id, uint32_t node_id)
 {
-    struct fake_leader *leader = leader_of(w, group_id);
+    struct fake_leader *leader = leader_of(w, raft_group_id);
     leader->node_id = node_id;
     leader->term++;
-    if (group_id == METADATA_GROUP_ID) {
+    if (raft_group_id == METADATA_GROUP_ID) {
         lose_uncommitted(w);
         fake_world_commit(w);
         tell_group0(w);
     }
     for (unsigned i = 0; i < w->node_count; i++) {
         if (w->nodes[i].cluster != NULL && w->nodes[i].is_up) {
-            cluster_leader_changed(w->nodes[i].cluster, group_id, node_id, leader->term);
+            cluster_leader_changed(w->nodes[i].cluster, raft_group_id, node_id, leader->term);
         }
     }
 }
@@ -194,7 +195,7 @@ void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up)
         fail_forwards(w, node_id);
         for (unsigned i = 0; i < w->leader_count; i++) {
             if (w->leaders[i].node_id == node_id) {
-                fake_world_elect(w, w->leaders[i].group_id, 0);
+                fake_world_elect(w, w->leaders[i].raft_group_id, 0);
             }
         }
     }
@@ -214,7 +215,7 @@ void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up)
 
 /* ---- group 0's log ---- */
 
-static void apply_next(struct fake_world *w, struct group *g)
+static void apply_next(struct fake_world *w, struct raft_group *g)
 {
     struct fake_entry *entry = &w->log[g->applied];
     struct batch_header header;
@@ -251,7 +252,7 @@ void fake_world_commit(struct fake_world *w)
 
 void fake_world_reload(struct fake_world *w, uint32_t node_id)
 {
-    struct group *g = fake_node(w, node_id)->group0;
+    struct raft_group *g = fake_node(w, node_id)->group0;
     g->applied = 0;
     assert_int_equal(g->callbacks->restore(g->data, NULL, 0, 0), 0);
     fake_world_commit(w);
@@ -259,32 +260,32 @@ void fake_world_reload(struct fake_world *w, uint32_t node_id)
 
 void fake_world_join(struct fake_world *w)
 {
-    struct group *g = fake_node(w, w->newcomer_node)->group0;
+    struct raft_group *g = fake_node(w, w->newcomer_node)->group0;
     w->newcomer_node = 0;
     g->callbacks->joined(g->data);
 }
 
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status)
 {
-    struct group *g = fake_node(w, node_id)->group0;
+    struct raft_group *g = fake_node(w, node_id)->group0;
     g->callbacks->failed(g->data, status, "as the test has it");
 }
 
 /* ---- groups ---- */
 
-struct group *fake_group_create(struct fake_world *w, uint32_t node_id,
-                                const struct partition_meta *partition)
+struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,
+                                     const struct partition_meta *partition)
 {
-    struct group *g = memory_zalloc(sizeof *g);
+    struct raft_group *g = memory_zalloc(sizeof *g);
     g->world = w;
     g->node_id = node_id;
-    g->id = partition->group_id;
+    g->id = partition->raft_group_id;
     memcpy(g->replicas, partition->replicas, sizeof g->replicas);
     g->replica_count = partition->replica_count;
     return g;
 }
 
-static void end_transfer(struct group *g, int status)
+static void end_transfer(struct raft_group *g, int status)
 {
     if (g->transferred != NULL) {
         void (*cb)(void *data, int status) = g->transferred;
@@ -295,7 +296,7 @@ static void end_transfer(struct group *g, int status)
     }
 }
 
-void fake_group_destroy(struct group *g)
+void fake_group_destroy(struct raft_group *g)
 {
     end_transfer(g, ERR_CANCELED);
     env_task_cancel(&g->world->env.env, &g->task);
@@ -304,8 +305,8 @@ void fake_group_destroy(struct group *g)
 
 static void on_opened(struct env_task *task)
 {
-    struct group *g = container_of(task, struct group, task);
-    void (*opened)(void *data, struct group *group, int status, const char *message) = g->opened;
+    struct raft_group *g = container_of(task, struct raft_group, task);
+    void (*opened)(void *data, struct raft_group *group, int status, const char *message) = g->opened;
     g->opened = NULL;
     if (g->world->fail_opens > 0) {
         g->world->fail_opens--;
@@ -318,13 +319,13 @@ static void on_opened(struct env_task *task)
     tell_group0(g->world);
 }
 
-int group_open(struct consensus *c, const struct group_options *options, struct group **group,
-               void (*cb)(void *data, struct group *group, int status, const char *message))
+int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
+                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
 {
-    struct partition_meta partition = {.group_id = options->group_id,
+    struct partition_meta partition = {.raft_group_id = options->raft_group_id,
                                        .replica_count = options->replica_count};
     memcpy(partition.replicas, options->replicas, options->replica_count * sizeof *options->replicas);
-    struct group *g = fake_group_create(c->world, c->node_id, &partition);
+    struct raft_group *g = fake_group_create(c->world, c->node_id, &partition);
     g->callbacks = options->callbacks;
     g->data = options->data;
     g->opened = cb;
@@ -336,14 +337,14 @@ int group_open(struct consensus *c, const struct group_options *options, struct 
 
 static void on_closed(struct env_task *task)
 {
-    struct group *g = container_of(task, struct group, task);
+    struct raft_group *g = container_of(task, struct raft_group, task);
     void (*closed)(void *data) = g->closed;
     void *data = g->closed_data;
     fake_group_destroy(g);
     closed(data);
 }
 
-void group_close(struct group *g, bool clean, void (*closed)(void *data), void *data)
+void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data)
 {
     (void)clean;
     struct fake_world *w = g->world;
@@ -357,65 +358,65 @@ void group_close(struct group *g, bool clean, void (*closed)(void *data), void *
     env_defer(&w->env.env, &g->task, on_closed);
 }
 
-uint64_t group_id(const struct group *g)
+uint64_t raft_group_id(const struct raft_group *g)
 {
     return g->id;
 }
 
-enum group_role group_role(const struct group *g)
+enum raft_group_role raft_group_role(const struct raft_group *g)
 {
-    return fake_world_leader(g->world, g->id) == g->node_id ? GROUP_LEADER : GROUP_FOLLOWER;
+    return fake_world_leader(g->world, g->id) == g->node_id ? RAFT_GROUP_LEADER : RAFT_GROUP_FOLLOWER;
 }
 
-bool group_is_ready_leader(const struct group *g)
+bool raft_group_is_ready_leader(const struct raft_group *g)
 {
-    return group_role(g) == GROUP_LEADER;
+    return raft_group_role(g) == RAFT_GROUP_LEADER;
 }
 
-uint64_t group_term(const struct group *g)
+uint64_t raft_group_term(const struct raft_group *g)
 {
     return leader_of(g->world, g->id)->term;
 }
 
-const uint32_t *group_replicas(const struct group *g, unsigned *count)
+const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
 {
     *count = g->replica_count;
     return g->replicas;
 }
 
-bool group_replica_in_sync(const struct group *g, uint32_t node_id)
+bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 {
     return fake_node(g->world, node_id)->is_up && g->world->lagging_node != node_id &&
            g->world->full_node != node_id;
 }
 
-bool group_replica_can_take_over(const struct group *g, uint32_t node_id)
+bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)
 {
-    return group_replica_in_sync(g, node_id);
+    return raft_group_replica_in_sync(g, node_id);
 }
 
-bool group_disk_is_full(const struct group *g)
+bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return g->world->full_node == g->node_id;
 }
 
-uint64_t group_applied_index(const struct group *g)
+uint64_t raft_group_applied_index(const struct raft_group *g)
 {
     return g->applied;
 }
 
-bool group_joined(const struct group *g)
+bool raft_group_joined(const struct raft_group *g)
 {
     return g->world->newcomer_node != g->node_id;
 }
 
-bool group_awaits_bootstrap(struct group *g, char *reason, size_t reason_size)
+bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size)
 {
     (void)g, (void)reason, (void)reason_size;
     return false;
 }
 
-bool group_caught_up(const struct group *g)
+bool raft_group_caught_up(const struct raft_group *g)
 {
     if (g->world->electing_node == g->node_id) {
         return false;
@@ -423,18 +424,18 @@ bool group_caught_up(const struct group *g)
     return g->id != METADATA_GROUP_ID || g->applied == g->world->committed;
 }
 
-void group_add_backlog(const struct group *g, struct group_backlog *sum)
+void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlog *sum)
 {
     (void)g;
     (void)sum;
 }
 
-int group_failure(const struct group *g, const char **message)
+int raft_group_failure(const struct raft_group *g, const char **message)
 {
     if (message != NULL) {
         *message = "";
     }
-    return group_role(g) == GROUP_FAILED ? ERR_IO : 0;
+    return raft_group_role(g) == RAFT_GROUP_FAILED ? ERR_IO : 0;
 }
 
 const char *data_dir_journal_path(const struct data_dir *dir)
@@ -443,21 +444,22 @@ const char *data_dir_journal_path(const struct data_dir *dir)
     return "/";
 }
 
-bool group_catching_up(const struct group *g)
+bool raft_group_catching_up(const struct raft_group *g)
 {
     return g->id != METADATA_GROUP_ID && g->world->catching_up_node == g->node_id;
 }
 
-int group_propose(struct group *g, struct proposal *p, const struct slice *batch,
-                  void (*cb)(struct proposal *p, int status))
+int raft_group_propose(struct raft_group *g, struct proposal *p, const struct slice *batch,
+                       void (*cb)(struct proposal *p, int status))
 {
     struct fake_world *w = g->world;
-    if (!group_is_ready_leader(g)) {
+    if (!raft_group_is_ready_leader(g)) {
         return ERR_NOT_LEADER;
     }
     assert_true(w->last < FAKE_LOG_MAX);
-    batch_stamp(batch->data, (int64_t)w->last, (int32_t)group_term(g));
-    w->log[w->last] = (struct fake_entry){.batch = slice_ref(*batch), .term = group_term(g), .proposal = p};
+    batch_stamp(batch->data, (int64_t)w->last, (int32_t)raft_group_term(g));
+    w->log[w->last] =
+        (struct fake_entry){.batch = slice_ref(*batch), .term = raft_group_term(g), .proposal = p};
     w->last++;
     p->index = w->last;
     p->cb = cb;
@@ -467,14 +469,15 @@ int group_propose(struct group *g, struct proposal *p, const struct slice *batch
 
 static void on_transfer(struct env_task *task)
 {
-    struct group *g = container_of(task, struct group, transfer_task);
+    struct raft_group *g = container_of(task, struct raft_group, transfer_task);
     fake_world_elect(g->world, g->id, g->transfer_target);
     end_transfer(g, 0);
 }
 
-int group_transfer(struct group *g, uint32_t node_id, void (*cb)(void *data, int status), void *data)
+int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
+                        void *data)
 {
-    if (!group_is_ready_leader(g) || g->transferred != NULL) {
+    if (!raft_group_is_ready_leader(g) || g->transferred != NULL) {
         return ERR_NOT_LEADER;
     }
     struct fake_world *w = g->world;
@@ -517,13 +520,13 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t
     return c->is_up ? leader->node_id : 0;
 }
 
-void consensus_forget_deleted(struct consensus *c, bool (*is_deleted)(const void *data, uint64_t group_id),
-                              const void *data)
+void consensus_forget_deleted(struct consensus *c,
+                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data)
 {
     struct fake_world *w = c->world;
     for (unsigned i = 0; i < w->leader_count; i++) {
-        if (is_deleted(data, w->leaders[i].group_id)) {
-            c->forgotten = w->leaders[i].group_id;
+        if (is_deleted(data, w->leaders[i].raft_group_id)) {
+            c->forgotten = w->leaders[i].raft_group_id;
         }
     }
 }
@@ -639,7 +642,7 @@ uint64_t journal_put_emptied(struct journal *j, uint64_t group)
     return node->emptied_count;
 }
 
-void journal_each(const struct journal *j, void (*each)(void *data, uint64_t group_id), void *data)
+void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)
 {
     (void)j;
     (void)each;
@@ -662,7 +665,7 @@ void data_dir_make_groups(struct data_dir *dir, struct data_dir_make *req,
     cb(req);
 }
 
-int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t group_id), void *data)
+int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data)
 {
     const struct consensus *node = (const struct consensus *)dir;
     for (unsigned i = 0; i < node->disk_count; i++) {

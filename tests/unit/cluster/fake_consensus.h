@@ -16,17 +16,17 @@ struct fake_env {
 };
 
 /* One replica of a group on one node. */
-struct group {
+struct raft_group {
     struct fake_world *world;
     uint32_t node_id;
     uint64_t id;
     uint32_t replicas[PARTITION_REPLICAS_MAX];
     unsigned replica_count;
     uint64_t applied; /* of group 0 */
-    const struct group_callbacks *callbacks;
+    const struct raft_group_callbacks *callbacks;
     void *data;
     struct env_task task;
-    void (*opened)(void *data, struct group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
     void (*closed)(void *data);
     void *closed_data;
     struct env_task transfer_task;
@@ -36,7 +36,7 @@ struct group {
 };
 
 struct fake_leader {
-    uint64_t group_id;
+    uint64_t raft_group_id;
     uint32_t node_id;
     uint64_t term;
 };
@@ -52,7 +52,7 @@ struct consensus {
     uint32_t node_id;
     bool is_up;
     struct cluster *cluster;
-    struct group *group0;
+    struct raft_group *group0;
     uint64_t disk[FAKE_DISK_MAX]; /* group directories that lie there */
     unsigned disk_count;
     uint64_t emptied[FAKE_DISK_MAX]; /* groups that were marked so in the journal */
@@ -112,8 +112,8 @@ void fake_world_turn(struct fake_world *w);
 void fake_world_run(struct fake_world *w, uint64_t ms);
 
 /* Makes `node_id` the leader in a new term; 0: nobody leads. Uncommitted entries of group 0 are lost. */
-void fake_world_elect(struct fake_world *w, uint64_t group_id, uint32_t node_id);
-uint32_t fake_world_leader(const struct fake_world *w, uint64_t group_id);
+void fake_world_elect(struct fake_world *w, uint64_t raft_group_id, uint32_t node_id);
+uint32_t fake_world_leader(const struct fake_world *w, uint64_t raft_group_id);
 /* A dead node leads nothing and answers nobody, but its objects stay. */
 void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up);
 void fake_world_commit(struct fake_world *w);
@@ -124,8 +124,8 @@ void fake_world_join(struct fake_world *w);
 /* It stops, as the core does. */
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status);
 
-struct group *fake_group_create(struct fake_world *w, uint32_t node_id,
-                                const struct partition_meta *partition);
-void fake_group_destroy(struct group *g);
+struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,
+                                     const struct partition_meta *partition);
+void fake_group_destroy(struct raft_group *g);
 
 #endif

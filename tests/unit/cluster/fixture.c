@@ -7,10 +7,10 @@
 
 /* ---- the replicas of a node ---- */
 
-struct running *find_running(struct test_node *n, uint64_t group_id)
+struct running *find_running(struct test_node *n, uint64_t raft_group_id)
 {
     for (unsigned i = 0; i < n->running_count; i++) {
-        if (n->running[i].group_id == group_id) {
+        if (n->running[i].raft_group_id == raft_group_id) {
             return &n->running[i];
         }
     }
@@ -21,56 +21,56 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
                           struct replica_start start)
 {
     struct test_node *n = data;
-    assert_null(find_running(n, partition->group_id));
+    assert_null(find_running(n, partition->raft_group_id));
     if (n->fail_starts > 0) {
         n->fail_starts--;
-        cluster_replica_started(n->cluster, partition->group_id, ERR_IO);
+        cluster_replica_started(n->cluster, partition->raft_group_id, ERR_IO);
         return;
     }
     n->running[n->running_count] = (struct running){
-        .group_id = partition->group_id,
+        .raft_group_id = partition->raft_group_id,
         .group = fake_group_create(&n->fixture->world, n->id, partition),
         .retention_ms = topic->config.retention_ms,
     };
     n->running_count++;
     if (n->hold_starts) {
-        n->held[n->held_count] = partition->group_id;
+        n->held[n->held_count] = partition->raft_group_id;
         n->held_count++;
         return;
     }
-    cluster_replica_started(n->cluster, partition->group_id, 0);
-    if (start.campaign_at_once && fake_world_leader(&n->fixture->world, partition->group_id) == 0) {
-        fake_world_elect(&n->fixture->world, partition->group_id, n->id);
+    cluster_replica_started(n->cluster, partition->raft_group_id, 0);
+    if (start.campaign_at_once && fake_world_leader(&n->fixture->world, partition->raft_group_id) == 0) {
+        fake_world_elect(&n->fixture->world, partition->raft_group_id, n->id);
     }
 }
 
 static void replica_configure(void *data, const struct topic_meta *topic,
                               const struct partition_meta *partition)
 {
-    struct running *running = find_running(data, partition->group_id);
+    struct running *running = find_running(data, partition->raft_group_id);
     assert_non_null(running);
     running->retention_ms = topic->config.retention_ms;
 }
 
-static void replica_stop(void *data, uint64_t group_id, bool erase)
+static void replica_stop(void *data, uint64_t raft_group_id, bool erase)
 {
     struct test_node *n = data;
-    struct running *running = find_running(n, group_id);
+    struct running *running = find_running(n, raft_group_id);
     if (running != NULL) {
         fake_group_destroy(running->group);
         n->running_count--;
         *running = n->running[n->running_count];
     }
     if (erase) {
-        n->erased[n->erased_count] = group_id;
+        n->erased[n->erased_count] = raft_group_id;
         n->erased_count++;
     }
-    cluster_replica_stopped(n->cluster, group_id);
+    cluster_replica_stopped(n->cluster, raft_group_id);
 }
 
-static struct group *replica_group(void *data, uint64_t group_id)
+static struct raft_group *replica_group(void *data, uint64_t raft_group_id)
 {
-    struct running *running = find_running(data, group_id);
+    struct running *running = find_running(data, raft_group_id);
     return running == NULL ? NULL : running->group;
 }
 
@@ -88,10 +88,10 @@ static const struct cluster_replica_callbacks replica_callbacks = {
     .written_ns = written_ns,
 };
 
-bool was_erased(const struct test_node *n, uint64_t group_id)
+bool was_erased(const struct test_node *n, uint64_t raft_group_id)
 {
     for (unsigned i = 0; i < n->erased_count; i++) {
-        if (n->erased[i] == group_id) {
+        if (n->erased[i] == raft_group_id) {
             return true;
         }
     }

@@ -15,8 +15,8 @@
 enum { NODES = 3, OFFSETS_PARTITIONS = 4, TURNS_MAX = 200000 };
 
 struct running {
-    uint64_t group_id;
-    struct group *group;
+    uint64_t raft_group_id;
+    struct raft_group *group;
     int64_t retention_ms;
 };
 
@@ -55,8 +55,8 @@ struct fixture {
     } while (0)
 
 /* NULL when this node runs no replica of the group. */
-struct running *find_running(struct test_node *n, uint64_t group_id);
-bool was_erased(const struct test_node *n, uint64_t group_id);
+struct running *find_running(struct test_node *n, uint64_t raft_group_id);
+bool was_erased(const struct test_node *n, uint64_t raft_group_id);
 
 void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *peers, unsigned peer_count);
 void start_node(struct fixture *f, uint32_t id);

@@ -15,7 +15,7 @@ static void elect_heirs(struct fixture *f)
 {
     for (unsigned i = 0; i < f->world.leader_count; i++) {
         if (f->world.leaders[i].node_id == 0) {
-            fake_world_elect(&f->world, f->world.leaders[i].group_id, 2 + i % 2);
+            fake_world_elect(&f->world, f->world.leaders[i].raft_group_id, 2 + i % 2);
         }
     }
 }
@@ -97,7 +97,7 @@ static void a_replica_that_lags_is_not_made_leader(void **state)
     f->world.lagging_node = 3;
     for (unsigned i = 0; i < f->world.leader_count; i++) {
         if (f->world.leaders[i].node_id == 3) {
-            fake_world_elect(&f->world, f->world.leaders[i].group_id, 1);
+            fake_world_elect(&f->world, f->world.leaders[i].raft_group_id, 1);
         }
     }
     struct operation o = {0};

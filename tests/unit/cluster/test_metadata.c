@@ -60,7 +60,7 @@ static void fill_partitions(struct topic_builder *b, uint32_t first_index, uint6
     for (unsigned i = 0; i < count; i++) {
         flotilla__partition_record__init(&b->partitions[i]);
         b->partitions[i].index = first_index + i;
-        b->partitions[i].group_id = first_group + i;
+        b->partitions[i].raft_group_id = first_group + i;
         b->partitions[i].n_replicas = 3;
         b->partitions[i].replicas = b->replicas[i];
         for (uint32_t k = 0; k < 3; k++) {
@@ -272,15 +272,15 @@ static void spoil_index(struct topic_builder *b)
 }
 static void spoil_old_group(struct topic_builder *b)
 {
-    b->partitions[0].group_id = 1;
+    b->partitions[0].raft_group_id = 1;
 }
 static void spoil_group_twice(struct topic_builder *b)
 {
-    b->partitions[1].group_id = b->partitions[0].group_id;
+    b->partitions[1].raft_group_id = b->partitions[0].raft_group_id;
 }
 static void spoil_group_last(struct topic_builder *b)
 {
-    b->partitions[1].group_id = UINT64_MAX;
+    b->partitions[1].raft_group_id = UINT64_MAX;
 }
 static void spoil_replica_unknown(struct topic_builder *b)
 {

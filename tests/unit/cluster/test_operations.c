@@ -44,7 +44,7 @@ static void topic_made_on_one_node_is_there_on_all(void **state)
         assert_memory_equal(topic->id, o.op.topic_id, TOPIC_ID_SIZE);
         unsigned led[NODES + 1] = {0};
         for (uint32_t i = 0; i < 6; i++) {
-            led[cluster_leader(cluster_of(f, id), topic->partitions[i].group_id, NULL)]++;
+            led[cluster_leader(cluster_of(f, id), topic->partitions[i].raft_group_id, NULL)]++;
         }
         assert_int_equal(led[1], 2);
         assert_int_equal(led[2], 2);
@@ -487,7 +487,7 @@ static void deleting_stops_and_erases(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 3, 3), 0);
-    uint64_t first = topic_on(f, 1, "gone")->partitions[0].group_id;
+    uint64_t first = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
     struct operation o = {0};
     cluster_delete_topic(cluster_of(f, 1), &o.op, "gone", 0, on_done);
     RUN_UNTIL(f, o.is_done);
@@ -512,7 +512,7 @@ static void altering_configures_and_grows(void **state)
     const struct topic_meta *topic = topic_on(f, 3, "t");
     assert_int_equal(topic->partition_count, 5);
     for (uint32_t i = 0; i < 5; i++) {
-        assert_int_equal(find_running(&f->nodes[2], topic->partitions[i].group_id)->retention_ms, 1234);
+        assert_int_equal(find_running(&f->nodes[2], topic->partitions[i].raft_group_id)->retention_ms, 1234);
     }
     const struct cluster_config_entry reset = {.name = "retention.ms", .value = NULL};
     o = (struct operation){0};

@@ -99,16 +99,16 @@ static void damaged_replicas_are_opened_again(void **state)
     cluster_create_topic(cluster_of(f, 2), &o.op, "t", 3, 3, NULL, 0, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 3);
-    uint64_t group_id = n->running[n->running_count - 1].group_id;
-    cluster_replica_failed(n->cluster, group_id);
-    cluster_replica_failed(n->cluster, group_id);
-    RUN_UNTIL(f, find_running(n, group_id) == NULL);
-    RUN_UNTIL(f, find_running(n, group_id) != NULL);
+    uint64_t raft_group_id = n->running[n->running_count - 1].raft_group_id;
+    cluster_replica_failed(n->cluster, raft_group_id);
+    cluster_replica_failed(n->cluster, raft_group_id);
+    RUN_UNTIL(f, find_running(n, raft_group_id) == NULL);
+    RUN_UNTIL(f, find_running(n, raft_group_id) != NULL);
     assert_int_equal(n->erased_count, 0);
     assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 3);
 
-    cluster_replica_failed(n->cluster, group_id);
-    RUN_UNTIL(f, find_running(n, group_id) == NULL);
+    cluster_replica_failed(n->cluster, raft_group_id);
+    RUN_UNTIL(f, find_running(n, raft_group_id) == NULL);
     o = (struct operation){0};
     cluster_delete_topic(cluster_of(f, 2), &o.op, "t", 0, on_done);
     RUN_UNTIL(f, o.is_done);
@@ -182,24 +182,24 @@ static void replicas_that_keep_failing_are_opened_less_often(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
-    uint64_t group_id = n->running[0].group_id;
+    uint64_t raft_group_id = n->running[0].raft_group_id;
     unsigned times = 0;
     uint64_t end = f->world.env.now_ns + UINT64_C(300) * 1000 * 1000 * 1000;
     while (f->world.env.now_ns < end) {
-        if (find_running(n, group_id) != NULL) {
-            cluster_replica_failed(n->cluster, group_id);
+        if (find_running(n, raft_group_id) != NULL) {
+            cluster_replica_failed(n->cluster, raft_group_id);
             times++;
         }
         fake_world_turn(&f->world);
     }
     assert_in_range(times, 10, 40); /* between pauses of half a second and of a minute */
-    RUN_UNTIL(f, find_running(n, group_id) != NULL);
+    RUN_UNTIL(f, find_running(n, raft_group_id) != NULL);
     /* After a minute of work it is as if nothing had been. */
     fake_world_run(&f->world, 90000);
-    cluster_replica_failed(n->cluster, group_id);
-    RUN_UNTIL(f, find_running(n, group_id) == NULL);
+    cluster_replica_failed(n->cluster, raft_group_id);
+    RUN_UNTIL(f, find_running(n, raft_group_id) == NULL);
     fake_world_run(&f->world, 3000);
-    assert_non_null(find_running(n, group_id));
+    assert_non_null(find_running(n, raft_group_id));
 }
 
 static void a_metadata_replica_that_failed_is_opened_again(void **state)
@@ -240,7 +240,7 @@ static void a_node_is_not_ready_while_a_failed_replica_closes(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 3, "?"));
-    cluster_replica_failed(cluster_of(f, 3), topic_on(f, 3, OFFSETS_TOPIC)->partitions[0].group_id);
+    cluster_replica_failed(cluster_of(f, 3), topic_on(f, 3, OFFSETS_TOPIC)->partitions[0].raft_group_id);
     assert_false(is_ready(f, 3, "replicas failed"));
     RUN_UNTIL(f, all_ready(f));
 }
@@ -291,8 +291,8 @@ static void only_files_of_deleted_groups_are_orphans(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
-    uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].group_id;
-    uint64_t kept = topic_on(f, 1, OFFSETS_TOPIC)->partitions[0].group_id;
+    uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
+    uint64_t kept = topic_on(f, 1, OFFSETS_TOPIC)->partitions[0].raft_group_id;
     struct test_node *n = &f->nodes[0];
     close_node(f, 1);
     struct operation o = {0};
@@ -316,7 +316,7 @@ static void who_led_a_deleted_group_is_forgotten(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
-    uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].group_id;
+    uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
     struct operation o = {0};
     cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", 0, on_done);
     RUN_UNTIL(f, fake_node(&f->world, 1)->forgotten == deleted);

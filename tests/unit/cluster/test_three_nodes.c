@@ -20,8 +20,8 @@ enum { NODES = 3, RUNNING_MAX = 128, OFFSETS_PARTITIONS = 2, WAIT_MS = 20000 };
 /* A replica whose state machine does nothing. */
 struct running {
     struct test_node *node; /* NULL: this place is free */
-    uint64_t group_id;
-    struct group *group;
+    uint64_t raft_group_id;
+    struct raft_group *group;
     bool is_open;
     bool is_erased;
     int64_t retention_ms;
@@ -60,7 +60,7 @@ static void ignore_apply(void *data, uint64_t index, const struct batch_header *
     (void)bytes;
 }
 
-static void ignore_role(void *data, enum group_role role, uint64_t term, bool ready)
+static void ignore_role(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     (void)data;
     (void)role;
@@ -89,7 +89,7 @@ static void fail_test(void *data, int status, const char *message)
     fail_msg("a replica failed: %s %s", error_name(status), message);
 }
 
-static const struct group_callbacks group_callbacks = {
+static const struct raft_group_callbacks raft_group_callbacks = {
     .apply = ignore_apply,
     .role_changed = ignore_role,
     .snapshot = empty_snapshot,
@@ -100,7 +100,7 @@ static const struct group_callbacks group_callbacks = {
 static struct running *find_running(struct test_node *n, uint64_t group)
 {
     for (unsigned i = 0; i < RUNNING_MAX; i++) {
-        if (n->running[i].node != NULL && n->running[i].group_id == group) {
+        if (n->running[i].node != NULL && n->running[i].raft_group_id == group) {
             return &n->running[i];
         }
     }
@@ -118,14 +118,14 @@ static struct running *free_place(struct test_node *n)
     return NULL;
 }
 
-static void on_group_open(void *data, struct group *group, int status, const char *message)
+static void on_group_open(void *data, struct raft_group *group, int status, const char *message)
 {
     struct running *r = data;
     (void)group;
     (void)message;
     assert_int_equal(status, 0);
     r->is_open = true;
-    cluster_replica_started(r->node->cluster, r->group_id, status);
+    cluster_replica_started(r->node->cluster, r->raft_group_id, status);
 }
 
 static void replica_start(void *data, const struct topic_meta *topic, const struct partition_meta *partition,
@@ -134,11 +134,11 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
     struct test_node *n = data;
     struct running *r = free_place(n);
     char directory[300];
-    data_dir_group_path(n->data_dir, partition->group_id, directory, sizeof directory);
+    data_dir_group_path(n->data_dir, partition->raft_group_id, directory, sizeof directory);
     *r = (struct running){
-        .node = n, .group_id = partition->group_id, .retention_ms = topic->config.retention_ms};
-    const struct group_options options = {
-        .group_id = partition->group_id,
+        .node = n, .raft_group_id = partition->raft_group_id, .retention_ms = topic->config.retention_ms};
+    const struct raft_group_options options = {
+        .raft_group_id = partition->raft_group_id,
         .name = topic->name,
         .directory = directory,
         .replicas = partition->replicas,
@@ -147,16 +147,16 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
         .segment_ms = topic->config.segment_ms,
         .cache_bytes = 1 << 16,
         .campaign_at_once = start.campaign_at_once,
-        .callbacks = &group_callbacks,
+        .callbacks = &raft_group_callbacks,
         .data = r,
     };
-    assert_int_equal(group_open(n->consensus, &options, &r->group, on_group_open), 0);
+    assert_int_equal(raft_group_open(n->consensus, &options, &r->group, on_group_open), 0);
 }
 
 static void replica_configure(void *data, const struct topic_meta *topic,
                               const struct partition_meta *partition)
 {
-    find_running(data, partition->group_id)->retention_ms = topic->config.retention_ms;
+    find_running(data, partition->raft_group_id)->retention_ms = topic->config.retention_ms;
 }
 
 static void erase(struct test_node *n, uint64_t group)
@@ -173,7 +173,7 @@ static void on_group_closed(void *data)
 {
     struct running *r = data;
     struct test_node *n = r->node;
-    uint64_t group = r->group_id;
+    uint64_t group = r->raft_group_id;
     if (r->is_erased) {
         erase(n, group);
     }
@@ -194,10 +194,10 @@ static void replica_stop(void *data, uint64_t group, bool is_erased)
     }
     r->is_open = false;
     r->is_erased = is_erased;
-    group_close(r->group, true, on_group_closed, r);
+    raft_group_close(r->group, true, on_group_closed, r);
 }
 
-static struct group *replica_group(void *data, uint64_t group)
+static struct raft_group *replica_group(void *data, uint64_t group)
 {
     struct running *r = find_running(data, group);
     return r != NULL && r->is_open ? r->group : NULL;
@@ -500,12 +500,12 @@ static void topics_live_on_all_nodes(void **state)
     cluster_alter_topic(cluster_of(f, asked), &o.op, "orders", 8, &set, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
-    uint64_t last = topic_on(f, asked, "orders")->partitions[7].group_id;
+    uint64_t last = topic_on(f, asked, "orders")->partitions[7].raft_group_id;
     for (uint32_t id = 1; id <= NODES; id++) {
         struct test_node *n = &f->nodes[id - 1];
         RUN_UNTIL(f, find_running(n, last) != NULL && find_running(n, last)->retention_ms == 4321);
-        RUN_UNTIL(f,
-                  find_running(n, topic_on(f, id, "orders")->partitions[0].group_id)->retention_ms == 4321);
+        RUN_UNTIL(f, find_running(n, topic_on(f, id, "orders")->partitions[0].raft_group_id)->retention_ms ==
+                         4321);
     }
     o = (struct operation){0};
     cluster_delete_topic(cluster_of(f, asked), &o.op, "orders", 0, on_done);
@@ -547,7 +547,7 @@ static bool leads_nothing(struct fixture *f, uint32_t asked, uint32_t node_id, c
 {
     const struct topic_meta *topic = topic_on(f, asked, name);
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (cluster_leader(cluster_of(f, asked), topic->partitions[i].group_id, NULL) == node_id) {
+        if (cluster_leader(cluster_of(f, asked), topic->partitions[i].raft_group_id, NULL) == node_id) {
             return false;
         }
     }

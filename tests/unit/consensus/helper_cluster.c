@@ -76,14 +76,14 @@ static void on_command(void *data, enum batch_control_type type, int64_t start_o
     t->start_offset = start_offset;
 }
 
-static void on_role(void *data, enum group_role role, uint64_t term, bool ready)
+static void on_role(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct test_group *t = data;
     struct test_cluster *c = t->node->cluster;
     t->role = role;
     t->term = term;
     t->ready = ready;
-    if (role != GROUP_LEADER || t->number != 0 || term >= ORACLE_SIZE)
+    if (role != RAFT_GROUP_LEADER || t->number != 0 || term >= ORACLE_SIZE)
         return;
     if (c->leader_of_term[term] != 0 && c->leader_of_term[term] != t->node->id)
         violate(c, "two leaders in one term", t->node->id, term);
@@ -127,7 +127,7 @@ static void on_failed(void *data, int status, const char *message)
     t->failed = true;
 }
 
-static const struct group_callbacks callbacks = {
+static const struct raft_group_callbacks callbacks = {
     .apply = on_apply,
     .command = on_command,
     .role_changed = on_role,
@@ -198,7 +198,7 @@ void cluster_close(struct test_cluster *c)
         abort();
 }
 
-static void on_open(void *data, struct group *group, int status, const char *message)
+static void on_open(void *data, struct raft_group *group, int status, const char *message)
 {
     struct test_group *t = data;
     if (status != 0) {
@@ -222,8 +222,8 @@ static void open_group(struct test_node *node, unsigned number)
     *t = (struct test_group){.node = node, .number = number};
     snprintf(directory, sizeof directory, "%s/g%u", node->dir, number);
     snprintf(name, sizeof name, "test/%u", number);
-    struct group_options options = {
-        .group_id = number + 1,
+    struct raft_group_options options = {
+        .raft_group_id = number + 1,
         .name = name,
         .directory = directory,
         .replicas = replicas,
@@ -236,7 +236,7 @@ static void open_group(struct test_node *node, unsigned number)
         .callbacks = &callbacks,
         .data = t,
     };
-    int rv = group_open(node->consensus, &options, &t->group, on_open);
+    int rv = raft_group_open(node->consensus, &options, &t->group, on_open);
     ASSERT(rv == 0);
 }
 
@@ -372,7 +372,7 @@ void node_stop(struct test_node *node, bool clean)
     node->closing = true;
     node->closing_groups = node->cluster->n_groups;
     for (unsigned i = 0; i < node->cluster->n_groups; i++)
-        group_close(node->groups[i].group, clean, on_group_closed, &node->groups[i]);
+        raft_group_close(node->groups[i].group, clean, on_group_closed, &node->groups[i]);
 }
 
 static void on_closed_for_reopen(void *data)
@@ -386,7 +386,7 @@ void node_reopen_group(struct test_node *node, unsigned number)
     struct test_group *t = &node->groups[number];
     t->open = false;
     node->open_groups--;
-    group_close(t->group, false, on_closed_for_reopen, t);
+    raft_group_close(t->group, false, on_closed_for_reopen, t);
 }
 
 /* ---- driving ---- */
@@ -397,7 +397,7 @@ struct test_node *cluster_leader(struct test_cluster *c, unsigned group)
     for (unsigned i = 0; i < c->n; i++) {
         struct test_node *node = &c->nodes[i];
         if (!node->up || node->closing || !node->groups[group].open ||
-            !group_is_ready_leader(node->groups[group].group))
+            !raft_group_is_ready_leader(node->groups[group].group))
             continue;
         if (!leader || node->groups[group].term > leader->groups[group].term)
             leader = node;
@@ -450,7 +450,7 @@ bool cluster_propose(struct test_cluster *c, struct test_node *node, unsigned gr
     s->group = &node->groups[group];
     s->id = ++c->next_id;
     struct slice batch = cluster_batch(&s->id, sizeof s->id, payload);
-    int rv = group_propose(s->group->group, &s->proposal, &batch, on_proposed);
+    int rv = raft_group_propose(s->group->group, &s->proposal, &batch, on_proposed);
     slice_unref(&batch);
     if (rv == 0)
         return true;
@@ -527,7 +527,7 @@ bool nothing_in_flight(struct test_cluster *c, void *data)
     for (unsigned i = 0; i < c->n; i++)
         for (unsigned g = 0; g < c->n_groups; g++)
             if (c->nodes[i].up && c->nodes[i].groups[g].open &&
-                group_inflight_bytes(c->nodes[i].groups[g].group) > 0)
+                raft_group_inflight_bytes(c->nodes[i].groups[g].group) > 0)
                 return false;
     return true;
 }

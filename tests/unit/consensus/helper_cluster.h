@@ -18,13 +18,13 @@ struct test_node;
 struct test_group {
     struct test_node *node;
     unsigned number;
-    struct group *group;
+    struct raft_group *group;
     bool open;
     uint64_t applied; /* index */
     uint64_t hash;    /* chained over all that was applied */
     int64_t next_offset;
     int64_t start_offset;
-    enum group_role role;
+    enum raft_group_role role;
     uint64_t term;
     bool ready;
     bool failed;

@@ -1,7 +1,7 @@
 /* Followers of a group that asks for it apply what is committed a moment after its leader, whenever its next
  * heartbeat would be. On simulated hosts. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -28,7 +28,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static struct group *group(void)
+static struct raft_group *group(void)
 {
     return cluster->nodes[victim].groups[0].group;
 }
@@ -50,7 +50,7 @@ static void fill_disk(uint64_t left)
 static bool is_full(void *data)
 {
     (void)data;
-    return node_is_open(&cluster->nodes[victim]) && group_disk_is_full(group());
+    return node_is_open(&cluster->nodes[victim]) && raft_group_disk_is_full(group());
 }
 
 /* ---- while it is being sent files ---- */
@@ -109,7 +109,7 @@ static void test_it_may_die_meanwhile(void **state)
 static bool counts_as_in_sync(void *data)
 {
     (void)data;
-    return group_replica_in_sync(cluster_leader(cluster, 0)->groups[0].group, victim + 1);
+    return raft_group_replica_in_sync(cluster_leader(cluster, 0)->groups[0].group, victim + 1);
 }
 
 static bool is_left_out(void *data)
@@ -184,7 +184,7 @@ static void test_who_has_closed_it_hears_of_no_failure(void **state)
     (void)state;
     struct test_node *node = &cluster->nodes[victim];
     node_stop(node, true);
-    group_fail(group(), ERR_NO_SPACE, "the last sync");
+    raft_group_fail(group(), ERR_NO_SPACE, "the last sync");
     assert_true(simulated_run_until(&simulated, 5000, is_down, node));
     assert_false(node->groups[0].failed);
 }

@@ -32,9 +32,9 @@ static void test_a_full_link_tells_it_too(void **state)
         assert_int_equal(consensus_leader_of(cluster->nodes[i].consensus, ELSEWHERE, NULL), 1);
 }
 
-static bool is_elsewhere(const void *data, uint64_t group_id)
+static bool is_elsewhere(const void *data, uint64_t raft_group_id)
 {
-    return group_id == *(const uint64_t *)data;
+    return raft_group_id == *(const uint64_t *)data;
 }
 
 static void test_deleted_groups_are_forgotten(void **state)
@@ -52,11 +52,11 @@ static void test_deleted_groups_are_forgotten(void **state)
     sim_run_for(simulated.sim, 100ull * MS);
 }
 
-static void tell(struct consensus *c, uint64_t group_id, uint64_t term)
+static void tell(struct consensus *c, uint64_t raft_group_id, uint64_t term)
 {
     Flotilla__LeaderInfo info = FLOTILLA__LEADER_INFO__INIT, *infos = &info;
     Flotilla__PeerLeaders leaders = FLOTILLA__PEER_LEADERS__INIT;
-    info.group_id = group_id;
+    info.raft_group_id = raft_group_id;
     info.node_id = 2;
     info.term = term;
     leaders.leaders = &infos;

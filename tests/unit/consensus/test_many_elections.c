@@ -23,7 +23,7 @@ static struct test_cluster *const cluster = &simulated.cluster;
 static bool has_elected(unsigned group)
 {
     for (unsigned i = 0; i < NODES; i++)
-        if (cluster->nodes[i].up && cluster->nodes[i].groups[group].role == GROUP_LEADER)
+        if (cluster->nodes[i].up && cluster->nodes[i].groups[group].role == RAFT_GROUP_LEADER)
             return true;
     return false;
 }
@@ -121,7 +121,7 @@ static void test_slow_syncs_depose_nobody(void **state)
 
 static bool is_candidate_on_record(const struct test_node *node)
 {
-    const struct group *g = node->groups[0].group;
+    const struct raft_group *g = node->groups[0].group;
     return node->up && g->raft.state == RAFT_CANDIDATE && !g->raft.candidate_state.in_pre_vote &&
            journal_durable(node->journal) >= g->hard_sequence;
 }

@@ -51,12 +51,12 @@ static void check_that_it_serves(void)
 {
     struct test_group *t = replica();
     for (int i = 0; i < 2; i++) {
-        assert_int_equal(t->next_offset, log_end_offset(group_log(t->group)));
+        assert_int_equal(t->next_offset, log_end_offset(raft_group_log(t->group)));
         t->applied = 0;
         simulated_propose(&simulated, 5, 1000);
-        assert_int_equal(t->next_offset, log_end_offset(group_log(t->group)));
-        assert_int_equal(t->applied, group_applied_index(t->group));
-        assert_true(group_caught_up(t->group));
+        assert_int_equal(t->next_offset, log_end_offset(raft_group_log(t->group)));
+        assert_int_equal(t->applied, raft_group_applied_index(t->group));
+        assert_true(raft_group_caught_up(t->group));
         assert_false(simulated_is_damaged(&simulated, 0));
         simulated_kill(&simulated, 0);
         restart();
@@ -70,7 +70,7 @@ static void test_goes_on_behind_what_is_left(void **state)
     simulated_kill(&simulated, 0);
     simulated_damage(&simulated, 0, POSITION);
     restart();
-    assert_true(log_end_offset(group_log(replica()->group)) < ENTRIES);
+    assert_true(log_end_offset(raft_group_log(replica()->group)) < ENTRIES);
     check_that_it_serves();
 }
 
@@ -78,7 +78,7 @@ static void test_goes_on_behind_what_is_left(void **state)
 static void test_goes_on_behind_its_snapshot_when_nothing_is_left(void **state)
 {
     (void)state;
-    int64_t start = group_trim(replica()->group, INT64_MAX);
+    int64_t start = raft_group_trim(replica()->group, INT64_MAX);
     assert_true(start > 0);
     sim_run_for(simulated.sim, 1000ull * MS);
     simulated_kill(&simulated, 0);
@@ -86,7 +86,7 @@ static void test_goes_on_behind_its_snapshot_when_nothing_is_left(void **state)
     simulated_damage(&simulated, 0, 0);
     cluster->entry_memory_bytes = ENTRY_MEMORY;
     restart();
-    assert_true(log_start_offset(group_log(replica()->group)) >= start);
+    assert_true(log_start_offset(raft_group_log(replica()->group)) >= start);
     check_that_it_serves();
 }
 

@@ -32,7 +32,7 @@ static int set_up(void **state)
 
 static uint64_t waiting_bytes(void)
 {
-    const struct log *log = group_log(cluster->nodes[victim].groups[0].group);
+    const struct log *log = raft_group_log(cluster->nodes[victim].groups[0].group);
     return (log_last_index(log) - log_durable_index(log)) * PAYLOAD;
 }
 
@@ -70,9 +70,9 @@ static void test_a_disk_that_stands_still(void **state)
 
 static bool has_all_of(unsigned group)
 {
-    const struct group *g = cluster_leader(cluster, group)->groups[group].group;
-    return log_durable_index(group_log(cluster->nodes[victim].groups[group].group)) ==
-           log_last_index(group_log(g));
+    const struct raft_group *g = cluster_leader(cluster, group)->groups[group].group;
+    return log_durable_index(raft_group_log(cluster->nodes[victim].groups[group].group)) ==
+           log_last_index(raft_group_log(g));
 }
 
 static bool has_all_of_the_other_group(void *data)
@@ -182,7 +182,7 @@ static void test_a_disk_that_was_full_for_long(void **state)
     assert_true(simulated_run_until(&simulated, 4000, has_everything, NULL));
 }
 
-static uint64_t held_bytes(const struct group *g)
+static uint64_t held_bytes(const struct raft_group *g)
 {
     uint64_t bytes = 0;
     QUEUE_FOREACH (node, &g->held) {
@@ -205,12 +205,12 @@ static void test_a_deposed_leader_on_a_disk_that_stands_still(void **state)
 {
     (void)state;
     struct test_node *old = leader;
-    struct group *g = old->groups[0].group;
+    struct raft_group *g = old->groups[0].group;
     uint64_t most = 0;
     sim_disk_latency(simulated.hosts[old->id - 1], stalled_ns, stalled_ns);
     assert_true(cluster_propose(cluster, old, 0, PAYLOAD));
     sim_run_for(simulated.sim, 10 * MS);
-    assert_int_equal(group_transfer(g, victim + 1, NULL, NULL), 0);
+    assert_int_equal(raft_group_transfer(g, victim + 1, NULL, NULL), 0);
     assert_true(simulated_run_until(&simulated, 5000, another_leads, NULL));
     leader = cluster_leader(cluster, 0);
     for (unsigned i = 0; i < 300; i++) {

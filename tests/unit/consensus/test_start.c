@@ -36,20 +36,21 @@ static bool is_answered(void *data)
     return answer != 1;
 }
 
-static struct group *group_of(unsigned node)
+static struct raft_group *group_of(unsigned node)
 {
     return cluster->nodes[node].groups[0].group;
 }
 
 static void move_start(int64_t offset)
 {
-    struct group *leader = cluster_leader(cluster, 0)->groups[0].group;
-    int64_t end = log_end_offset(group_log(leader));
+    struct raft_group *leader = cluster_leader(cluster, 0)->groups[0].group;
+    int64_t end = log_end_offset(raft_group_log(leader));
     answer = 1;
-    assert_int_equal(group_propose_command(leader, &proposal, BATCH_CONTROL_START, offset, on_answer), 0);
+    assert_int_equal(raft_group_propose_command(leader, &proposal, BATCH_CONTROL_START, offset, on_answer),
+                     0);
     assert_true(simulated_run_until(&simulated, 5000, is_answered, NULL));
     assert_int_equal(answer, 0);
-    assert_int_equal(log_end_offset(group_log(leader)), end); /* it takes no offset */
+    assert_int_equal(log_end_offset(raft_group_log(leader)), end); /* it takes no offset */
 }
 
 static bool all_begin_at(void *data)
@@ -112,8 +113,8 @@ static bool all_are_trimmed(void *data)
 {
     bool all = true;
     for (unsigned i = 0; i < NODES; i++)
-        all = group_trim(group_of(i), *(int64_t *)data) == *(int64_t *)data &&
-              log_size_bytes(group_log(group_of(i))) < 1000 && all;
+        all = raft_group_trim(group_of(i), *(int64_t *)data) == *(int64_t *)data &&
+              log_size_bytes(raft_group_log(group_of(i))) < 1000 && all;
     return all;
 }
 
@@ -131,7 +132,7 @@ static void test_an_idle_group_gives_all_its_files_back(void **state)
     expect_start(end);
     simulated_propose(&simulated, 30, BATCH);
     simulated_settle(&simulated);
-    assert_int_equal(log_start_offset(group_log(group_of(0))), end);
+    assert_int_equal(log_start_offset(raft_group_log(group_of(0))), end);
 }
 
 int main(void)

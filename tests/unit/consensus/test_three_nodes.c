@@ -130,13 +130,13 @@ static void test_leader_stop_elects_fast(void **state)
 static bool two_in_sync(struct test_cluster *c, void *data)
 {
     (void)c;
-    return group_in_sync_count(data) == 2;
+    return raft_group_in_sync_count(data) == 2;
 }
 
 static bool three_in_sync(struct test_cluster *c, void *data)
 {
     (void)c;
-    return group_in_sync_count(data) == 3;
+    return raft_group_in_sync_count(data) == 3;
 }
 
 static void test_dead_follower_is_not_in_sync(void **state)
@@ -151,7 +151,7 @@ static void test_dead_follower_is_not_in_sync(void **state)
     assert_true(run_until(&cluster, three_in_sync, leader->groups[0].group, WAIT_MS));
     stop(&cluster.nodes[follower], false);
     assert_true(run_until(&cluster, two_in_sync, leader->groups[0].group, WAIT_MS));
-    assert_false(group_replica_in_sync(leader->groups[0].group, cluster.nodes[follower].id));
+    assert_false(raft_group_replica_in_sync(leader->groups[0].group, cluster.nodes[follower].id));
     node_start(&cluster.nodes[follower]);
     assert_true(run_until(&cluster, all_open, NULL, WAIT_MS));
 }
@@ -177,11 +177,11 @@ static void test_follower_catches_up_through_files(void **state)
     stop(&cluster.nodes[2], false);
     propose_acked(2000, 4000);
     struct test_node *leader = cluster_leader(&cluster, 0);
-    assert_true(group_snapshot_index(leader->groups[0].group) > 100);
+    assert_true(raft_group_snapshot_index(leader->groups[0].group) > 100);
     node_start(&cluster.nodes[2]);
     assert_true(run_until(&cluster, all_open, NULL, WAIT_MS));
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
-    assert_true(group_snapshot_index(cluster.nodes[2].groups[0].group) > 100);
+    assert_true(raft_group_snapshot_index(cluster.nodes[2].groups[0].group) > 100);
     propose_acked(100, 4000);
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
 }
@@ -216,7 +216,7 @@ static void test_transfer(void **state)
         uint32_t to = (target - 1) % 3 + 1;
         for (int i = 0; i < 20; i++)
             cluster_propose(&cluster, leader, 0, 100);
-        assert_int_equal(group_transfer(leader->groups[0].group, to, on_transferred, &t), 0);
+        assert_int_equal(raft_group_transfer(leader->groups[0].group, to, on_transferred, &t), 0);
         assert_true(run_until(&cluster, transfer_done, &t, WAIT_MS));
         assert_int_equal(t.status, 0);
         assert_true(run_until(&cluster, has_leader, NULL, WAIT_MS));
@@ -277,8 +277,8 @@ static void test_read_index(void **state)
     start_all();
     struct test_node *leader = cluster_leader(&cluster, 0);
     struct reading first = {.req = {.data = &first}}, second = {.req = {.data = &second}};
-    assert_int_equal(group_read_index(leader->groups[0].group, &first.req, on_read), 0);
-    assert_int_equal(group_read_index(leader->groups[0].group, &second.req, on_read), 0);
+    assert_int_equal(raft_group_read_index(leader->groups[0].group, &first.req, on_read), 0);
+    assert_int_equal(raft_group_read_index(leader->groups[0].group, &second.req, on_read), 0);
     assert_true(run_until(&cluster, read_done, &first, WAIT_MS));
     assert_true(run_until(&cluster, read_done, &second, WAIT_MS));
     assert_int_equal(first.status, 0);
@@ -287,7 +287,7 @@ static void test_read_index(void **state)
     uint32_t all[] = {1, 2, 3};
     consensus_block_peers(leader->consensus, all, 3);
     struct reading cut = {.req = {.data = &cut}};
-    assert_int_equal(group_read_index(leader->groups[0].group, &cut.req, on_read), 0);
+    assert_int_equal(raft_group_read_index(leader->groups[0].group, &cut.req, on_read), 0);
     assert_true(run_until(&cluster, read_done, &cut, WAIT_MS));
     assert_int_equal(cut.status, ERR_NOT_LEADER);
 }
@@ -317,7 +317,7 @@ static void test_single_node(void **state)
         term = cluster.nodes[0].groups[0].term;
         propose_acked(300, 500);
         struct reading r = {.req = {.data = &r}};
-        assert_int_equal(group_read_index(cluster.nodes[0].groups[0].group, &r.req, on_read), 0);
+        assert_int_equal(raft_group_read_index(cluster.nodes[0].groups[0].group, &r.req, on_read), 0);
         assert_true(run_until(&cluster, read_done, &r, WAIT_MS));
         assert_int_equal(r.status, 0);
         stop(&cluster.nodes[0], round == 1);

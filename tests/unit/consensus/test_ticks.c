@@ -23,7 +23,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static struct group *leader(void)
+static struct raft_group *leader(void)
 {
     return cluster_leader(cluster, 0)->groups[0].group;
 }
@@ -32,11 +32,11 @@ static void test_idle_groups_beat_half_as_often(void **state)
 {
     (void)state;
     const uint64_t *sent = &cluster_leader(cluster, 0)->consensus->counts.messages_sent;
-    uint64_t before = *sent, term = group_term(leader());
+    uint64_t before = *sent, term = raft_group_term(leader());
     uint64_t beats = (NODES - 1) * IDLE_MS / cluster->heartbeat_ms;
     sim_run_for(simulated.sim, (uint64_t)IDLE_MS * MS);
     assert_in_range(*sent - before, beats * 2 / 5, beats * 3 / 4);
-    assert_int_equal(group_term(leader()), term);
+    assert_int_equal(raft_group_term(leader()), term);
     /* And in full once something is appended. */
     simulated_propose(&simulated, 1, 100);
     before = *sent;
@@ -56,7 +56,7 @@ static bool is_led_by_another(void *data)
 {
     for (unsigned i = 0; i < NODES; i++) {
         const struct test_group *t = &cluster->nodes[i].groups[0];
-        if (cluster->nodes[i].id != *(uint32_t *)data && group_is_ready_leader(t->group))
+        if (cluster->nodes[i].id != *(uint32_t *)data && raft_group_is_ready_leader(t->group))
             return true;
     }
     return false;
@@ -77,11 +77,11 @@ static void test_a_silent_leader_is_replaced_in_time(void **state)
 static void test_a_leader_in_the_minority_steps_down(void **state)
 {
     (void)state;
-    struct group *old = leader();
+    struct raft_group *old = leader();
     uint32_t silent = cluster_leader(cluster, 0)->id;
     sim_host_isolate(simulated.hosts[silent - 1]);
     sim_run_for(simulated.sim, 3 * cluster->election_timeout_ms * MS);
-    assert_int_not_equal(group_role(old), GROUP_LEADER);
+    assert_int_not_equal(raft_group_role(old), RAFT_GROUP_LEADER);
 }
 
 int main(void)

@@ -81,7 +81,7 @@ static void nobody_leads_after(uint64_t damage_at, uint64_t last_index)
     simulated_empty(&simulated, 1);
     simulated_start_all(&simulated);
     no_leader_comes();
-    assert_int_equal(log_last_index(group_log(cluster->nodes[0].groups[0].group)), last_index);
+    assert_int_equal(log_last_index(raft_group_log(cluster->nodes[0].groups[0].group)), last_index);
     assert_true(simulated_is_damaged(&simulated, 0));
 }
 
@@ -100,8 +100,8 @@ static void test_one_that_has_lost_everything_does_not_elect_an_emptied_one(void
 static bool both_know_the_group(void *data)
 {
     (void)data;
-    return simulated_is_settled(&simulated) && group_joined(cluster->nodes[0].groups[0].group) &&
-           group_joined(cluster->nodes[1].groups[0].group);
+    return simulated_is_settled(&simulated) && raft_group_joined(cluster->nodes[0].groups[0].group) &&
+           raft_group_joined(cluster->nodes[1].groups[0].group);
 }
 
 /* It elects the one that has everything, and knows from then on what was there before it came. */
@@ -132,8 +132,8 @@ static void test_a_damaged_one_gives_up_what_the_other_lacks(void **state)
         assert_true(cluster_propose(cluster, &cluster->nodes[ahead], 0, 100));
     journal_put_damaged(cluster->nodes[ahead].journal, GROUP_ID, true);
     sim_run_for(simulated.sim, 50ull * MS);
-    assert_true(log_last_index(group_log(cluster->nodes[ahead].groups[0].group)) >
-                log_last_index(group_log(cluster->nodes[1 - ahead].groups[0].group)));
+    assert_true(log_last_index(raft_group_log(cluster->nodes[ahead].groups[0].group)) >
+                log_last_index(raft_group_log(cluster->nodes[1 - ahead].groups[0].group)));
     simulated_kill_all(&simulated);
     sim_heal_all(simulated.sim);
     simulated_start_all(&simulated);

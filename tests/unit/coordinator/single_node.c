@@ -114,7 +114,8 @@ static void describe(struct topic_meta *topic, struct partition_meta *partition,
     topic_config_defaults(&topic->config);
     topic->config.segment_bytes = 64 * 1024;
     topic->config.retention_ms = -1; /* the records are of 1970 */
-    *partition = (struct partition_meta){.group_id = group_id, .replicas = {NODE_ID}, .replica_count = 1};
+    *partition =
+        (struct partition_meta){.raft_group_id = group_id, .replicas = {NODE_ID}, .replica_count = 1};
 }
 
 static void create_consensus(struct node *n)

@@ -64,7 +64,7 @@ static void test_many_batches_through_snapshots(void **state)
         produce_range(&n, number, number + 300, ACKS_ALL); /* several times the entries' memory */
         number += 300;
         commit_offsets(&n, "email", 1, number);
-        assert_true(group_snapshot_index(partition_group(orders(&n))) > 0);
+        assert_true(raft_group_snapshot_index(partition_group(orders(&n))) > 0);
         node_close(&n, false);
         node_open(&n, *state);
         assert_holds_records(&n, number * RECORDS_PER_BATCH);
@@ -82,9 +82,10 @@ static void test_retention_by_size(void **state)
     produce_range(&n, 0, 600, ACKS_ALL); /* about ten segments */
     n.orders.config.retention_bytes = 128 * 1024;
     broker_replica_callbacks.configure(n.broker, &n.orders, &n.orders_partition);
-    uint64_t before = log_size_bytes(group_log(partition_group(orders(&n))));
+    uint64_t before = log_size_bytes(raft_group_log(partition_group(orders(&n))));
     WAIT_FOR(&n, (broker_retain(n.broker), partition_start_offset(orders(&n)) > 0));
-    WAIT_FOR(&n, (broker_retain(n.broker), log_size_bytes(group_log(partition_group(orders(&n)))) < before));
+    WAIT_FOR(&n,
+             (broker_retain(n.broker), log_size_bytes(raft_group_log(partition_group(orders(&n)))) < before));
     int64_t start = partition_start_offset(orders(&n));
     assert_int_equal(list_offset(&n, OFFSET_START), start);
     struct fetch f;
@@ -108,7 +109,7 @@ static void test_offsets_are_compacted(void **state)
     assert_int_equal(partition_end_offset(coordinator(&n)), PARTITIONS * COMMITS);
     _Static_assert(LOG_BYTES_MAX * 2 <= COMMIT_BYTES_MIN * COMMITS, "not all of it may be left");
     WAIT_FOR(&n, (broker_retain(n.broker),
-                  log_size_bytes(group_log(partition_group(coordinator(&n)))) < LOG_BYTES_MAX));
+                  log_size_bytes(raft_group_log(partition_group(coordinator(&n)))) < LOG_BYTES_MAX));
     assert_true(partition_start_offset(coordinator(&n)) > 0);
     for (int restart = 0; restart < 2; restart++) {
         node_close(&n, false);

@@ -12,7 +12,7 @@
 /* The functions below have no argument that leads to the test, so it is found through the objects handed
  * around: a struct consensus is the fixture, a struct cluster too, a struct group and a struct log are a
  * fake_group. */
-static struct fake_group *of_group(const struct group *g)
+static struct fake_group *of_group(const struct raft_group *g)
 {
     return (struct fake_group *)g;
 }
@@ -31,11 +31,11 @@ static void on_open(struct env_task *task)
         g->callbacks->restore(g->data, NULL, 0, 0);
         g->open = true;
     }
-    g->opened(g->data, (struct group *)g, g->open_status, "the test says so");
+    g->opened(g->data, (struct raft_group *)g, g->open_status, "the test says so");
 }
 
-int group_open(struct consensus *c, const struct group_options *options, struct group **group,
-               void (*cb)(void *data, struct group *group, int status, const char *message))
+int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
+                    void (*cb)(void *data, struct raft_group *group, int status, const char *message))
 {
     struct fixture *f = (struct fixture *)c;
     if (f->cluster.open_status != 0)
@@ -44,13 +44,13 @@ int group_open(struct consensus *c, const struct group_options *options, struct 
     g->env = &f->env;
     g->callbacks = options->callbacks;
     g->data = options->data;
-    g->group_id = options->group_id;
+    g->raft_group_id = options->raft_group_id;
     g->replicas = options->replica_count;
     g->in_sync = options->replica_count;
     g->opened = cb;
     g->open_status = f->cluster.opened_status;
     f->group = g;
-    *group = (struct group *)g;
+    *group = (struct raft_group *)g;
     env_defer(&g->env->env, &g->open_task, on_open);
     return 0;
 }
@@ -82,7 +82,7 @@ static void on_close(struct env_task *task)
     closed(data);
 }
 
-void group_close(struct group *group, bool clean, void (*closed)(void *data), void *data)
+void raft_group_close(struct raft_group *group, bool clean, void (*closed)(void *data), void *data)
 {
     struct fake_group *g = of_group(group);
     g->closed = closed;
@@ -94,43 +94,43 @@ void group_close(struct group *group, bool clean, void (*closed)(void *data), vo
     env_defer(&g->env->env, &g->close_task, on_close);
 }
 
-struct log *group_log(const struct group *g)
+struct log *raft_group_log(const struct raft_group *g)
 {
     return (struct log *)g;
 }
-bool group_is_ready_leader(const struct group *g)
+bool raft_group_is_ready_leader(const struct raft_group *g)
 {
     return of_group(g)->ready;
 }
-uint64_t group_term(const struct group *g)
+uint64_t raft_group_term(const struct raft_group *g)
 {
     return of_group(g)->term;
 }
-uint64_t group_snapshot_index(const struct group *g)
+uint64_t raft_group_snapshot_index(const struct raft_group *g)
 {
     (void)g;
     return 0; /* nothing is compacted here */
 }
-unsigned group_in_sync_count(const struct group *g)
+unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
     return of_group(g)->in_sync;
 }
-bool group_under_replicated(const struct group *g)
+bool raft_group_under_replicated(const struct raft_group *g)
 {
-    return group_is_ready_leader(g) && of_group(g)->in_sync < of_group(g)->replicas;
+    return raft_group_is_ready_leader(g) && of_group(g)->in_sync < of_group(g)->replicas;
 }
-const uint32_t *group_replicas(const struct group *g, unsigned *count)
+const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
 {
     *count = of_group(g)->replicas;
     return NULL;
 }
 
-bool group_disk_is_full(const struct group *g)
+bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return of_group(g)->disk_is_full;
 }
 
-size_t group_inflight_bytes(const struct group *group)
+size_t raft_group_inflight_bytes(const struct raft_group *group)
 {
     const struct fake_group *g = of_group(group);
     size_t size = 0;
@@ -170,8 +170,8 @@ static void add_batch(struct fake_group *g, struct proposal *p, struct slice bat
     g->count++;
 }
 
-int group_propose(struct group *group, struct proposal *p, const struct slice *batch,
-                  void (*cb)(struct proposal *p, int status))
+int raft_group_propose(struct raft_group *group, struct proposal *p, const struct slice *batch,
+                       void (*cb)(struct proposal *p, int status))
 {
     struct fake_group *g = of_group(group);
     int status = refusal(g);
@@ -181,8 +181,8 @@ int group_propose(struct group *group, struct proposal *p, const struct slice *b
     return status;
 }
 
-int group_propose_command(struct group *group, struct proposal *p, enum batch_control_type type,
-                          int64_t offset, void (*cb)(struct proposal *p, int status))
+int raft_group_propose_command(struct raft_group *group, struct proposal *p, enum batch_control_type type,
+                               int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct fake_group *g = of_group(group);
     int status = refusal(g);
@@ -197,8 +197,8 @@ int group_propose_command(struct group *group, struct proposal *p, enum batch_co
     return status;
 }
 
-int group_read_index(struct group *g, struct read_index_req *req,
-                     void (*cb)(struct read_index_req *req, int status))
+int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
+                          void (*cb)(struct read_index_req *req, int status))
 {
     assert(of_group(g)->read_index == NULL);
     req->cb = cb;
@@ -206,7 +206,7 @@ int group_read_index(struct group *g, struct read_index_req *req,
     return 0;
 }
 
-int64_t group_trim(struct group *group, int64_t offset)
+int64_t raft_group_trim(struct raft_group *group, int64_t offset)
 {
     struct fake_group *g = of_group(group);
     g->start_offset = offset;
@@ -274,41 +274,41 @@ void fake_group_lose(struct fake_group *g, uint32_t leader, unsigned keep)
     end_proposals(g);
     while (g->count > g->committed + keep)
         slice_unref(&g->batches[--g->count].bytes);
-    g->callbacks->role_changed(g->data, GROUP_FOLLOWER, g->term, false);
+    g->callbacks->role_changed(g->data, RAFT_GROUP_FOLLOWER, g->term, false);
 }
 
 void fake_group_lead(struct fake_group *g)
 {
     g->term++;
     g->leader = FAKE_SELF;
-    g->callbacks->role_changed(g->data, GROUP_LEADER, g->term, false);
+    g->callbacks->role_changed(g->data, RAFT_GROUP_LEADER, g->term, false);
     fake_group_commit(g, FAKE_BATCHES_MAX);
     g->ready = true;
-    g->callbacks->role_changed(g->data, GROUP_LEADER, g->term, true);
+    g->callbacks->role_changed(g->data, RAFT_GROUP_LEADER, g->term, true);
 }
 
 /* ---- cluster, data directory, journal ---- */
 
-void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
+void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
     struct fixture *f = (struct fixture *)c;
-    assert_int_equal(group_id, f->meta.group_id);
+    assert_int_equal(raft_group_id, f->meta.raft_group_id);
     f->cluster.started++;
     f->cluster.started_status = status;
 }
 
-void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
+void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
 {
     struct fixture *f = (struct fixture *)c;
-    assert_int_equal(group_id, f->meta.group_id);
+    assert_int_equal(raft_group_id, f->meta.raft_group_id);
     f->cluster.stopped++;
     f->group = NULL;
 }
 
-void cluster_replica_failed(struct cluster *c, uint64_t group_id)
+void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
 {
     struct fixture *f = (struct fixture *)c;
-    assert_int_equal(group_id, f->meta.group_id);
+    assert_int_equal(raft_group_id, f->meta.raft_group_id);
     f->cluster.failed++;
 }
 
@@ -328,22 +328,22 @@ bool cluster_clock_trusted(const struct cluster *c)
     return !((const struct fixture *)c)->cluster.clock_untrusted;
 }
 
-uint32_t cluster_leader(const struct cluster *c, uint64_t group_id, int32_t *leader_epoch)
+uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch)
 {
     const struct fixture *f = (const struct fixture *)c;
-    (void)group_id;
+    (void)raft_group_id;
     *leader_epoch = f->group != NULL ? (int32_t)f->group->term : -1;
     return f->group != NULL ? f->group->leader : 0;
 }
 
-void data_dir_group_path(const struct data_dir *dir, uint64_t group_id, char *out, size_t out_size)
+void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size)
 {
     (void)dir;
-    snprintf(out, out_size, "data/groups/%llu", (unsigned long long)group_id);
+    snprintf(out, out_size, "data/groups/%llu", (unsigned long long)raft_group_id);
 }
 
-uint64_t journal_forget(struct journal *j, uint64_t group_id)
+uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
 {
-    ((struct fixture *)j)->cluster.forgotten = group_id;
+    ((struct fixture *)j)->cluster.forgotten = raft_group_id;
     return 1;
 }

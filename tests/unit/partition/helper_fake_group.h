@@ -17,16 +17,16 @@ struct fake_batch {
 
 struct fake_group {
     struct fake_env *env;
-    const struct group_callbacks *callbacks;
+    const struct raft_group_callbacks *callbacks;
     void *data;
-    uint64_t group_id;
+    uint64_t raft_group_id;
     bool open;
     bool ready;
     uint64_t term;
     uint32_t leader;
     unsigned replicas;
     unsigned in_sync;
-    int refuse; /* what group_propose answers when not 0 */
+    int refuse; /* what raft_group_propose answers when not 0 */
 
     struct fake_batch batches[FAKE_BATCHES_MAX];
     unsigned count;     /* in the log */
@@ -55,7 +55,7 @@ struct fake_group {
     int64_t retention_oldest_ms;
     uint64_t configured_segment_bytes;
 
-    void (*opened)(void *data, struct group *group, int status, const char *message);
+    void (*opened)(void *data, struct raft_group *group, int status, const char *message);
     int open_status;
     struct env_task open_task;
     void (*closed)(void *data);

@@ -26,7 +26,8 @@ void fixture_init(struct fixture *f)
         .producer_expiry_ms = 24 * 60 * 60 * 1000,
         .producer_state_bytes = 128 << 20,
     };
-    f->meta = (struct partition_meta){.index = 3, .group_id = 42, .replicas = {1, 2, 3}, .replica_count = 3};
+    f->meta =
+        (struct partition_meta){.index = 3, .raft_group_id = 42, .replicas = {1, 2, 3}, .replica_count = 3};
     snprintf(f->topic.name, sizeof f->topic.name, "orders");
     memset(f->topic.id, 7, sizeof f->topic.id);
     topic_config_defaults(&f->topic.config);
@@ -44,7 +45,7 @@ void fixture_start(struct fixture *f)
     fixture_turn(f);
     assert_int_equal(f->cluster.started, 1);
     assert_int_equal(f->cluster.started_status, 0);
-    f->partition = broker_partition(f->broker, f->meta.group_id);
+    f->partition = broker_partition(f->broker, f->meta.raft_group_id);
     assert_non_null(f->partition);
     fake_group_lead(f->group);
     fixture_turn(f);
@@ -52,8 +53,8 @@ void fixture_start(struct fixture *f)
 
 void fixture_stop(struct fixture *f)
 {
-    if (broker_partition(f->broker, f->meta.group_id) != NULL)
-        broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    if (broker_partition(f->broker, f->meta.raft_group_id) != NULL)
+        broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     broker_destroy(f->broker);
     governor_close(&f->governor);

@@ -6,7 +6,7 @@
 
 /* What the broker asked of the cluster and the disk. */
 struct fake_cluster {
-    int open_status;   /* group_open fails at once with it */
+    int open_status;   /* raft_group_open fails at once with it */
     int opened_status; /* or later */
     unsigned started;
     int started_status;

@@ -136,7 +136,7 @@ static void test_cancel_and_stop_while_leadership_is_confirmed(void **state)
     assert_failed_with(&t, ERR_CANCELED);
 
     fetch(f, &t, 5, MAX_BYTES, 1, FOREVER_MS);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
@@ -403,7 +403,7 @@ static void test_stop_ends_waits_and_reads(void **state)
     f->group->async_reads = true;
     reading.answers = 0;
     partition_fetch(f->partition, &reading.req, 0, MAX_BYTES, 1, 0, NULL, on_fetched);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_failed_with(&waiting, ERR_NOT_LEADER);
     assert_failed_with(&reading, ERR_NOT_LEADER);
@@ -499,7 +499,7 @@ static void test_cancel_and_stop_while_giving_way(void **state)
     fixture_turn(f);
     assert_failed_with(&canceled, ERR_CANCELED);
     assert_int_equal(stopped.answers, 0);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_failed_with(&stopped, ERR_NOT_LEADER);
     assert_int_equal(f->cluster.stopped, 1);

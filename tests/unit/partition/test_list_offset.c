@@ -159,7 +159,7 @@ static void test_stop_answers_what_is_outstanding(void **state)
     list(f, &end, OFFSET_END);
     time.answers = 0;
     partition_list_offset(f->partition, &time.req, 0, on_listed);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_int_equal(end.answers, 1);
     assert_int_equal(end.status, ERR_NOT_LEADER);
@@ -196,7 +196,7 @@ static void test_stop_answers_waiting_searches(void **state)
     append_at(f, 1000);
     struct list lists[LISTS];
     search_all(f, lists);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     for (unsigned i = 0; i < LISTS; i++) {
         assert_int_equal(lists[i].answers, 1);

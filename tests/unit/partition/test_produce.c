@@ -117,7 +117,7 @@ static void a_stop_answers_what_is_in_flight(void **state)
     struct produce p;
     produce_plain(f, &p, 5, ACKS_ALL);
     fixture_turn(f);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     struct produce late;
     produce_plain(f, &late, 1, ACKS_ALL);
     fixture_turn(f);

@@ -109,7 +109,7 @@ static void test_partition_deleted_during_validation_waits_for_worker(void **sta
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     produce(f, &p[0], &expensive, ACKS_ALL);
     produce(f, &p[1], &cheap, ACKS_ALL);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, true);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, true);
     env_run_deferred(&f->env.env);
     f->group = NULL; /* closed and freed */
     assert_int_equal(f->env.job_count, 1);
@@ -178,12 +178,12 @@ static void test_workers_many_partitions_share_them_in_rotation(void **state)
     struct partition *partitions[PARTITIONS] = {f->partition};
     struct produce first[PARTITIONS], second[PARTITIONS];
     for (unsigned i = 1; i < PARTITIONS; i++) {
-        f->meta.group_id++;
+        f->meta.raft_group_id++;
         f->meta.index++;
         broker_replica_callbacks.start(f->broker, &f->topic, &f->meta, (struct replica_start){0});
         fixture_turn(f);
         fake_group_lead(f->group);
-        partitions[i] = broker_partition(f->broker, f->meta.group_id);
+        partitions[i] = broker_partition(f->broker, f->meta.raft_group_id);
     }
     for (unsigned i = 0; i < PARTITIONS; i++) {
         f->partition = partitions[i];
@@ -197,9 +197,9 @@ static void test_workers_many_partitions_share_them_in_rotation(void **state)
         assert_true(second[i].position > first[PARTITIONS - 1].position);
     }
     for (unsigned i = 1; i < PARTITIONS; i++) {
-        broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+        broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
         fixture_turn(f);
-        f->meta.group_id--;
+        f->meta.raft_group_id--;
     }
 }
 

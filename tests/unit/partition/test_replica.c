@@ -41,7 +41,7 @@ static void lead(struct fixture *f)
 
 static void stop(struct fixture *f, bool erase)
 {
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, erase);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, erase);
 }
 
 static void test_start_and_find(void **state)

@@ -149,7 +149,7 @@ static void test_a_partition_that_closes_under_a_read(void **state)
     f->env.now_ns += INTERVAL_MS / 10 * UINT64_C(1000000);
     timer_heap_run(&f->env.env.timers, f->env.now_ns);
     assert_non_null(scrub(f)->partition);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_null(scrub(f)->partition);
     assert_int_equal(f->cluster.stopped, 1);

@@ -137,7 +137,7 @@ static void test_stop_ends_it(void **state)
     struct fixture *f = *state;
     struct watcher a;
     watch(f, &a);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     assert_int_equal(a.ended, 1);
 }
 
@@ -148,7 +148,7 @@ static void test_stop_is_told_in_turns(void **state)
     struct watcher *w = calloc(WATCHERS, sizeof(*w));
     for (unsigned i = 0; i < WATCHERS; i++)
         watch(f, &w[i]);
-    broker_replica_callbacks.stop(f->broker, f->meta.group_id, false);
+    broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     assert_int_equal(w[PER_TURN - 1].ended, 1);
     assert_int_equal(w[PER_TURN].ended, 0);
     fake_env_advance(&f->env, 1);

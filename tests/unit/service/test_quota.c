@@ -1,8 +1,8 @@
 /* Quotas of Kafka clients: the arithmetic on a clock of our own, and what a client over its quota meets. */
 #include "node/service/quota.h"
 #include "proto/batch.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

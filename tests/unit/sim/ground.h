@@ -3,8 +3,8 @@
 #ifndef UNIT_SIM_GROUND_H
 #define UNIT_SIM_GROUND_H
 
-#include "tests/sim/faults/nemesis.h"
 #include "tests/sim/checkers/votes.h"
+#include "tests/sim/faults/nemesis.h"
 
 enum { GROUND_NODES = 3, GROUND_MS = 1000000 };
 

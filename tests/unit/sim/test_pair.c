@@ -1,9 +1,9 @@
 /* Two of three replicas lose a part of a log at a moment at which the third has everything: at no other
  * moment, and the cluster repairs it. */
 #include "ground.h"
+#include "tests/sim/checkers/probe.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/faults/nemesis_pair.h"
-#include "tests/sim/checkers/probe.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 static struct ground ground;
 static unsigned damaged; /* a mask of nodes seen with a damaged replica */
 
-static void look_for_damage(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_for_damage(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)p;
     if (probe_is_damaged(g))

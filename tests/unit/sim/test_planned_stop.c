@@ -1,8 +1,8 @@
 /* How long a producer waits for its next acknowledgement when the leader's node is stopped as planned. On the
  * simulated clock that is a matter of who waits for whose disk, and how often. */
 #include "ground.h"
-#include "tests/sim/env/env_sim.h"
 #include "tests/sim/clients/producer.h"
+#include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,14 +21,14 @@ struct sought {
     unsigned in_sync;
 };
 
-static void look_for_leader(void *data, struct sim_node *n, struct group *g, struct partition *p)
+static void look_for_leader(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct sought *s = data;
     if (p == NULL || strcmp(partition_topic(p), "topic0") != 0 || partition_index(p) != 0 ||
-        !group_is_ready_leader(g))
+        !raft_group_is_ready_leader(g))
         return;
     s->leader = n;
-    s->in_sync = group_in_sync_count(g);
+    s->in_sync = raft_group_in_sync_count(g);
 }
 
 static struct sought seek(struct ground *g)

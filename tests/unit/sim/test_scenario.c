@@ -1,7 +1,7 @@
 /* Plots do what scenario.h says, in that order, and leave nothing behind. */
-#include "tests/unit/sim/ground.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_internal.h"
+#include "tests/unit/sim/ground.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

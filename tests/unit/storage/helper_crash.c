@@ -91,7 +91,7 @@ void crash_open_log(struct crash_test *t)
     struct log_options options = {.env = t->life.env,
                                   .flusher = t->life.flusher,
                                   .journal = t->life.journal,
-                                  .group_id = GROUP,
+                                  .raft_group_id = GROUP,
                                   .directory = "/log",
                                   .segment_bytes = 4000,
                                   .cache_bytes = 2000,

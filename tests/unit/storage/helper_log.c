@@ -50,7 +50,7 @@ int fixture_create(void **state)
     f->flusher = flusher_create(f->env, 4);
     f->options = (struct log_options){.env = f->env,
                                       .flusher = f->flusher,
-                                      .group_id = GROUP,
+                                      .raft_group_id = GROUP,
                                       .segment_bytes = 64 * 1024,
                                       .cache_bytes = 16 * 1024,
                                       .max_batch_bytes = 1024 * 1024,

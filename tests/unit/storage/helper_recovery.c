@@ -27,14 +27,14 @@ struct inner_segments fixture_several_segments(struct fixture *f)
 
 void fixture_put_floor(struct fixture *f, uint64_t floor)
 {
-    fixture_sync_journal(f, journal_put_floor(f->journal, f->options.group_id, floor));
+    fixture_sync_journal(f, journal_put_floor(f->journal, f->options.raft_group_id, floor));
 }
 
 bool fixture_is_marked_damaged(struct fixture *f)
 {
     struct journal_group state;
 
-    journal_get(f->journal, f->options.group_id, &state);
+    journal_get(f->journal, f->options.raft_group_id, &state);
     return state.damaged;
 }
 
@@ -42,7 +42,7 @@ uint64_t fixture_known_end(struct fixture *f)
 {
     struct journal_group state;
 
-    journal_get(f->journal, f->options.group_id, &state);
+    journal_get(f->journal, f->options.raft_group_id, &state);
     assert_int_equal(state.known_end_index, f->recovery.known_end_index);
     assert_int_equal(state.known_end_term, f->recovery.known_end_term);
     return state.known_end_index;

@@ -141,9 +141,9 @@ static void the_journal_vouches_for_a_lost_identity(void **state)
     }
 }
 
-static void note_group(void *data, uint64_t group_id)
+static void note_group(void *data, uint64_t raft_group_id)
 {
-    *(uint64_t *)data += group_id;
+    *(uint64_t *)data += raft_group_id;
 }
 
 static void a_wrong_bit_in_memory_is_no_damage(void **state)

@@ -249,7 +249,7 @@ static void reads_a_whole_data_directory(void **state)
     fixture_close_journal(f);
     snprintf(f->journal_path, sizeof(f->journal_path), "%s", data_dir_journal_path(dir));
     fixture_open_journal(f);
-    data_dir_group_path(dir, f->options.group_id, f->log_directory, sizeof(f->log_directory));
+    data_dir_group_path(dir, f->options.raft_group_id, f->log_directory, sizeof(f->log_directory));
     filled(f, true);
     fixture_close_journal(f);
     struct inspect_summary s = inspect(f, data, &seen, 0);

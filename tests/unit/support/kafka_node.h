@@ -2,8 +2,8 @@
 #ifndef UNIT_SUPPORT_KAFKA_NODE_H
 #define UNIT_SUPPORT_KAFKA_NODE_H
 
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 
 struct kafka_node {
     struct fleet fleet;

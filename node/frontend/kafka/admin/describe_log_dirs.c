@@ -29,13 +29,13 @@ static void count_replica(void *data, struct partition *p)
 static void add_replica(void *data, struct partition *p)
 {
     struct listing *l = data;
-    struct group *group = partition_group(p);
-    if (group == NULL || group_log(group) == NULL)
+    struct raft_group *group = partition_group(p);
+    if (group == NULL || raft_group_log(group) == NULL)
         return;
     int64_t behind = partition_high_watermark(p) - partition_end_offset(p);
     l->replicas[l->count++] = (struct replica){.topic = partition_topic(p),
                                                .index = partition_index(p),
-                                               .size_bytes = log_size_bytes(group_log(group)),
+                                               .size_bytes = log_size_bytes(raft_group_log(group)),
                                                .lag = behind > 0 ? behind : 0};
 }
 
@@ -53,7 +53,8 @@ static void add_asked(struct listing *l, const struct kafka_describe_log_dirs_re
     for (int32_t i = 0; i < asked->partitions.count && topic != NULL; i++) {
         int32_t index = asked->partitions.items[i];
         bool known = index >= 0 && (uint32_t)index < topic->partition_count;
-        struct partition *p = known ? broker_partition(s->broker, topic->partitions[index].group_id) : NULL;
+        struct partition *p =
+            known ? broker_partition(s->broker, topic->partitions[index].raft_group_id) : NULL;
         if (p != NULL)
             add_replica(l, p);
     }

@@ -2,10 +2,10 @@
  * replica is in sync, so all that is to be done is to wait for it. An unclean election, which loses records,
  * does not exist. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 
 enum {
     ELECT_PREFERRED = 0,
@@ -34,7 +34,7 @@ static void set(struct kafka_elect_leaders_response_partition *p, int16_t error,
 static void judge_unclean(const struct server *s, const struct partition_meta *meta,
                           struct kafka_elect_leaders_response_partition *p)
 {
-    if (cluster_leader(s->cluster, meta->group_id, NULL) != 0)
+    if (cluster_leader(s->cluster, meta->raft_group_id, NULL) != 0)
         set(p, KAFKA_ERR_ELECTION_NOT_NEEDED, "the partition has a leader");
     else
         set(p, KAFKA_ERR_ELIGIBLE_LEADERS_NOT_AVAILABLE,
@@ -43,7 +43,7 @@ static void judge_unclean(const struct server *s, const struct partition_meta *m
 
 static bool is_preferred(const struct server *s, const struct partition_meta *meta)
 {
-    return cluster_leader(s->cluster, meta->group_id, NULL) == meta->replicas[0];
+    return cluster_leader(s->cluster, meta->raft_group_id, NULL) == meta->replicas[0];
 }
 
 static const struct partition_meta *find(const struct server *s, struct kafka_string topic, int32_t index)

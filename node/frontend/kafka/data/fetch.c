@@ -8,11 +8,11 @@
  * one answer holds is bounded by this node, too, whatever the client would take. Fetch sessions are not kept:
  * every answer names session 0, which tells the client to send whole requests. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/data/fetch_call.h"
 #include "node/frontend/kafka/data/leader_hints.h"
+#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/throttle.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {

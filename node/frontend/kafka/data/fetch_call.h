@@ -33,14 +33,14 @@ struct fetch_call {
     bool expired;
 
     /* fetch_read.c */
-    bool failed;           /* some partition has an error to tell */
-    bool full;             /* there is more, for which this answer has no room */
-    uint64_t began_ms;     /* this pass */
-    unsigned next;         /* item to be read next */
-    unsigned reading;      /* reads under way */
-    struct queue reads;    /* struct fetch_read */
-    size_t reserved_bytes; /* that they may bring */
-    size_t size;           /* of all pieces, which the server's fetched_bytes counts, too */
+    bool failed;            /* some partition has an error to tell */
+    bool full;              /* there is more, for which this answer has no room */
+    uint64_t began_ms;      /* this pass */
+    unsigned next;          /* item to be read next */
+    unsigned reading;       /* reads under way */
+    struct queue reads;     /* struct fetch_read */
+    size_t reserved_bytes;  /* that they may bring */
+    size_t size;            /* of all pieces, which the server's fetched_bytes counts, too */
     size_t discarded_bytes; /* read in this pass, but over a limit of the request */
     unsigned piece_count;
 

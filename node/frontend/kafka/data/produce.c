@@ -6,14 +6,14 @@
  * The batches stay slices of the frame they came in. An answer goes out when all items have theirs, or when
  * the client's timeout is over; what is still under way then ends without it. */
 #include "node/base/memory.h"
-#include "proto/util/units.h"
-#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/data/leader_hints.h"
+#include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/throttle.h"
 #include "node/service/leader_wait_queue.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {

@@ -2,8 +2,8 @@
 
 #include "node/base/hash.h"
 #include "node/base/memory.h"
-#include "proto/util/units.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 

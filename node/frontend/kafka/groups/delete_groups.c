@@ -1,7 +1,7 @@
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/duplicate_names.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/lookup.h"
-#include "node/frontend/kafka/duplicate_names.h"
 
 enum { GROUPS_MAX = 10000 };
 

@@ -108,7 +108,7 @@ void kafka_list_groups(struct kafka_request *r)
         l.wants[state] =
             wants_type && is_in(m->states_filter.items, m->states_filter.count, classic_state_name(state));
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
-        add_partition(&l, topic->partitions[i].group_id);
+        add_partition(&l, topic->partitions[i].raft_group_id);
     if (l.full) {
         kafka_refuse_too_large(r);
         return;

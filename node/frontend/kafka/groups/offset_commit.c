@@ -2,8 +2,8 @@
  * error. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/groups/offset_results.h"
+#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 

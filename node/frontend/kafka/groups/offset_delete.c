@@ -1,8 +1,8 @@
 /* OffsetDelete: committed offsets of topics that no member of the group subscribes to (KIP-496). */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/groups/offset_results.h"
+#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 
 struct delete_call {

@@ -246,8 +246,8 @@ static void begin(struct fetch_group *g)
     if (error == KAFKA_ERR_NONE) {
         g->coordinator_id = partition_group_id(coordinator);
         g->read_index.data = g;
-        error =
-            kafka_group_error(group_read_index(partition_group(coordinator), &g->read_index, on_confirmed));
+        error = kafka_group_error(
+            raft_group_read_index(partition_group(coordinator), &g->read_index, on_confirmed));
     }
     if (error != KAFKA_ERR_NONE)
         finish_group(g, error);

@@ -1,7 +1,7 @@
 /* The defect that guard G1 makes up for, step by step, on simulated nodes: an old leader's stale suffix is
  * taken for a match, so that the new leader acknowledges records that only itself has. */
-#include "tests/unit/consensus/helper_cluster.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/unit/consensus/helper_cluster.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -102,11 +102,11 @@ static unsigned play(void)
 
     /* It has just acknowledged: who has the last record on disk, and not the old leader's suffix of the first
      * term? */
-    uint64_t index = group_commit_index(cluster.nodes[leader].groups[0].group);
+    uint64_t index = raft_group_commit_index(cluster.nodes[leader].groups[0].group);
     unsigned copies = 0;
     for (unsigned i = 0; i < 3; i++)
-        copies += log_durable_index(group_log(cluster.nodes[i].groups[0].group)) >= index &&
-                  (i != old || log_last_term(group_log(cluster.nodes[i].groups[0].group)) > 2);
+        copies += log_durable_index(raft_group_log(cluster.nodes[i].groups[0].group)) >= index &&
+                  (i != old || log_last_term(raft_group_log(cluster.nodes[i].groups[0].group)) > 2);
     return copies;
 }
 

@@ -1,7 +1,7 @@
 /* What the groups of a node hold in memory together. On simulated hosts. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -17,7 +17,7 @@ static struct test_cluster *const cluster = &simulated.cluster;
 static void test_the_second_half_is_shared(void **state)
 {
     struct consensus consensus;
-    struct group groups[GROUPS];
+    struct raft_group groups[GROUPS];
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(groups, 0, sizeof groups);
@@ -25,7 +25,7 @@ static void test_the_second_half_is_shared(void **state)
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
     for (unsigned i = 0; i < GROUPS; i++) {
         groups[i].consensus = &consensus;
-        group_map_add(&consensus.groups_by_id, i + 1, &groups[i]);
+        raft_group_map_add(&consensus.groups_by_id, i + 1, &groups[i]);
     }
     for (unsigned i = 0; i < 4; i++) {
         entry_memory_add(&groups[i], OWN_BYTES);
@@ -40,14 +40,14 @@ static void test_the_second_half_is_shared(void **state)
     /* Never so little that every entry would make a snapshot. */
     consensus.options.entry_memory_total_bytes = 1;
     assert_int_equal(entry_memory_budget(&groups[0]), 64 << 10);
-    group_map_close(&consensus.groups_by_id);
+    raft_group_map_close(&consensus.groups_by_id);
 }
 
 /* As long as there is plenty of memory. */
 static void test_large_snapshots_are_rarer(void **state)
 {
     struct consensus consensus;
-    struct group group;
+    struct raft_group group;
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(&group, 0, sizeof group);
@@ -105,7 +105,7 @@ static uint64_t load_all(unsigned rounds)
     return most;
 }
 
-static uint64_t counted_of(const struct group *g)
+static uint64_t counted_of(const struct raft_group *g)
 {
     uint64_t bytes = 0;
     for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--)

@@ -1,9 +1,9 @@
 /* Each guard as a function, on a group whose core is only a struct: what it lets through, what it changes,
  * and that its switch works. That the defects are real is the simulator's business. */
-#include "tests/unit/consensus/helper_message.h"
-#include "node/consensus/wire/configuration.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/configuration.h"
 #include "node/env/env_ops.h"
+#include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -19,7 +19,7 @@ static uint64_t now_ns(struct env *env)
 static const struct env_ops clock_only = {.now_ns = now_ns};
 static struct env env = {.ops = &clock_only};
 static struct consensus consensus;
-static struct group group;
+static struct raft_group group;
 static struct raft_progress progress[3];
 static struct raft_transfer transfer;
 
@@ -62,7 +62,7 @@ static void lead(void)
 
 static struct message append_of(uint64_t term, uint64_t prev, unsigned n)
 {
-    struct message message = {.group_id = 1};
+    struct message message = {.raft_group_id = 1};
     message.m.type = RAFT_IO_APPEND_ENTRIES;
     message.m.server_id = 2;
     message.m.append_entries.term = term;
@@ -73,7 +73,7 @@ static struct message append_of(uint64_t term, uint64_t prev, unsigned n)
 
 static struct message result_of(uint64_t term, uint64_t rejected)
 {
-    struct message message = {.group_id = 1};
+    struct message message = {.raft_group_id = 1};
     message.m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
     message.m.server_id = 2;
     message.m.append_entries_result.term = term;
@@ -141,8 +141,8 @@ static void test_own_term_commit(void **state)
 static void test_term_hold(void **state)
 {
     (void)state;
-    struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.group_id = 1},
-                   now = {.group_id = 1};
+    struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.raft_group_id = 1},
+                   now = {.raft_group_id = 1};
     assert_false(guard_term_hold(&group, &newer)); /* the disk is quiet */
     group.inflight = 1;
     assert_true(guard_term_hold(&group, &newer));
@@ -214,7 +214,7 @@ static void test_backoff_hint(void **state)
 static void test_one_vote(void **state)
 {
     (void)state;
-    struct message vote = {.group_id = 1};
+    struct message vote = {.raft_group_id = 1};
     vote.m.type = RAFT_IO_REQUEST_VOTE;
     vote.m.request_vote.term = 5;
     vote.m.request_vote.candidate_id = 3;

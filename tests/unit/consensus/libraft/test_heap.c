@@ -1,5 +1,5 @@
-#include "tests/unit/consensus/helper_message.h"
 #include "node/consensus/libraft/heap.h"
+#include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* A replica whose files were damaged does not campaign until a leader has made it whole, and votes for
  * nobody, or, if it is known where its log had ended, for who has as much. On simulated disks. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -92,7 +92,7 @@ static void test_is_repaired_when_a_read_has_found_the_damage(void **state)
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     struct test_node *node = &cluster->nodes[victim];
-    struct log *log = group_log(node->groups[0].group);
+    struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
     simulated_damage(&simulated, victim, POSITION);
     assert_int_equal(log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_read),
@@ -126,7 +126,7 @@ static void test_what_was_on_its_way_is_not_missed(void **state)
     unsigned victim = simulated_leader(&simulated), dies = simulated_follower(&simulated),
              other = NODES - victim - dies;
     struct test_node *node = &cluster->nodes[victim];
-    struct log *log = group_log(node->groups[0].group);
+    struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
     simulated_damage(&simulated, victim, POSITION);
     sim_disk_latency(simulated.hosts[victim], 50 * MS, 50 * MS);
@@ -156,12 +156,12 @@ static void test_who_has_failed_is_not_repaired(void **state)
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     struct test_node *node = &cluster->nodes[victim];
-    struct group *g = node->groups[0].group;
+    struct raft_group *g = node->groups[0].group;
     repair_note_end(g, log_last_term(g->log), log_last_index(g->log));
     g->repair_term = g->raft.current_term;
     g->repair_commit = g->raft.commit_index;
-    group_fail(g, ERR_CORRUPT, "a read has found damage");
-    group_after(g);
+    raft_group_fail(g, ERR_CORRUPT, "a read has found damage");
+    raft_group_after(g);
     sim_run_for(simulated.sim, 1000ull * MS);
     assert_true(node->groups[0].failed);
     assert_true(simulated_is_damaged(&simulated, victim));
@@ -278,7 +278,7 @@ static bool leads(void *data)
 
 static struct log *log_of(unsigned node)
 {
-    return group_log(cluster->nodes[node].groups[0].group);
+    return raft_group_log(cluster->nodes[node].groups[0].group);
 }
 
 static bool has_first_entry_of_term(void *data)
@@ -297,7 +297,7 @@ static void test_a_power_loss_is_not_an_old_journal(void **state)
         unsigned from = await_leader(), victim = simulated_follower(&simulated);
         struct handed_over h = {.to = NODES - from - victim, .victim = victim};
         sim_link_cut(simulated.hosts[h.to], simulated.hosts[victim]); /* it is not asked for a vote */
-        group_transfer(cluster->nodes[from].groups[0].group, h.to + 1, on_handed_over, &h);
+        raft_group_transfer(cluster->nodes[from].groups[0].group, h.to + 1, on_handed_over, &h);
         assert_true(simulated_run_until(&simulated, 20000, leads, &h));
         sim_disk_latency(simulated.hosts[victim], MS / 10, 5 * MS);
         sim_link_reset(simulated.hosts[h.to], simulated.hosts[victim]);
@@ -395,7 +395,7 @@ static void trim_all(void)
 {
     for (unsigned i = 0; i < NODES; i++)
         if (cluster->nodes[i].up)
-            group_trim(cluster->nodes[i].groups[0].group, INT64_MAX);
+            raft_group_trim(cluster->nodes[i].groups[0].group, INT64_MAX);
 }
 
 static bool is_damaged(void *data)
@@ -480,12 +480,12 @@ static void test_a_failing_disk_stops_one_replica_only(void **state)
     struct test_group *t = &cluster->nodes[leader].groups[0];
     sim_disk_fail_writes(simulated.hosts[leader], 1000000);
     for (int i = 0; i < 2000 && !t->failed; i++) {
-        if (group_is_ready_leader(t->group))
+        if (raft_group_is_ready_leader(t->group))
             cluster_propose(cluster, &cluster->nodes[leader], 0, 100);
         sim_run_for(simulated.sim, MS);
     }
     assert_true(t->failed);
-    assert_int_equal(group_role(t->group), GROUP_FAILED);
+    assert_int_equal(raft_group_role(t->group), RAFT_GROUP_FAILED);
     uint64_t acked = cluster->acked;
     simulated_propose(&simulated, 50, 100);
     assert_true(cluster->acked >= acked + 50);

@@ -1,7 +1,7 @@
 /* A replica dies while it is being sent files: what it has fetched is much more than its core may hold in
  * memory, and is not the core's yet. On simulated disks. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,14 +37,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static struct group *group(void)
+static struct raft_group *group(void)
 {
     return cluster->nodes[behind].groups[0].group;
 }
 
 static size_t bytes_in_memory(void)
 {
-    const struct group *g = group();
+    const struct raft_group *g = group();
     size_t bytes = 0;
     for (uint64_t index = g->raft.log.offset + 1; group_entry(g, index); index++)
         bytes += entry_size(group_entry(g, index));
@@ -54,7 +54,7 @@ static size_t bytes_in_memory(void)
 static bool has_fetched(void *data)
 {
     return node_is_open(&cluster->nodes[behind]) &&
-           log_durable_index(group_log(group())) > raft_last_index(&group()->raft) + *(unsigned *)data;
+           log_durable_index(raft_group_log(group())) > raft_last_index(&group()->raft) + *(unsigned *)data;
 }
 
 static bool is_open(void *data)
@@ -92,10 +92,10 @@ static void test_it_goes_on_where_it_stood(void **state)
     uint64_t twice = 0;
     for (unsigned round = 1; round <= 3; round++) {
         fetch_more_than(round * BATCHES / 5);
-        uint64_t had = log_durable_index(group_log(group()));
+        uint64_t had = log_durable_index(raft_group_log(group()));
         restart();
         assert_true(bytes_in_memory() < BUDGET);
-        assert_true(log_last_index(group_log(group())) >= had);
+        assert_true(log_last_index(raft_group_log(group())) >= had);
         twice += group()->consensus->counts.catchup_bytes;
     }
     simulated_settle(&simulated);
@@ -137,7 +137,7 @@ static void test_what_replaces_it_is_its_own(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 2);
-    uint64_t had = log_last_index(group_log(group()));
+    uint64_t had = log_last_index(raft_group_log(group()));
     struct test_node *leader = cluster_leader(cluster, 0);
     assert_ptr_not_equal(leader, third());
     simulated_kill(&simulated, leader->id - 1);

@@ -1,7 +1,7 @@
 /* A state machine whose state is large: a snapshot of it must reach a replica that is behind, and disturb no
  * other group on the way. On simulated disks. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -53,11 +53,11 @@ static void test_it_is_not_read_for_a_dead_replica(void **state)
 {
     (void)state;
     (void)leave_one_behind();
-    struct group *g = cluster_leader(cluster, 0)->groups[0].group;
+    struct raft_group *g = cluster_leader(cluster, 0)->groups[0].group;
     int status = 0;
     struct raft_io_snapshot_get req = {.data = &status};
     g->io.snapshot_get(&g->io, &req, on_snapshot);
-    group_after(g);
+    raft_group_after(g);
     assert_int_equal(status, RAFT_NOCONNECTION);
 }
 

@@ -1,7 +1,7 @@
 /* Leaders keep more of the log in memory than some of their followers, and messages are repeated: what a
  * follower gets may begin before what it has kept. On simulated disks. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -22,7 +22,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static struct group *leader_group(void)
+static struct raft_group *leader_group(void)
 {
     return cluster_leader(cluster, 0)->groups[0].group;
 }
@@ -44,14 +44,14 @@ static void grow_apart(void)
 
 static bool has_sent(void *data)
 {
-    return group_progress(leader_group(), a_follower()->node->id)->last_send != *(raft_time *)data;
+    return raft_group_progress(leader_group(), a_follower()->node->id)->last_send != *(raft_time *)data;
 }
 
 /* As after answers of a process that had nothing, or were late. Between two heartbeats, when no answer is
  * under way that would mend it at once. */
 static void step_back_to(uint64_t next_index)
 {
-    struct raft_progress *progress = group_progress(leader_group(), a_follower()->node->id);
+    struct raft_progress *progress = raft_group_progress(leader_group(), a_follower()->node->id);
     assert_non_null(progress);
     raft_time last_send = progress->last_send;
     assert_true(simulated_run_until(&simulated, 100, has_sent, &last_send));
@@ -62,7 +62,7 @@ static void step_back_to(uint64_t next_index)
 
 static bool follower_matches(void *data)
 {
-    const struct raft_progress *progress = group_progress(leader_group(), a_follower()->node->id);
+    const struct raft_progress *progress = raft_group_progress(leader_group(), a_follower()->node->id);
     (void)data;
     return progress && progress->match_index == raft_last_index(&leader_group()->raft);
 }
@@ -113,7 +113,7 @@ static void test_in_small_pieces(void **state)
 static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
 {
     struct test_group *follower = a_follower();
-    struct message message = {.group_id = follower->group->id, .m = {.type = RAFT_IO_APPEND_ENTRIES}};
+    struct message message = {.raft_group_id = follower->group->id, .m = {.type = RAFT_IO_APPEND_ENTRIES}};
     struct raft_append_entries *a = &message.m.append_entries;
     queue_init(&message.node);
     message.m.server_id = cluster_leader(cluster, 0)->id;
@@ -125,7 +125,7 @@ static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
     void *batch = n > 0 ? heap_batch_create(n, 0) : NULL;
     for (unsigned i = 0; i < n; i++)
         a->entries[i] = (struct raft_entry){.term = a->term + 1, .type = RAFT_COMMAND, .batch = batch};
-    group_receive(follower->group, &message);
+    raft_group_receive(follower->group, &message);
     sim_run_for(simulated.sim, 100ull * MS);
 }
 

@@ -1,8 +1,8 @@
 /* A node whose disk was replaced has forgotten what it had acknowledged and voted: until a leader has brought
  * it up to date it helps nobody to lead, however often it dies on the way. New groups form all the same. On
  * simulated disks. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "proto/error.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,7 +29,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static const struct group *group_of(unsigned node)
+static const struct raft_group *group_of(unsigned node)
 {
     return cluster->nodes[node].groups[0].group;
 }
@@ -63,7 +63,7 @@ static void replace_disk(unsigned node)
 static bool has_joined(void *data)
 {
     unsigned node = *(unsigned *)data;
-    return node_is_open(&cluster->nodes[node]) && group_joined(group_of(node));
+    return node_is_open(&cluster->nodes[node]) && raft_group_joined(group_of(node));
 }
 
 static void await_joined(unsigned node)
@@ -80,7 +80,7 @@ static void stays_without_leader(void)
 static bool is_on_its_way(void *data)
 {
     unsigned node = *(unsigned *)data;
-    return node_is_open(&cluster->nodes[node]) && log_last_index(group_log(group_of(node))) > 1;
+    return node_is_open(&cluster->nodes[node]) && log_last_index(raft_group_log(group_of(node))) > 1;
 }
 
 /* ---- a replaced disk ---- */
@@ -130,7 +130,7 @@ static void starts_again_before_any_leader(bool harmed)
     simulated_kill(&simulated, emptied);
     simulated_start(&simulated, emptied);
     simulated_await_open(&simulated, emptied);
-    assert_false(group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(emptied)));
     simulated_start_all_but(&simulated, emptied);
     knows_what_was_there(emptied, committed);
 }
@@ -169,13 +169,13 @@ static void dies_while_it_joins(bool after_a_restart)
     sim_disk_latency(simulated.hosts[emptied], 10ull * MS, 20ull * MS);
     replace_disk(emptied);
     assert_true(simulated_run_until(&simulated, 5000, is_on_its_way, &emptied));
-    assert_true(log_last_index(group_log(group_of(emptied))) < committed);
+    assert_true(log_last_index(raft_group_log(group_of(emptied))) < committed);
     simulated_kill(&simulated, leader);
     simulated_kill(&simulated, emptied);
     sim_heal_all(simulated.sim);
     simulated_start(&simulated, emptied);
     simulated_await_open(&simulated, emptied);
-    assert_false(group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(emptied)));
     stays_without_leader();
     assert_true(is_emptied(emptied));
     simulated_start(&simulated, leader);
@@ -248,7 +248,7 @@ static void test_helps_no_deposed_leader(void **state)
     assert_true(simulated_run_until(&simulated, 1000, is_on_its_way, &emptied));
     sim_run_for(simulated.sim, 2000ull * MS);
     assert_int_equal(cluster->acked, acked);
-    assert_false(group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(emptied)));
     sim_heal_all(simulated.sim);
     knows_what_was_there(emptied, committed);
 }
@@ -267,7 +267,7 @@ static void test_confirms_no_deposed_leader(void **state)
     (void)state;
     assert_true(propose_all(&cluster->nodes[old]));
     assert_true(simulated_run_until(&simulated, 1000, is_on_its_way, &emptied));
-    assert_int_equal(group_read_index((struct group *)group_of(old), &req, on_read), 0);
+    assert_int_equal(raft_group_read_index((struct raft_group *)group_of(old), &req, on_read), 0);
     sim_run_for(simulated.sim, 2000ull * MS);
     assert_int_equal(status, ERR_NOT_LEADER);
 }
@@ -296,7 +296,7 @@ static void test_does_not_join_without_a_majority(void **state)
     replace_disk(emptied);
     assert_true(simulated_run_until(&simulated, 5000, is_on_its_way, &emptied));
     sim_run_for(simulated.sim, 2000ull * MS);
-    assert_false(group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(emptied)));
     sim_heal_all(simulated.sim);
     await_joined(emptied);
 }

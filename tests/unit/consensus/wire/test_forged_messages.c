@@ -1,10 +1,10 @@
 /* One forged frame from a peer, field by field: the node rejects it, and the Raft group can still elect and
  * commit. On simulated hosts. */
+#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/recovery/catchup.h"
+#include "node/consensus/wire/heartbeat.h"
 #include "tests/unit/consensus/helper_message.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include "node/consensus/wire/heartbeat.h"
-#include "node/consensus/recovery/catchup.h"
-#include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@ static struct test_cluster *const cluster = &simulated.cluster;
 static unsigned leader, follower;
 static uint64_t term;
 
-static struct group *group_of(unsigned node)
+static struct raft_group *group_of(unsigned node)
 {
     return cluster->nodes[node].groups[0].group;
 }
@@ -34,7 +34,7 @@ static int set_up(void **state)
     simulated_settle(&simulated);
     leader = simulated_leader(&simulated);
     follower = simulated_follower(&simulated);
-    term = group_term(group_of(leader));
+    term = raft_group_term(group_of(leader));
     return 0;
 }
 
@@ -62,7 +62,7 @@ static bool deliver_packed(unsigned to, struct frame frame, const ProtobufCMessa
 static bool rejects_with_payload(unsigned to, Flotilla__RaftMessage m, struct slice payload)
 {
     m.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&flotilla__raft_message__descriptor);
-    m.group_id = GROUP_ID;
+    m.raft_group_id = GROUP_ID;
     return deliver_packed(to, (struct frame){.head.type = FRAME_PEER_RAFT, .payload = payload}, &m.base);
 }
 
@@ -95,7 +95,7 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
                                 .disrupt_leader = true));
             assert_true(REJECTS(to, .type = RAFT_IO_REQUEST_VOTE_RESULT, .term = terms[i]));
             assert_true(REJECTS(to, .type = RAFT_IO_TIMEOUT_NOW, .term = terms[i]));
-            assert_int_equal(group_term(group_of(to)), term);
+            assert_int_equal(raft_group_term(group_of(to)), term);
         }
     assert_true(REJECTS(follower, .type = MESSAGE_READ_INDEX, .term = UINT64_MAX));
     assert_elects_and_commits();
@@ -103,13 +103,13 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
 
 static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
 {
-    struct message beat = {.group_id = GROUP_ID, .m.type = RAFT_IO_APPEND_ENTRIES};
+    struct message beat = {.raft_group_id = GROUP_ID, .m.type = RAFT_IO_APPEND_ENTRIES};
     unsigned char encoded[BEAT_MAX_SIZE];
     (void)state;
     beat.m.append_entries.term = UINT64_MAX;
     const struct bytes header = {.data = encoded, .size = beat_encode(&beat, encoded)};
     assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_BEATS}, &header));
-    assert_int_equal(group_term(group_of(follower)), term);
+    assert_int_equal(raft_group_term(group_of(follower)), term);
 }
 
 static void test_term_at_jump_limit_costs_one_election(void **state)
@@ -130,8 +130,8 @@ static void restart_in_term(unsigned node, uint64_t new_term)
 
 static bool terms_agree(void *data)
 {
-    return simulated_is_settled(data) && group_term(group_of(0)) == group_term(group_of(1)) &&
-           group_term(group_of(1)) == group_term(group_of(2));
+    return simulated_is_settled(data) && raft_group_term(group_of(0)) == raft_group_term(group_of(1)) &&
+           raft_group_term(group_of(1)) == raft_group_term(group_of(2));
 }
 
 static void test_replica_many_terms_behind_catches_up(void **state)
@@ -144,7 +144,7 @@ static void test_replica_many_terms_behind_catches_up(void **state)
     simulated_propose(&simulated, 5, 100);
     simulated_start(&simulated, follower);
     assert_true(simulated_run_until(&simulated, 20000, terms_agree, &simulated));
-    assert_true(group_term(group_of(follower)) > 3 * MESSAGE_TERM_JUMP_MAX);
+    assert_true(raft_group_term(group_of(follower)) > 3 * MESSAGE_TERM_JUMP_MAX);
 }
 
 /* An isolated candidate raises its term with every timeout. */
@@ -214,14 +214,14 @@ static void test_append_to_leader_in_its_own_term_is_rejected(void **state)
 {
     (void)state;
     assert_true(REJECTS(leader, APPEND));
-    assert_true(group_is_ready_leader(group_of(leader)));
+    assert_true(raft_group_is_ready_leader(group_of(leader)));
     assert_elects_and_commits();
 }
 
 static bool follower_is_caught_up(void *data)
 {
     (void)data;
-    return group_caught_up(group_of(follower));
+    return raft_group_caught_up(group_of(follower));
 }
 
 static void test_false_commit_index_is_replaced_by_next_heartbeat(void **state)
@@ -312,7 +312,7 @@ static bool rejects_range(int error, uint64_t index, uint64_t previous_term, int
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     assert_true(simulated_run_until(&simulated, 5000, awaits_range, NULL));
     const struct catchup *u = group_of(follower)->catchup;
-    struct slice batch = helper_batch(log_end_offset(group_log(group_of(follower))), epoch, 1);
+    struct slice batch = helper_batch(log_end_offset(raft_group_log(group_of(follower))), epoch, 1);
     response.error = error;
     response.first_index = index != 0 ? index : u->next;
     response.first_term = previous_term;
@@ -341,11 +341,11 @@ static void test_catchup_response_out_of_range_is_rejected(void **state)
 
 /* ---- leader announcements and forwarded requests ---- */
 
-static bool rejects_announcement(uint64_t group_id, uint32_t node_id, uint64_t announced_term)
+static bool rejects_announcement(uint64_t raft_group_id, uint32_t node_id, uint64_t announced_term)
 {
     Flotilla__LeaderInfo info = FLOTILLA__LEADER_INFO__INIT, *infos = &info;
     Flotilla__PeerLeaders leaders = FLOTILLA__PEER_LEADERS__INIT;
-    info.group_id = group_id;
+    info.raft_group_id = raft_group_id;
     info.node_id = node_id;
     info.term = announced_term;
     leaders.leaders = &infos;

@@ -9,7 +9,7 @@
 
 static struct message append_of(uint64_t prev, uint64_t prev_term)
 {
-    struct message message = {.group_id = 4711, .commit = 1u << 20};
+    struct message message = {.raft_group_id = 4711, .commit = 1u << 20};
     message.m.type = RAFT_IO_APPEND_ENTRIES;
     message.m.append_entries = (struct raft_append_entries){
         .term = 3, .prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = 300};
@@ -18,7 +18,7 @@ static struct message append_of(uint64_t prev, uint64_t prev_term)
 
 static struct message result_of(uint64_t rejected, uint64_t last)
 {
-    struct message message = {.group_id = UINT64_MAX};
+    struct message message = {.raft_group_id = UINT64_MAX};
     message.m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
     message.m.append_entries_result =
         (struct raft_append_entries_result){.term = 1, .rejected = rejected, .last_log_index = last};
@@ -55,7 +55,7 @@ static void test_several_in_a_row(void **state)
         assert_int_equal(beat_decode(&r, 9, &decoded), 0);
         assert_int_equal(decoded.m.server_id, 9);
         assert_int_equal(decoded.m.type, messages[i].m.type);
-        assert_int_equal(decoded.group_id, messages[i].group_id);
+        assert_int_equal(decoded.raft_group_id, messages[i].raft_group_id);
         assert_int_equal(decoded.commit, messages[i].commit);
         if (decoded.m.type == RAFT_IO_APPEND_ENTRIES)
             assert_memory_equal(&decoded.m.append_entries, &messages[i].m.append_entries,

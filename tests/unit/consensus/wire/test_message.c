@@ -1,6 +1,6 @@
-#include "tests/unit/consensus/helper_message.h"
 #include "node/base/prng.h"
 #include "node/consensus/wire/configuration.h"
+#include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -17,7 +17,7 @@ static int set_up(void **state)
 
 static struct message append_message(struct raft_entry *entries, unsigned n)
 {
-    struct message message = {.group_id = 77, .commit = 1234};
+    struct message message = {.raft_group_id = 77, .commit = 1234};
     message.m.type = RAFT_IO_APPEND_ENTRIES;
     message.m.append_entries = (struct raft_append_entries){.term = 5,
                                                             .prev_log_index = 9,
@@ -36,7 +36,7 @@ static void round_trip(const struct message *message, struct message *decoded)
     helper_pack(message, &header, &payload);
     assert_int_equal(helper_unpack(&header, &payload, decoded), 0);
     assert_int_equal(decoded->m.type, message->m.type);
-    assert_int_equal(decoded->group_id, message->group_id);
+    assert_int_equal(decoded->raft_group_id, message->raft_group_id);
     assert_int_equal(decoded->m.server_id, 2);
     assert_int_equal(message_term(decoded), message_term(message));
     slice_unref(&payload);
@@ -77,7 +77,7 @@ static void test_append_round_trip(void **state)
 static void test_small_messages_round_trip(void **state)
 {
     (void)state;
-    struct message message = {.group_id = 1}, decoded;
+    struct message message = {.raft_group_id = 1}, decoded;
     message.m.type = RAFT_IO_REQUEST_VOTE;
     message.m.request_vote = (struct raft_request_vote){.term = 3,
                                                         .candidate_id = 2,
@@ -124,7 +124,7 @@ static void test_install_round_trip(void **state)
     (void)state;
     size_t live = heap_live_blocks();
     const uint32_t ids[] = {1, 2, 3};
-    struct message message = {.group_id = 1}, decoded;
+    struct message message = {.raft_group_id = 1}, decoded;
     message.m.type = RAFT_IO_INSTALL_SNAPSHOT;
     struct raft_install_snapshot *s = &message.m.install_snapshot;
     *s = (struct raft_install_snapshot){.term = 6, .last_index = 50, .last_term = 5, .conf_index = 1};

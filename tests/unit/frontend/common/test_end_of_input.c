@@ -1,11 +1,11 @@
 /* A node serves the requests that it has received complete, however the connection ends. Over real sockets,
  * because the simulated network has no half-close. The node runs only while a test waits, so it finds all
  * bytes and the end of the connection at the same time. */
-#include "node/frontend/common/connection.h"
 #include "node/app/node_internal.h"
+#include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <errno.h>
 #include <netinet/in.h>
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* What Kafka's tools are told of a cluster: nodes, partitions, directories, leaders; and every version of an
  * administrative API is spoken. */
-#include "node/consensus/raft_group_internal.h"
 #include "node/app/node_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -161,7 +161,7 @@ static void open_with_a_topic(struct kafka_node *n, unsigned nodes)
 
 static void fail_first_metadata_replica(struct fleet *fleet)
 {
-    group_fail(consensus_group(fleet->nodes[0]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    raft_group_fail(consensus_group(fleet->nodes[0]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
     sim_run_for(fleet->sim, 1000000);
 }
 

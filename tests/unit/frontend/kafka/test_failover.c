@@ -1,8 +1,8 @@
 /* What clients are told of leaders whose node dies, at the moment when it does. */
 #include "proto/kafka/errors.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

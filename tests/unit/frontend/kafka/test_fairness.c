@@ -1,9 +1,9 @@
 /* A Kafka client that asks for much does not keep the others waiting. On a simulated clock. */
-#include "proto/util/units.h"
+#include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/kafka/kafka_frontend.h"
-#include "node/app/node_internal.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,11 +1,11 @@
 /* Idempotent producers on the Kafka port: pipelined batches behind a rejection, the first batch of a
  * producer, expiry, and the memory limit. Nodes run on simulated hosts. */
-#include "proto/util/units.h"
-#include "node/partition/producer_state.h"
 #include "node/frontend/kafka/data/unacked.h"
+#include "node/partition/producer_state.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -1,8 +1,8 @@
 /* What a Kafka client asked of a leader still holds when another node leads; and leaders are asked back home.
  */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

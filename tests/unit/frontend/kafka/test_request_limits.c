@@ -1,8 +1,8 @@
 /* The limits that Kafka requests carry: sizes of a Fetch response, and timeouts. On a simulated clock. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* What depends on the topics that members subscribe to: restarts of static members, deletion and expiry of
  * offsets, and descriptions across the two protocols. On a simulated clock. */
 #include "proto/kafka/errors.h"
-#include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Members of groups over the wire, at three nodes on a simulated clock. */
-#include "node/consensus/raft_group_internal.h"
 #include "node/app/node_internal.h"
+#include "node/consensus/raft_group_internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
@@ -483,7 +483,7 @@ static void test_without_a_metadata_replica_no_topic_is_taken_for_deleted(void *
     commit_for_no_topic("blind");
     start(&m, "blind", "first", 0);
     settle(&m, 1);
-    group_fail(consensus_group(fleet.nodes[node - 1]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    raft_group_fail(consensus_group(fleet.nodes[node - 1]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
     assert_one_offset_outlasts_retention(&m);
     stop(&m);
     fleet_stop_node(&fleet, node - 1, false);

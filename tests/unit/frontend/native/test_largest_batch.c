@@ -1,7 +1,7 @@
 /* A batch of the largest max.message.bytes goes the whole way: it is committed, fetched from the files by a
  * replica that was away, and read. On simulated hosts. */
-#include "node/consensus/consensus_internal.h"
 #include "node/app/node_internal.h"
+#include "node/consensus/consensus_internal.h"
 #include "proto/batch.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>

@@ -10,9 +10,9 @@ static struct slice text_slice(const char *text)
     return slice_copy(text, strlen(text));
 }
 
-static void count_group(void *data, uint64_t group_id)
+static void count_group(void *data, uint64_t raft_group_id)
 {
-    (void)group_id;
+    (void)raft_group_id;
     ++*(int *)data;
 }
 

@@ -60,11 +60,11 @@ static const char *journal_path(const struct fixture *f, const char *suffix)
     return path;
 }
 
-static uint64_t journal_term(const struct fixture *f, uint64_t group_id)
+static uint64_t journal_term(const struct fixture *f, uint64_t raft_group_id)
 {
     struct journal_group g;
 
-    journal_get(f->journal, group_id, &g);
+    journal_get(f->journal, raft_group_id, &g);
     return g.term;
 }
 

@@ -66,7 +66,7 @@ static void begin_life(struct cut_test *t)
     struct log_options options = {.env = env,
                                   .flusher = life->flusher,
                                   .journal = life->journal,
-                                  .group_id = GROUP,
+                                  .raft_group_id = GROUP,
                                   .directory = "/log",
                                   .segment_bytes = 4000,
                                   .max_batch_bytes = 1 << 20};

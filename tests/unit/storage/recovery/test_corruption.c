@@ -33,7 +33,7 @@ static void flips_below_the_floor_are_damage(void **state)
     size_t known = 0;
     for (size_t i = 0; i < size; i++) {
         fixture_put_floor(f, last_index);
-        journal_put_damaged(f->journal, f->options.group_id, false);
+        journal_put_damaged(f->journal, f->options.raft_group_id, false);
         helper_fill(path, 0, content, end);
         helper_flip(path, third + i, (unsigned char)(1u << prng_below(&f->prng, 8)));
         memcpy(copy, whole.entries, whole.n * sizeof(*copy));
@@ -195,7 +195,7 @@ static void where_a_log_ended_stays_known_when_its_end_is_lost(void **state)
     fixture_open(f);
     assert_true(f->recovery.damaged);
     assert_int_equal(f->recovery.known_end_index, 0);
-    journal_get(f->journal, f->options.group_id, &group);
+    journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.known_end_index, last);
     assert_int_equal(group.known_end_term, 1);
     assert_false(group.at_rest);
@@ -210,7 +210,7 @@ static void known_damage_is_searched_for(void **state)
     fixture_several_segments(f);
     fixture_sync(f);
     fixture_close(f, true);
-    journal_put_damaged(f->journal, f->options.group_id, true);
+    journal_put_damaged(f->journal, f->options.raft_group_id, true);
     fixture_open(f);
     assert_false(f->recovery.clean);
     assert_false(f->recovery.damaged); /* nothing was found after all */
@@ -242,13 +242,13 @@ static void a_cut_for_damage_unfinishes_the_index(void **state)
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, 30, 8);
-    journal_put_damaged(f->journal, f->options.group_id, true);
+    journal_put_damaged(f->journal, f->options.raft_group_id, true);
     fixture_open(f);
     assert_true(f->recovery.damaged);
     assert_int_equal(log_last_index(f->log), 0);
     model_truncate(&f->model, 1);
     a_few_entries(f, 6);
-    journal_put_damaged(f->journal, f->options.group_id, false);
+    journal_put_damaged(f->journal, f->options.raft_group_id, false);
     fixture_crash(f);
     fixture_open(f);
     assert_int_equal(log_last_term(f->log), 6);

@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "node/env/limits.h"
 #include "node/env/env_ops.h"
+#include "node/env/limits.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal.h"
 #include "proto/error.h"

@@ -134,12 +134,12 @@ static void what_was_recovered_is_noted_at_once(void **state)
     struct journal_group group;
 
     fixture_open_filled(f, 5, 2, 100);
-    journal_get(f->journal, f->options.group_id, &group);
+    journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.floor_index, 0);
     fixture_crash(f);
     fixture_put_floor(f, 0);
     fixture_open(f);
-    journal_get(f->journal, f->options.group_id, &group);
+    journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.floor_index, log_last_index(f->log));
 }
 

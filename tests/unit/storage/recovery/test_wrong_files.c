@@ -85,7 +85,7 @@ static void another_groups_files_are_damage(void **state)
     fixture_several_segments(f);
     fixture_sync(f);
     fixture_close(f, true);
-    f->options.group_id++; /* as if the directories had been swapped */
+    f->options.raft_group_id++; /* as if the directories had been swapped */
     fixture_open(f);
     assert_true(f->recovery.damaged);
     assert_int_equal(log_last_index(f->log), 0);
