@@ -1,45 +1,62 @@
 #!/usr/bin/env bash
-# The rooms of node/ stand in an order, and each may include only rooms listed before it; libuv, libraft and protobuf stay
-# where they belong; the client and the tool see the node only where said here.
+# Checks the structure that docs/architecture.md describes: the order of the layers, which folders may use which
+# library, and the size of each folder.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-rooms=(base env storage consensus cluster broker group server)
+# From the bottom up. A layer may include only itself and the layers before it.
+layers=(base env net storage config rpc consensus cluster partition coordinator service frontend app)
+max_files_per_folder=30
 failures=0
-complain() { echo "$1" >&2; failures=$((failures + 1)); }
 
-rank() {
-    local i
-    for i in "${!rooms[@]}"; do [ "${rooms[$i]}" = "$1" ] && { echo "$i"; return; }; done
-    echo 99
+fail() { echo "$1" >&2; failures=$((failures + 1)); }
+matching() { local regex=$1; shift; grep -RlE --include='*.[ch]' "$regex" "$@" || true; }
+
+# forbid DIRECTORY REGEX REASON: no source file under DIRECTORY includes a path that matches REGEX.
+forbid() {
+    local file
+    while read -r file; do fail "$file: $3"; done < <(matching "#include \"($2)" "$1")
 }
 
-sources() { find "$@" -name '*.c' -o -name '*.h'; }
+# only NAME REGEX PREFIX...: only files under one of the prefixes contain REGEX.
+only() {
+    local name=$1 regex=$2 file prefix
+    shift 2
+    while read -r file; do
+        for prefix in "$@"; do [[ $file == $prefix* ]] && continue 2; done
+        fail "$file: uses $name, which is allowed only in $*"
+    done < <(matching "$regex" node proto client tests)
+}
 
-for room in "${rooms[@]}"; do
-    own=$(rank "$room")
-    while IFS=: read -r file include; do
-        other=$(sed -E 's|.*"node/([a-z]+)/.*|\1|' <<<"$include")
-        [ "$(rank "$other")" -le "$own" ] || complain "$file: node/$room must not include node/$other, which comes later"
-    done < <(grep -RHoE '#include "node/[a-z]+/' "node/$room" || true)
+for directory in node/*/; do
+    [[ " ${layers[*]} " == *" $(basename "$directory") "* ]] || fail "$directory: add this layer to $0"
+done
+for i in "${!layers[@]}"; do
+    for higher in "${layers[@]:i+1}"; do
+        forbid "node/${layers[i]}" "node/$higher/" "node/${layers[i]} must not include node/$higher, a higher layer"
+    done
 done
 
-# only PATTERN REGEX PLACE...: who else includes it?
-only() {
-    local what=$1 regex=$2 hit
-    shift 2
-    while read -r hit; do
-        for place in "$@"; do [[ $hit == $place* ]] && continue 2; done
-        complain "$hit: includes $what, which only $* may"
-    done < <(sources node proto client tests | xargs grep -lE "$regex" || true)
-}
-only '<uv.h>' '#include <uv\.h>' node/env/ node/app/main.c client/driver/
-only '<raft.h>' '#include <raft(\.h|/)' node/consensus/ tests/unit/consensus/
-only '<uthash.h>' '#include <uthash\.h>' node/base/hash.h tests/
-only 'the node' '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/
-only 'the driver of the client' '#include "client/driver/' client/driver/ client/api/
-only 'the inside of the client' '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/
-only 'the client' '#include "client/' client/ tests/
+forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator)/' "a frontend must call node/service"
+forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
+frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
+for frontend in common $frontends; do
+    for other in $frontends; do
+        [ "$frontend" = "$other" ] || forbid "node/frontend/$frontend" "node/frontend/$other/" "must not include the $other frontend"
+    done
+done
 
-[ "$failures" -eq 0 ] && echo "the rooms are in order"
+only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
+only libraft '#include <raft(\.h|/)' node/consensus/libraft/ tests/unit/consensus/
+only uthash '#include <uthash\.h>' node/base/hash.h tests/
+only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/
+only "the client's driver" '#include "client/driver/' client/driver/ client/api/
+only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/
+only "the client's headers" '#include "client/' client/ tests/
+
+while read -r count directory; do
+    [ "$count" -le $max_files_per_folder ] || fail "$directory: $count source files; split a folder at about 25"
+done < <(find node proto client tests -name '*.[ch]' -printf '%h\n' | sort | uniq -c)
+
+[ "$failures" -eq 0 ] && echo "the layers are in order"
 exit $((failures > 0))
