@@ -159,10 +159,14 @@ static int report_listen(struct start *s, const char *setting, uint16_t port, in
 static int listen_clients(struct start *s)
 {
     struct node *n = s->node;
+    n->service =
+        (struct service){.env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config};
+    service_init(&n->service);
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,
                                 .metrics = &n->metrics,
                                 .config = &n->config,
+                                .service = &n->service,
                                 .overflow_max = n->files.overflow_connections,
                                 .admin_max = n->files.admin_connections,
                                 .cluster = NULL};
@@ -236,6 +240,7 @@ static int start_consensus(struct start *s)
                                               .forwarded = on_forwarded,
                                               .data = n};
     n->consensus = consensus_create(&options);
+    n->service.consensus = n->consensus;
     n->server.consensus = n->consensus;
     int rv = consensus_listen(n->consensus, c->listen_host, c->peer_port);
     return rv == 0 ? 0 : report_listen(s, "peer-port", c->peer_port, rv);
@@ -261,6 +266,7 @@ static int create_broker(struct start *s)
                                            .offsets =
                                                groups_state_machine(group_front_groups(n->server.groups))};
     n->broker = broker_create(&options);
+    n->service.broker = n->broker;
     n->server.broker = n->broker;
     return 0;
 }
@@ -319,6 +325,7 @@ static int start_cluster(struct start *s)
         snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));
         return rv;
     }
+    n->service.cluster = n->cluster;
     n->server.cluster = n->cluster;
     n->endpoints.cluster = n->cluster;
     broker_set_cluster(n->broker, n->cluster);

@@ -27,6 +27,7 @@ struct node {
     struct consensus *consensus;
     struct broker *broker;
     struct cluster *cluster;
+    struct service service;
     struct server server;
     bool server_open;
     struct consumer_lag consumer_lag;

@@ -19,8 +19,10 @@ static void on_journal_closed(void *data)
         flusher_destroy(n->flusher);
     if (n->data_dir != NULL)
         data_dir_close(n->data_dir);
-    if (n->server_open)
+    if (n->server_open) {
         server_close(&n->server);
+        service_close(&n->service);
+    }
     metrics_close(&n->metrics);
     if (n->started)
         LOG(n->logger, LOG_INFO, "stopped", "clean=%d", n->clean);
@@ -77,6 +79,7 @@ static void stop_http(void *data)
 
 static void drain_clients(struct node *n, uint64_t timeout_ms)
 {
+    service_drain(&n->service);
     if (n->server_open)
         server_drain(&n->server, timeout_ms, stop_http, n);
     else

@@ -35,6 +35,7 @@ struct connection *connection_create(struct server *s, const struct connection_p
     c->protocol = protocol;
     c->server = s;
     c->stream = stream;
+    session_init(&c->session, s->service, protocol->door, env_stream_peer(stream));
     queue_init(&c->writes);
     queue_init(&c->input_turn);
     queue_init(&c->overflow_node);

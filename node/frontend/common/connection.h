@@ -64,6 +64,7 @@ struct connection {
     const struct connection_protocol *protocol;
     struct server *server;
     struct env_stream *stream;
+    struct session session;
     struct queue node;
     enum connection_state state;
     enum admission admission;

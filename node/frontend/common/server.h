@@ -8,6 +8,7 @@
 #include "node/config/config.h"
 #include "node/net/frame_input.h"
 #include "node/partition/partition.h"
+#include "node/service/service.h"
 #include "proto/frame.h"
 
 enum {
@@ -46,6 +47,7 @@ struct server {
     struct logger *logger;
     struct metrics *metrics;
     const struct node_config *config;
+    struct service *service;
     struct consensus *consensus;
     struct cluster *cluster;
     struct broker *broker;

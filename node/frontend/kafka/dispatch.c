@@ -81,6 +81,8 @@ void kafka_dispatch(struct kafka_request *r)
         return;
     }
     r->server->kafka->requests[key]++;
+    struct kafka_string id = r->header.client_id;
+    session_set_client_id(&r->connection->base.session, id.data, id.size > 0 ? (size_t)id.size : 0);
     int rv = known ? decode(r, header_size) : 0;
     if (rv == ERR_TOO_LARGE)
         kafka_refuse(r, "the request lists too much; ask for less at a time");

@@ -1,0 +1,44 @@
+/* The service layer: the protocol-neutral API through which every frontend reaches the cluster.
+ *
+ * A frontend decodes a request, calls this layer and encodes the result. Policy (routing, waiting, quotas,
+ * automatic creation of topics) is implemented here once and applies to every protocol.
+ *
+ * `struct service` holds the state that all calls of one node share. Every call takes the client's session
+ * (session.h) and addresses topics and partitions by name or id, so that no pointer to a replica leaves this
+ * layer. All functions run on the node's event loop. */
+#ifndef SERVICE_SERVICE_H
+#define SERVICE_SERVICE_H
+
+#include "node/service/session.h"
+
+struct broker;
+struct cluster;
+struct consensus;
+struct env;
+struct logger;
+struct metrics;
+struct node_config;
+
+struct service {
+    /* Set by the owner before service_init. */
+    struct env *env;
+    struct logger *logger;
+    struct metrics *metrics;
+    const struct node_config *config;
+
+    /* The lower layers, which frontends must not use. The owner sets them before the first loop iteration. */
+    struct consensus *consensus;
+    struct cluster *cluster;
+    struct broker *broker;
+
+    /* Read-only. */
+    bool draining; /* the node is stopping: calls no longer wait */
+};
+
+void service_init(struct service *s);
+/* Makes waiting calls complete soon, and keeps new calls from waiting. */
+void service_drain(struct service *s);
+/* Requires that every call has completed. */
+void service_close(struct service *s);
+
+#endif

@@ -1,0 +1,35 @@
+/* A session identifies the client on whose behalf the service layer acts. Each connection embeds one.
+ *
+ * A session is a plain value. A call may outlive the connection that started it, so the service layer reads
+ * the session only inside the submitting function and never keeps a pointer to it. */
+#ifndef SERVICE_SESSION_H
+#define SERVICE_SESSION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define SESSION_ANONYMOUS "ANONYMOUS"
+
+enum {
+    SESSION_CLIENT_ID_SIZE = 256, /* including the terminating zero */
+    SESSION_PEER_SIZE = 64,
+};
+
+struct service;
+
+/* All fields are read-only. */
+struct session {
+    struct service *service;
+    const char *principal;                  /* the authenticated user; always SESSION_ANONYMOUS */
+    const char *listener;                   /* name of the listener that accepted the connection */
+    char peer[SESSION_PEER_SIZE];           /* the client's address, as host:port */
+    char client_id[SESSION_CLIENT_ID_SIZE]; /* chosen by the client, not verified; may be empty */
+};
+
+/* Starts an anonymous session with an empty client id. `listener` must outlive the service; `peer` is copied.
+ */
+void session_init(struct session *session, struct service *service, const char *listener, const char *peer);
+/* Copies `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
+void session_set_client_id(struct session *session, const char *id, size_t size);
+
+#endif
