@@ -10,15 +10,15 @@
  *   outbox.c      the core's network: raft_io.send, splitting, hold until durable
  *   fsm.c         the core's state machine: apply, snapshot, restore
  *   admission.c   checks messages from the network against the replica's state
- *   drive.c       every entry into the core, and what must be looked at after it
+ *   raft_group_drive.c       every entry into the core, and what must be looked at after it
  *   guards.c      one function per guard
- *   propose.c, read_index.c, transfer.c, election.c, uninitialized.c, survey.c, contradiction.c, repair.c,
+ *   proposals.c, read_index.c, transfer.c, election.c, uninitialized.c, survey.c, contradiction.c, repair.c,
  * only_replica.c, catchup.c */
 #ifndef CONSENSUS_RAFT_GROUP_INTERNAL_H
 #define CONSENSUS_RAFT_GROUP_INTERNAL_H
 
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "proto/storage.pb-c.h"
 
 /* Of the first configuration, which is the same on all replicas. */
@@ -311,7 +311,7 @@ bool admission_configuration_is_valid(const struct raft_group *g, const void *en
  * timeout: a real peer repeats itself, a stray message does not. */
 bool streak_is_confirmed(const struct raft_group *g, struct streak *s);
 
-/* ---- drive.c ---- */
+/* ---- raft_group_drive.c ---- */
 
 void raft_group_tick(struct raft_group *g);
 /* Takes the message over. */
@@ -409,7 +409,7 @@ void guard_log_start(struct raft_group *g, struct message *message);
 void guard_window(const struct raft_group *g, struct message *message);
 bool guard_hold_until_durable(struct raft_group *g);
 
-/* ---- propose.c ---- */
+/* ---- proposals.c ---- */
 
 /* Completes proposals: stored ones, committed ones, and all of them once leadership is lost. */
 void proposals_settle(struct raft_group *g);

@@ -1,6 +1,6 @@
 /* Opening a group: its log is recovered, a new one gets its first entry, and the core starts. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include <stdio.h>
 #include <string.h>
 

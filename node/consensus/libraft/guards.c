@@ -1,7 +1,7 @@
 /* libraft 0.15.0 is not safe or live without these. One function per guard, each with the defect of the core
  * that it makes up for; each can be switched off to prove that the simulator catches the defect. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include <string.h>
 
 static void count(struct raft_group *g, enum consensus_guard guard)

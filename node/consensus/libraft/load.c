@@ -11,7 +11,7 @@
  * again. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Snapshots. One is a record in the journal: the state machine's state, and where in the log it stands. The
  * records that it covers stay in the log's files. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 

@@ -12,7 +12,7 @@
  * Of two replicas the other one has everything that was ever committed, unless it is damaged itself, and then
  * it does not campaign. So the damaged one of two votes for the other, and gives up what it has beyond it. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/env/sabotage.h"
 
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)

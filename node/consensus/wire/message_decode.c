@@ -1,4 +1,4 @@
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/consensus/wire/message.h"
 #include "proto/batch.h"
 #include "proto/error.h"

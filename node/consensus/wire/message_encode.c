@@ -1,5 +1,5 @@
 #include "node/base/memory.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/consensus/wire/message.h"
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Each guard as a function, on a group whose core is only a struct: what it lets through, what it changes,
  * and that its switch works. That the defects are real is the simulator's business. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/env/env_ops.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 #include "node/base/prng.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>
 #include <stdarg.h>

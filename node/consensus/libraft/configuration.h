@@ -3,8 +3,8 @@
  *
  *   u8 format (1), u64 count, then per server: u64 id, address with a terminating zero, u8 role; padded to 8;
  * little-endian */
-#ifndef CONSENSUS_WIRE_CONFIGURATION_H
-#define CONSENSUS_WIRE_CONFIGURATION_H
+#ifndef CONSENSUS_LIBRAFT_CONFIGURATION_H
+#define CONSENSUS_LIBRAFT_CONFIGURATION_H
 
 #include <raft.h>
 #include <stdint.h>

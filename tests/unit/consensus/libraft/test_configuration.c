@@ -1,6 +1,6 @@
 #include "node/base/prng.h"
 #include "node/consensus/libraft/heap.h"
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>

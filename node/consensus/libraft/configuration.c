@@ -1,4 +1,4 @@
-#include "node/consensus/wire/configuration.h"
+#include "node/consensus/libraft/configuration.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
