@@ -8,6 +8,7 @@
 struct metadata *metadata_create(void)
 {
     struct metadata *m = memory_zalloc(sizeof *m);
+    m->feature_level = FEATURE_BASE;
     m->next_group_id = METADATA_GROUP_ID + 1;
     return m;
 }
@@ -89,7 +90,13 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .software = memory_strdup(record->software),
         .replica_capacity = record->replica_capacity,
         .draining = draining,
+        .feature_levels = {FEATURE_BASE, FEATURE_BASE},
     };
+    /* Older binaries drop the fields that they do not know, so below a field's level every node must. */
+    if (m->feature_level >= FEATURE_NODE_LEVEL_RANGES) {
+        node->feature_levels.min = feature_level_decode(record->min_feature_level);
+        node->feature_levels.max = feature_level_decode(record->max_feature_level);
+    }
     return 0;
 }
 
@@ -333,7 +340,7 @@ void tables_clear(struct metadata *m)
     }
     free(m->topics);
     free(m->nodes);
-    *m = (struct metadata){.next_group_id = METADATA_GROUP_ID + 1};
+    *m = (struct metadata){.feature_level = FEATURE_BASE, .next_group_id = METADATA_GROUP_ID + 1};
 }
 
 /* ---- lookups ---- */
@@ -341,6 +348,11 @@ void tables_clear(struct metadata *m)
 uint64_t metadata_version(const struct metadata *m)
 {
     return m->version;
+}
+
+uint32_t metadata_feature_level(const struct metadata *m)
+{
+    return m->feature_level;
 }
 
 uint64_t metadata_next_group_id(const struct metadata *m)

@@ -4,6 +4,7 @@
 #ifndef CLUSTER_METADATA_METADATA_H
 #define CLUSTER_METADATA_METADATA_H
 
+#include "node/base/feature_level.h"
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/bytes.h"
 #include "proto/metadata.pb-c.h"
@@ -57,6 +58,7 @@ struct node_meta {
     char *software;
     uint32_t replica_capacity; /* replicas that may be placed on it; 0: not reported */
     bool draining;
+    struct feature_range feature_levels; /* that it supports; 1 to 1 below FEATURE_NODE_LEVEL_RANGES */
 };
 
 struct metadata;
@@ -64,16 +66,24 @@ struct metadata;
 struct metadata *metadata_create(void);
 void metadata_destroy(struct metadata *m);
 
-/* Applies a packed MetadataCommand. Commands that no longer fit (topic exists meanwhile, unknown id) change
- * nothing and return the error, the same on every node; bytes that do not parse: ERR_CORRUPT. */
+/* Applies a packed MetadataCommand. A command that is no longer valid (the topic exists by now, the id is
+ * unknown) changes nothing and returns the same error on every node. Two errors mean instead that this binary
+ * cannot interpret the command, and that the caller must not apply any later one: ERR_CORRUPT (it does not
+ * parse) and ERR_UNSUPPORTED_VERSION (it is unknown, or raises the feature level above FEATURE_LEVEL_MAX). */
 int metadata_apply(struct metadata *m, const void *command, size_t size);
+/* Returns the feature level that the cluster needs before `command` may be proposed; 0 if it is unknown. */
+uint32_t metadata_command_level(const Flotilla__MetadataCommand *command);
 void metadata_snapshot(const struct metadata *m, struct bytes *out);
+/* Returns 0, ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION if the snapshot's feature level is above
+ * FEATURE_LEVEL_MAX. An error leaves `m` unchanged. */
 int metadata_restore(struct metadata *m, const void *data, size_t size);
 /* Exchanges all that they hold. */
 void metadata_swap(struct metadata *a, struct metadata *b);
 
 /* Counts up with every change: cheap test for "anything new". */
 uint64_t metadata_version(const struct metadata *m);
+/* Returns the cluster's feature level (base/feature_level.h): 1 at first; it never falls. */
+uint32_t metadata_feature_level(const struct metadata *m);
 uint64_t metadata_next_group_id(const struct metadata *m);
 int64_t metadata_next_producer_id(const struct metadata *m);
 

@@ -20,8 +20,9 @@ static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionReco
     return 0;
 }
 
-static int apply_register_node(struct metadata *m, const Flotilla__RegisterNode *command)
+static int apply_register_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__RegisterNode *command = message->register_node;
     return command->node == NULL ? ERR_INVALID_ARGUMENT : tables_put_node(m, command->node, true);
 }
 
@@ -50,8 +51,9 @@ static int64_t inherited_producer_ids(const struct deleted_topics *deleted, cons
     return deleted->inherited_producer_ids;
 }
 
-static int apply_create_topic(struct metadata *m, const Flotilla__CreateTopic *command)
+static int apply_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__CreateTopic *command = message->create_topic;
     const Flotilla__TopicRecord *topic = command->topic;
     if (topic == NULL) {
         return ERR_INVALID_ARGUMENT;
@@ -73,8 +75,9 @@ static int apply_create_topic(struct metadata *m, const Flotilla__CreateTopic *c
     return rc;
 }
 
-static int apply_delete_topic(struct metadata *m, const Flotilla__DeleteTopic *command)
+static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__DeleteTopic *command = message->delete_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
     if (topic == NULL) {
         return ERR_UNKNOWN_TOPIC;
@@ -107,8 +110,9 @@ static int check_growth(const struct metadata *m, const struct topic_meta *topic
     return rc != 0 ? rc : check_new_group_ids(m, command->add_partitions, command->n_add_partitions, next);
 }
 
-static int apply_alter_topic(struct metadata *m, const Flotilla__AlterTopic *command)
+static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__AlterTopic *command = message->alter_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
     if (topic == NULL) {
         return ERR_UNKNOWN_TOPIC;
@@ -138,8 +142,9 @@ static int apply_alter_topic(struct metadata *m, const Flotilla__AlterTopic *com
     return 0;
 }
 
-static int apply_delete_records(struct metadata *m, const Flotilla__DeleteRecords *command)
+static int apply_delete_records(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__DeleteRecords *command = message->delete_records;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
     if (topic == NULL) {
         return ERR_UNKNOWN_TOPIC;
@@ -159,8 +164,9 @@ static int apply_delete_records(struct metadata *m, const Flotilla__DeleteRecord
     return 0;
 }
 
-static int apply_drain_node(struct metadata *m, const Flotilla__DrainNode *command)
+static int apply_drain_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__DrainNode *command = message->drain_node;
     struct node_meta *node = tables_node(m, command->node_id);
     if (node == NULL) {
         return ERR_NOT_FOUND;
@@ -169,8 +175,9 @@ static int apply_drain_node(struct metadata *m, const Flotilla__DrainNode *comma
     return 0;
 }
 
-static int apply_allocate_producer_ids(struct metadata *m, const Flotilla__AllocateProducerIds *command)
+static int apply_allocate_producer_ids(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
+    const Flotilla__AllocateProducerIds *command = message->allocate_producer_ids;
     if (command->count == 0 || command->count > PRODUCER_ID_BLOCK_MAX ||
         m->next_producer_id > INT64_MAX - (int64_t)command->count) {
         return ERR_INVALID_ARGUMENT;
@@ -179,26 +186,49 @@ static int apply_allocate_producer_ids(struct metadata *m, const Flotilla__Alloc
     return 0;
 }
 
-static int apply_command(struct metadata *m, const Flotilla__MetadataCommand *command)
+static int apply_raise_feature_level(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
-    switch (command->command_case) {
-    case FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE:
-        return apply_register_node(m, command->register_node);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC:
-        return apply_create_topic(m, command->create_topic);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC:
-        return apply_delete_topic(m, command->delete_topic);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC:
-        return apply_alter_topic(m, command->alter_topic);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE:
-        return apply_drain_node(m, command->drain_node);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS:
-        return apply_allocate_producer_ids(m, command->allocate_producer_ids);
-    case FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS:
-        return apply_delete_records(m, command->delete_records);
-    default:
-        return ERR_UNSUPPORTED;
+    uint32_t level = message->raise_feature_level->level;
+    if (level > FEATURE_LEVEL_MAX) {
+        return ERR_UNSUPPORTED_VERSION;
     }
+    if (level > m->feature_level) {
+        m->feature_level = level;
+    }
+    return 0;
+}
+
+/* Every command, with the feature level from which it may be proposed. */
+static const struct command_type {
+    Flotilla__MetadataCommand__CommandCase command_case;
+    uint32_t level;
+    int (*apply)(struct metadata *m, const Flotilla__MetadataCommand *message);
+} command_types[] = {
+    {FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE, FEATURE_BASE, apply_register_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC, FEATURE_BASE, apply_create_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC, FEATURE_BASE, apply_delete_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC, FEATURE_BASE, apply_alter_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE, FEATURE_BASE, apply_drain_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS, FEATURE_BASE, apply_allocate_producer_ids},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS, FEATURE_BASE, apply_delete_records},
+    /* Binaries of level 1 do not know this command. The upgrade excludes them before it is proposed. */
+    {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
+};
+
+static const struct command_type *find_type(const Flotilla__MetadataCommand *command)
+{
+    for (size_t i = 0; i < sizeof command_types / sizeof command_types[0]; i++) {
+        if (command_types[i].command_case == command->command_case) {
+            return &command_types[i];
+        }
+    }
+    return NULL;
+}
+
+uint32_t metadata_command_level(const Flotilla__MetadataCommand *command)
+{
+    const struct command_type *type = find_type(command);
+    return type == NULL ? 0 : type->level;
 }
 
 int metadata_apply(struct metadata *m, const void *command, size_t size)
@@ -207,7 +237,8 @@ int metadata_apply(struct metadata *m, const void *command, size_t size)
     if (message == NULL) {
         return ERR_CORRUPT;
     }
-    int rc = apply_command(m, message);
+    const struct command_type *type = find_type(message);
+    int rc = type == NULL ? ERR_UNSUPPORTED_VERSION : type->apply(m, message);
     flotilla__metadata_command__free_unpacked(message, NULL);
     if (rc == 0) {
         m->version++;

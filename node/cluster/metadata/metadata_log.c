@@ -53,7 +53,7 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
 {
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
     int result = metadata_apply(applied_tables(g), record->value, record->value_size);
-    if (result == ERR_CORRUPT || result == ERR_UNSUPPORTED) {
+    if (result == ERR_CORRUPT || result == ERR_UNSUPPORTED_VERSION) {
         LOG(g->options.logger, LOG_WARN,
             "metadata command not understood: is a newer version in the cluster?",
             "index=%" PRIu64 " error=%s", index, error_name(result));

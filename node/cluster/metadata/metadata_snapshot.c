@@ -5,6 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Level 1 is omitted, so that a snapshot at level 1 has the same bytes as one from a binary of level 1. */
+static uint32_t encode_level(uint32_t level)
+{
+    return level == FEATURE_BASE ? 0 : level;
+}
+
 static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node)
 {
     flotilla__node_record__init(record);
@@ -18,6 +24,8 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->software = node->software;
     record->replica_capacity = node->replica_capacity;
     record->draining = node->draining;
+    record->min_feature_level = encode_level(node->feature_levels.min);
+    record->max_feature_level = encode_level(node->feature_levels.max);
 }
 
 /* The message structs of one topic, which point into the tables. */
@@ -115,6 +123,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     }
     Flotilla__MetadataSnapshot snapshot = FLOTILLA__METADATA_SNAPSHOT__INIT;
     snapshot.version = m->version;
+    snapshot.feature_level = encode_level(m->feature_level);
     snapshot.next_group_id = m->next_group_id;
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
@@ -163,6 +172,10 @@ static int read_deleted(struct deleted_topics *deleted, const Flotilla__Metadata
 
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
+    m->feature_level = feature_level_decode(snapshot->feature_level);
+    if (m->feature_level > FEATURE_LEVEL_MAX) {
+        return ERR_UNSUPPORTED_VERSION;
+    }
     if (snapshot->next_group_id <= METADATA_GROUP_ID || snapshot->next_producer_id < 0) {
         return ERR_CORRUPT;
     }

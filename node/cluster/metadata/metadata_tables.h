@@ -37,6 +37,7 @@ struct deleted_topics {
 
 struct metadata {
     uint64_t version;
+    uint32_t feature_level;
     uint64_t deleted;       /* the version in which topics were last deleted, or a later one */
     uint64_t next_group_id; /* all ids ever used are below it */
     int64_t next_producer_id;

@@ -629,7 +629,7 @@ static void garbage_is_refused(void **state)
     }
     bytes_close(&snapshot);
     assert_int_equal(metadata_apply(m, "\xff\xff\xff", 3), ERR_CORRUPT);
-    assert_int_equal(metadata_apply(m, "", 0), ERR_UNSUPPORTED);
+    assert_int_equal(metadata_apply(m, "", 0), ERR_UNSUPPORTED_VERSION);
     metadata_destroy(m);
 }
 

@@ -1,0 +1,45 @@
+/* Feature levels: the versions of everything that the nodes of a cluster must interpret in the same way
+ * (metadata commands and fields, log entry types, peer frames).
+ *
+ * A binary supports a range of levels. The cluster has one level, which is stored in the cluster metadata
+ * (metadata_feature_level) and only rises. Invariants:
+ *
+ * - No node writes or sends anything whose level is above the cluster's, so a cluster can run a mix of
+ *   binaries, and each node can return to its previous binary until the level is raised.
+ * - The cluster's level is never above the maximum of any of its nodes (cluster/upgrade.c).
+ *
+ * To put something new behind a level, see "Feature levels" in docs/architecture.md. */
+#ifndef BASE_FEATURE_LEVEL_H
+#define BASE_FEATURE_LEVEL_H
+
+#include <stdint.h>
+
+/* Each feature and the level that enables it. Use: `metadata_feature_level(m) >= FEATURE_LISTENER_LISTS`.
+ * The meaning of a level never changes once a binary that supports it has been released. */
+enum feature_level {
+    /* Level 1: everything up to commit 0c35afb, which has no notion of levels. */
+    FEATURE_BASE = 1,
+
+    /* Level 2. */
+    FEATURE_NODE_LEVEL_RANGES = 2, /* node records hold the range of levels that the node supports */
+    FEATURE_LISTENER_LISTS = 2,    /* node records hold a list of listeners */
+    FEATURE_METADATA_TRIMMING = 2, /* the metadata log is trimmed behind its snapshot */
+
+    /* The range that this binary supports. */
+    FEATURE_LEVEL_MIN = 1,
+    FEATURE_LEVEL_MAX = 2,
+};
+
+/* An inclusive range of levels. */
+struct feature_range {
+    uint32_t min;
+    uint32_t max;
+};
+
+/* Returns the level that a protobuf field states. Binaries of level 1 omit such fields, which reads as 0. */
+static inline uint32_t feature_level_decode(uint32_t field)
+{
+    return field == 0 ? FEATURE_BASE : field;
+}
+
+#endif
