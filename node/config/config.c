@@ -154,7 +154,8 @@ static bool is_client_variable(const char *name)
  * FLOTILLA_PORT=tcp://..., FLOTILLA_SERVICE_HOST, FLOTILLA_CLIENT_PORT_9192_TCP_ADDR. */
 static bool is_service_link(const char *name, const char *value)
 {
-    if (strncmp(value, "tcp://", 6) == 0 || strncmp(value, "udp://", 6) == 0)
+    bool is_url = strncmp(value, "tcp://", 6) == 0 || strncmp(value, "udp://", 6) == 0;
+    if (is_url && strstr(name, "_PORT") != NULL)
         return true;
     if (strstr(name, "_SERVICE_HOST") != NULL || strstr(name, "_SERVICE_PORT") != NULL)
         return true;
@@ -208,9 +209,9 @@ static int parse_environment(struct settings_state *state, char **environment, c
     return 0;
 }
 
-/* ---- what must fit together ---- */
+/* ---- default hosts ---- */
 
-static const struct config_peer *own_entry(const struct node_config *config)
+const struct config_peer *config_own_peer(const struct node_config *config)
 {
     for (unsigned i = 0; i < config->peer_count; i++)
         if (config->peers[i].id == config->node_id)
@@ -218,22 +219,12 @@ static const struct config_peer *own_entry(const struct node_config *config)
     return NULL;
 }
 
-static bool is_loopback(const char *host)
-{
-    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcasecmp(host, "localhost") == 0;
-}
-
-static bool is_wildcard(const char *host)
-{
-    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
-}
-
 /* IPv6 only where the node is known by such an address: a firewall for IPv4 would not guard it. */
 static const char *default_listen_host(const struct node_config *config, const struct config_peer *own)
 {
     bool local = true;
     for (unsigned i = 0; i < config->peer_count; i++)
-        local = local && is_loopback(config->peers[i].host);
+        local = local && host_is_loopback(config->peers[i].host);
     if (own != NULL && strchr(own->host, ':') != NULL)
         return local ? "::1" : "::";
     return local ? "127.0.0.1" : "0.0.0.0";
@@ -241,43 +232,143 @@ static const char *default_listen_host(const struct node_config *config, const s
 
 static void complete_hosts(struct node_config *config)
 {
-    const struct config_peer *own = own_entry(config);
+    const struct config_peer *own = config_own_peer(config);
     if (config->listen_host[0] == '\0')
         snprintf(config->listen_host, sizeof(config->listen_host), "%s", default_listen_host(config, own));
     if (config->advertise_host[0] != '\0')
         return;
-    const char *host = own != NULL                        ? own->host
-                       : is_wildcard(config->listen_host) ? "127.0.0.1"
-                                                          : config->listen_host;
+    const char *host = own != NULL                             ? own->host
+                       : host_is_wildcard(config->listen_host) ? "127.0.0.1"
+                                                               : config->listen_host;
     snprintf(config->advertise_host, sizeof(config->advertise_host), "%s", host);
+    config->advertise_host_is_derived = true;
     config->advertises_local_address =
-        is_wildcard(config->listen_host) && (is_loopback(host) || is_wildcard(host));
+        host_is_wildcard(config->listen_host) && (host_is_loopback(host) || host_is_wildcard(host));
 }
 
-static int check_ports(const struct node_config *config, char *message, size_t message_size)
+/* ---- listeners ---- */
+
+/* The settings that define the listeners if `listeners` is empty. */
+static const char *const port_settings[LISTENER_PROTOCOLS] = {
+    [LISTENER_NATIVE] = "client-port", [LISTENER_KAFKA] = "kafka-port", [LISTENER_HTTP] = "http-port"};
+
+static void add_default_listener(struct listener_list *list, enum listener_protocol protocol, uint16_t port)
 {
-    const struct {
-        const char *name;
-        uint16_t port;
-    } ports[] = {{"client-port", config->client_port},
-                 {"kafka-port", config->kafka_port},
-                 {"peer-port", config->peer_port},
-                 {"http-port", config->http_port}};
-    for (size_t i = 0; i < sizeof(ports) / sizeof(ports[0]); i++) {
-        for (size_t k = 0; k < i; k++) {
-            if (ports[i].port != 0 && ports[i].port == ports[k].port) {
-                snprintf(message, message_size, "%s and %s are both %u; each needs a port of its own",
-                         ports[k].name, ports[i].name, ports[i].port);
-                return ERR_INVALID_CONFIG;
-            }
+    list->items[list->count++] = (struct listener_config){
+        .advertised = {.name = LISTENER_DEFAULT_NAME, .protocol = protocol}, .bind.port = port};
+}
+
+static void resolve_listener(const struct node_config *config, struct listener_config *l)
+{
+    struct address *advertised = &l->advertised.address;
+    bool has_specific_host = l->bind.host[0] != '\0' && !host_is_wildcard(l->bind.host);
+    if (l->bind.host[0] == '\0')
+        strcpy(l->bind.host, config->listen_host);
+    if (advertised->port == 0)
+        advertised->port = l->bind.port;
+    if (advertised->host[0] != '\0')
+        return;
+    strcpy(advertised->host, has_specific_host ? l->bind.host : config->advertise_host);
+    l->advertises_local_address = config->advertise_host_is_derived && host_is_wildcard(l->bind.host) &&
+                                  (host_is_loopback(advertised->host) || host_is_wildcard(advertised->host));
+}
+
+void config_listeners(const struct node_config *config, struct listener_list *list)
+{
+    *list = config->listeners;
+    if (list->count == 0) {
+        add_default_listener(list, LISTENER_NATIVE, config->client_port);
+        add_default_listener(list, LISTENER_KAFKA, config->kafka_port);
+        add_default_listener(list, LISTENER_HTTP, config->http_port);
+    }
+    for (unsigned i = 0; i < list->count; i++)
+        resolve_listener(config, &list->items[i]);
+}
+
+const char *config_listener_label(const struct node_config *config, const struct endpoint *listener,
+                                  char out[LISTENER_LABEL_SIZE])
+{
+    if (config->listeners.count == 0)
+        return port_settings[listener->protocol];
+    snprintf(out, LISTENER_LABEL_SIZE, "%s listener \"%s\"", listener_protocol_name(listener->protocol),
+             listener->name);
+    return out;
+}
+
+static bool binds_clash(const struct address *a, const char *host, uint16_t port)
+{
+    return port != 0 && a->port == port &&
+           (strcmp(a->host, host) == 0 || host_is_wildcard(a->host) || host_is_wildcard(host));
+}
+
+static int report_port_clash(const char *first, const char *second, uint16_t port, char *message,
+                             size_t message_size)
+{
+    snprintf(message, message_size, "%s and %s both use port %u; each needs a port of its own", first, second,
+             port);
+    return ERR_INVALID_CONFIG;
+}
+
+static int check_listener_pair(const struct node_config *config, const struct listener_config *a,
+                               const struct listener_config *b, char *message, size_t message_size)
+{
+    char a_buffer[LISTENER_LABEL_SIZE], b_buffer[LISTENER_LABEL_SIZE], text[ADDRESS_TEXT_SIZE];
+    const char *a_label = config_listener_label(config, &a->advertised, a_buffer);
+    const char *b_label = config_listener_label(config, &b->advertised, b_buffer);
+    if (binds_clash(&a->bind, b->bind.host, b->bind.port))
+        return report_port_clash(a_label, b_label, a->bind.port, message, message_size);
+    const struct address *x = &a->advertised.address, *y = &b->advertised.address;
+    if (x->port == 0 || x->port != y->port || strcasecmp(x->host, y->host) != 0)
+        return 0;
+    snprintf(message, message_size, "%s and %s both advertise %s; each needs an address of its own", a_label,
+             b_label, address_format(x->host, x->port, text));
+    return ERR_INVALID_CONFIG;
+}
+
+static int check_listeners(const struct node_config *config, char *message, size_t message_size)
+{
+    struct listener_list list;
+    config_listeners(config, &list);
+    if (listener_list_first(&list, LISTENER_NATIVE) == NULL) {
+        snprintf(message, message_size,
+                 "listeners has no native listener, which the flotilla command needs to administer the node; "
+                 "add one, for example native://:9192");
+        return ERR_INVALID_CONFIG;
+    }
+    for (unsigned i = 0; i < list.count; i++) {
+        const struct listener_config *l = &list.items[i];
+        char label[LISTENER_LABEL_SIZE];
+        if (binds_clash(&l->bind, config->listen_host, config->peer_port))
+            return report_port_clash(config_listener_label(config, &l->advertised, label), "peer-port",
+                                     l->bind.port, message, message_size);
+        for (unsigned k = 0; k < i; k++) {
+            int rv = check_listener_pair(config, &list.items[k], l, message, message_size);
+            if (rv != 0)
+                return rv;
         }
     }
     return 0;
 }
 
+/* Rejects a port setting that `listeners` would silently override. */
+static int check_port_settings(const struct settings_state *state, char *message, size_t message_size)
+{
+    for (unsigned i = 0; i < LISTENER_PROTOCOLS && state->config->listeners.count > 0; i++) {
+        if (settings_source(state, port_settings[i]) != SOURCE_DEFAULT) {
+            snprintf(message, message_size,
+                     "%s has no effect when listeners is set; remove it and put the port in listeners",
+                     port_settings[i]);
+            return ERR_INVALID_CONFIG;
+        }
+    }
+    return 0;
+}
+
+/* ---- the whole configuration ---- */
+
 int config_complete(struct node_config *config, char *message, size_t message_size)
 {
-    if (config->peer_count > 0 && own_entry(config) == NULL) {
+    if (config->peer_count > 0 && config_own_peer(config) == NULL) {
         snprintf(message, message_size,
                  "node-id %" PRIu32 " is not in peers; every node, this one included, must be listed there",
                  config->node_id);
@@ -289,24 +380,21 @@ int config_complete(struct node_config *config, char *message, size_t message_si
                  config->election_timeout_ms, config->heartbeat_ms);
         return ERR_INVALID_CONFIG;
     }
-    if (is_wildcard(config->advertise_host) && !config->advertises_local_address) {
+    if (host_is_wildcard(config->advertise_host) && !config->advertise_host_is_derived) {
         snprintf(
             message, message_size,
             "advertise-host is %s, to which no client can connect; set it to this host's name or address",
             config->advertise_host);
         return ERR_INVALID_CONFIG;
     }
-    int rv = check_ports(config, message, message_size);
-    if (rv != 0)
-        return rv;
     complete_hosts(config);
     cluster_id_derive(config);
-    return 0;
+    return check_listeners(config, message, message_size);
 }
 
 static void complete_peer_port(struct settings_state *state)
 {
-    const struct config_peer *own = own_entry(state->config);
+    const struct config_peer *own = config_own_peer(state->config);
     if (settings_source(state, "peer-port") == SOURCE_DEFAULT)
         state->config->peer_port = own != NULL ? own->port : 9292;
 }
@@ -328,6 +416,8 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     if ((rv = parse_environment(&state, environment, &ignored, message, message_size)) != 0)
         return rv;
     if ((rv = parse_flags(&state, &arguments, false, &ignored)) != 0)
+        return rv;
+    if ((rv = check_port_settings(&state, message, message_size)) != 0)
         return rv;
     complete_peer_port(&state);
     return config_complete(config, message, message_size);

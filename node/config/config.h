@@ -6,15 +6,16 @@
 #define CONFIG_CONFIG_H
 
 #include "node/base/logger.h"
+#include "node/config/listener.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { CONFIG_PEERS_MAX = 7 };
+enum { CONFIG_PEERS_MAX = 7, LISTENER_LABEL_SIZE = LISTENER_NAME_SIZE + 32 };
 
 struct config_peer {
     uint32_t id;
-    char host[256];
+    char host[ADDRESS_HOST_SIZE];
     uint16_t port;
 };
 
@@ -28,15 +29,13 @@ struct node_config {
     struct config_peer
         peers[CONFIG_PEERS_MAX]; /* --peers 1@host:9292,2@host:9292,...; empty: a single node */
     unsigned peer_count;
-    char listen_host[256]; /* config_load fills it, likewise advertise_host */
-    uint16_t client_port;  /* 9192 */
-    uint16_t peer_port;    /* 9292 */
-    uint16_t http_port;    /* 9392 */
-    uint16_t kafka_port;   /* 9092 */
-    char advertise_host[256];
-    /* Derived: advertise-host is not set, the node listens on all addresses, and the default is a loopback
-     * address, which remote clients cannot use. */
-    bool advertises_local_address;
+    char listen_host[ADDRESS_HOST_SIZE];         /* config_complete fills it if it is empty */
+    char advertise_host[ADDRESS_HOST_SIZE];      /* likewise */
+    bool advertise_host_is_derived;              /* advertise-host was not set */
+    struct listener_list listeners;              /* as configured, possibly empty; use config_listeners */
+    uint16_t client_port, kafka_port, http_port; /* used only if `listeners` is empty; 0: any free port */
+    uint16_t peer_port;
+    bool advertises_local_address; /* of the default listeners: see struct listener_config */
     char rack[64];
     enum log_level log_level;
     uint32_t default_partitions;
@@ -93,6 +92,16 @@ int config_complete(struct node_config *config, char *message, size_t message_si
  * unknown one, the nearest name. */
 int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
                 size_t message_size);
+/* Resolves the listeners of a complete configuration: the `listeners` setting with omitted hosts and ports
+ * filled in or, if that is empty, one listener per protocol from client-port, kafka-port and http-port. Only
+ * in the second case can a port be 0; the caller then advertises the port that the system assigns. */
+void config_listeners(const struct node_config *config, struct listener_list *list);
+/* Returns the name of a listener for messages: `kafka listener "outside"`, or the setting that defines it,
+ * such as `kafka-port`. May use `out`. */
+const char *config_listener_label(const struct node_config *config, const struct endpoint *listener,
+                                  char out[LISTENER_LABEL_SIZE]);
+/* Returns this node's entry in `peers`, or NULL if the node runs alone. */
+const struct config_peer *config_own_peer(const struct node_config *config);
 void config_print_help(int fd);
 /* The man page; docs/man/flotillad.8 is this output, which a test checks. */
 void config_print_man(int fd);

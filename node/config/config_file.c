@@ -1,4 +1,4 @@
-/* The configuration file: a flat YAML mapping of settings, read event by event so that every complaint has
+/* The configuration file: a YAML mapping of settings, read event by event so that every complaint has
  * its line. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 #include <yaml.h>
+
+enum { REASON_SIZE = 320 };
 
 struct file_reader {
     yaml_parser_t parser;
@@ -70,6 +72,73 @@ static int read_list(struct file_reader *r)
     }
 }
 
+static int fail_listener(struct file_reader *r, const yaml_event_t *event, const char *reason)
+{
+    char what[REASON_SIZE + sizeof("listeners: ")];
+    snprintf(what, sizeof(what), "listeners: %s", reason);
+    return fail(r, event->start_mark.line + 1, what);
+}
+
+static int read_listener_value(struct file_reader *r, struct listener_draft *draft, const yaml_event_t *key)
+{
+    char reason[REASON_SIZE];
+    yaml_event_t value;
+    int rv = next_event(r, &value);
+    if (rv != 0)
+        return rv;
+    if (key->type != YAML_SCALAR_EVENT || value.type != YAML_SCALAR_EVENT)
+        rv = fail_listener(r, key, "expected \"key: value\"; put an address that begins with [ in quotes");
+    else if (listener_draft_set(draft, (const char *)key->data.scalar.value,
+                                (const char *)value.data.scalar.value, reason, sizeof(reason)) != 0)
+        rv = fail_listener(r, key, reason);
+    yaml_event_delete(&value);
+    return rv;
+}
+
+/* Reads one item of `listeners`: a mapping, or a scalar in the compact form. `start` is its first event. */
+static int read_listener(struct file_reader *r, const yaml_event_t *start)
+{
+    struct listener_list *list = &r->state->config->listeners;
+    struct listener_draft draft = {0};
+    char reason[REASON_SIZE];
+    if (start->type == YAML_SCALAR_EVENT) {
+        int rv = listener_list_parse(list, (const char *)start->data.scalar.value, reason, sizeof(reason));
+        return rv == 0 ? 0 : fail_listener(r, start, reason);
+    }
+    if (start->type != YAML_MAPPING_START_EVENT)
+        return fail_listener(r, start, "expected the keys name, protocol, bind, advertise and security");
+    for (bool end = false; !end;) {
+        yaml_event_t key;
+        int rv = next_event(r, &key);
+        if (rv != 0)
+            return rv;
+        end = key.type == YAML_MAPPING_END_EVENT;
+        if (!end)
+            rv = read_listener_value(r, &draft, &key);
+        yaml_event_delete(&key);
+        if (rv != 0)
+            return rv;
+    }
+    return listener_list_add(list, &draft, reason, sizeof(reason)) == 0 ? 0 : fail_listener(r, start, reason);
+}
+
+/* The caller has consumed the SEQUENCE-START event. */
+static int read_listeners(struct file_reader *r)
+{
+    /* Assigning an empty list records that the file sets `listeners`; the items are then appended. */
+    int rv = assign(r, "");
+    for (bool end = false; rv == 0 && !end;) {
+        yaml_event_t event;
+        if ((rv = next_event(r, &event)) != 0)
+            return rv;
+        end = event.type == YAML_SEQUENCE_END_EVENT;
+        if (!end)
+            rv = read_listener(r, &event);
+        yaml_event_delete(&event);
+    }
+    return rv;
+}
+
 static int read_value(struct file_reader *r)
 {
     yaml_event_t event;
@@ -83,7 +152,7 @@ static int read_value(struct file_reader *r)
         break;
     case YAML_SEQUENCE_START_EVENT:
         yaml_event_delete(&event);
-        return read_list(r);
+        return strcmp(r->key, "listeners") == 0 ? read_listeners(r) : read_list(r);
     default:
         snprintf(what, sizeof(what), "\"%s\" must be a single value or a list, not a nested block", r->key);
         rv = fail(r, event.start_mark.line + 1, what);

@@ -69,6 +69,12 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
         snprintf(out, out_size, "text of %s%zu characters", s->min > 0 ? "1 to " : "at most ",
                  s->capacity - 1);
         return;
+    case SETTING_HOST:
+        snprintf(out, out_size, "a host name or an IP address");
+        return;
+    case SETTING_LISTENERS:
+        snprintf(out, out_size, "NAME=PROTOCOL://HOST:PORT,... with 1 to %d listeners", LISTENERS_MAX);
+        return;
     case SETTING_PEERS:
         snprintf(out, out_size, "ID@HOST:PORT,... with 1 to %d nodes", CONFIG_PEERS_MAX);
         return;
@@ -105,18 +111,12 @@ static bool parse_peer(char *text, struct config_peer *peer)
     if (at == NULL || colon == NULL || colon < at)
         return false;
     *at = *colon = '\0';
-    char *host = at + 1;
-    size_t host_size = strlen(host);
-    if (host_size > 2 && host[0] == '[' && host[host_size - 1] == ']') {
-        host[host_size - 1] = '\0';
-        host++;
-    }
     if (!parse_quantity(text, no_units, &id) || id == 0 || id > 65535 || !parse_port(colon + 1, &peer->port))
         return false;
-    if (host[0] == '\0' || strlen(host) >= sizeof(peer->host) || strpbrk(host, " \t@") != NULL)
+    char reason[160];
+    if (host_parse(at + 1, peer->host, reason, sizeof(reason)) != 0 || peer->host[0] == '\0')
         return false;
     peer->id = (uint32_t)id;
-    memcpy(peer->host, host, strlen(host) + 1);
     return true;
 }
 
@@ -258,6 +258,11 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
     switch (s->kind) {
     case SETTING_TEXT:
         return set_text(s, field, text, message, message_size);
+    case SETTING_HOST:
+        return host_parse(text, field, message, message_size);
+    case SETTING_LISTENERS:
+        config->listeners.count = 0;
+        return listener_list_parse(&config->listeners, text, message, message_size);
     case SETTING_PEERS:
         return set_peers(config, text, message, message_size);
     case SETTING_SWITCH:

@@ -28,10 +28,18 @@ static const struct setting table[] = {
      "The same on every node."},
     {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "", "a UUID made from the peer list",
      "Name of the cluster. Nodes, clients and data directories of another cluster are refused."},
-    {"listen-host", SETTING_TEXT, FIELD(listen_host), 0, 0, "",
+    {"listen-host", SETTING_HOST, FIELD(listen_host), 0, 0, "",
      "127.0.0.1 when all peers are on this machine, otherwise 0.0.0.0; ::1 and :: when peers has an IPv6 "
      "address for this node",
-     "Address that all of the node's ports listen on; :: takes IPv6 and IPv4."},
+     "Address to bind for the peer port and for every listener without a host of its own; :: accepts IPv6 "
+     "and IPv4."},
+    {"listeners", SETTING_LISTENERS, FIELD(listeners), 0, LISTENERS_MAX, "",
+     "one listener named default for each of client-port, kafka-port and http-port",
+     "Ports for clients, each with the address to advertise, for example "
+     "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. The protocols are native, kafka and http. A "
+     "client "
+     "receives the addresses of the listeners that have the same name as the one it connected to. Replaces "
+     "client-port, kafka-port and http-port."},
     {"client-port", SETTING_PORT, FIELD(client_port), 0, 65535, "9192", NULL,
      "Port of the native client protocol; 0: any free one."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
@@ -40,9 +48,10 @@ static const struct setting table[] = {
      "Port of /livez, /readyz and /metrics; 0: any free one."},
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
      "Port of the Kafka protocol; 0: any free one."},
-    {"advertise-host", SETTING_TEXT, FIELD(advertise_host), 0, 0, "",
+    {"advertise-host", SETTING_HOST, FIELD(advertise_host), 0, 0, "",
      "this node's host in peers; without peers the listen-host",
-     "Host name that clients are told to connect to."},
+     "Host that clients should connect to, without a port or a scheme; a listener can advertise another "
+     "one."},
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
     {"log-level", SETTING_LEVEL, FIELD(log_level), 0, 0, "info", NULL,

@@ -7,6 +7,7 @@
 
 enum setting_kind {
     SETTING_TEXT,
+    SETTING_HOST,     /* char[ADDRESS_HOST_SIZE] */
     SETTING_PORT,     /* uint16_t */
     SETTING_NUMBER,   /* uint32_t */
     SETTING_SIZE,     /* uint64_t bytes; KiB, MiB, GiB */
@@ -14,6 +15,7 @@ enum setting_kind {
     SETTING_SWITCH,   /* bool; true, false */
     SETTING_LEVEL,    /* enum log_level */
     SETTING_PEERS,
+    SETTING_LISTENERS,
 };
 
 struct setting {
@@ -52,7 +54,7 @@ int settings_assign(struct settings_state *state, const char *name, const char *
                     enum setting_source source, const char *place, char *message, size_t message_size);
 enum setting_source settings_source(const struct settings_state *state, const char *name);
 
-/* config_file.c: a flat YAML mapping. */
+/* config_file.c: a YAML mapping. */
 int config_file_load(struct settings_state *state, const char *path, char *message, size_t message_size);
 
 #endif

@@ -153,8 +153,44 @@ static const struct {
     {"--peers|1@a:1,2@a:1", "", "nodes 1 and 2 have the same address a:1"},
     {"--peers|1@a:1,2@a:2,3@a:3,4@a:4,5@a:5,6@a:6,7@a:7,8@a:8", "", "more than 7 peers"},
     {"--node-id|4|--peers|" PEERS, "", "node-id 4 is not in peers"},
-    {"--client-port|5000|--http-port|5000", "", "client-port and http-port are both 5000"},
-    {"--client-port|9092", "", "client-port and kafka-port are both 9092"},
+    {"--client-port|5000|--http-port|5000", "", "client-port and http-port both use port 5000"},
+    {"--client-port|9092", "", "client-port and kafka-port both use port 9092"},
+    {"--client-port|9292", "", "client-port and peer-port both use port 9292"},
+    {"--advertise-host|example.org:9092", "", "advertise-host: \"example.org:9092\" contains a port"},
+    {"--advertise-host|[::1]:9092", "", "contains a port"},
+    {"--advertise-host|PLAINTEXT://example.org", "", "contains a scheme; remove"},
+    {"", "FLOTILLA_ADVERTISE_HOST=tcp://example.org", "contains a scheme; remove"},
+    {"--advertise-host|a,b", "", "is not a host name or an IP address"},
+    {"--advertise-host|[0:0::0]", "", "to which no client can connect"},
+    {"--listen-host|0.0.0.0:9092", "", "listen-host: \"0.0.0.0:9092\" contains a port"},
+    {"--peers|1@tcp://host:9292", "", "is not a peer"},
+    {"--listeners|host:9192", "", "is not a listener; use NAME=PROTOCOL://HOST:PORT"},
+    {"--listeners|PLAINTEXT://:9092", "",
+     "protocol \"PLAINTEXT\" is not supported; allowed: native, kafka, http"},
+    {"--listeners|native://:1?security=tls", "", "security \"tls\" is not supported; allowed: plaintext"},
+    {"--listeners|native://:1?advertize=a", "", "key \"advertize\" is not supported; allowed: name, "},
+    {"--listeners|native://:1?a:1", "", "\"a:1\" is not KEY=VALUE"},
+    {"--listeners|native://:1?advertise=a&advertise=b", "", "\"advertise\" is set twice"},
+    {"--listeners|In=native://:1", "", "\"In\" is not a listener name; use 1 to 31 lower-case"},
+    {"--listeners|=native://:1", "", "\"\" is not a listener name"},
+    {"--listeners|abcdefghijklmnopqrstuvwxyz123456=native://:1", "", "is not a listener name"},
+    {"--listeners|native://host", "", "listener \"default\" has no port to bind"},
+    {"--listeners|native://:0", "", "\":0\" has an invalid port; use a number from 1 to 65535"},
+    {"--listeners|native://:65536", "", "has an invalid port"},
+    {"--listeners|native://:1?advertise=a:0", "", "\"a:0\" has an invalid port"},
+    {"--listeners|native://::1:9192", "", "write an IPv6 address in brackets"},
+    {"--listeners|native://[::1:9192", "", "write an IPv6 address in brackets"},
+    {"--listeners|native://:1?advertise=http://a:1", "", "contains a scheme"},
+    {"--listeners|native://:1?advertise=0.0.0.0:1", "", "cannot connect to the wildcard address 0.0.0.0"},
+    {"--listeners|native://:1?advertise=[::]", "", "cannot connect to the wildcard address ::"},
+    {"--listeners|a=native://:1,a=native://:2", "", "two native listeners are named \"a\""},
+    {"--listeners|native://:1,b=kafka://:1", "",
+     "native listener \"default\" and kafka listener \"b\" both use port 1"},
+    {"--listeners|native://10.0.0.1:1,kafka://[::]:1", "", "both use port 1"},
+    {"--listeners|native://:9292", "", "native listener \"default\" and peer-port both use port 9292"},
+    {"--listeners|native://:1,b=native://:2?advertise=:1", "", "both advertise 127.0.0.1:1"},
+    {"--listeners|kafka://:9092", "", "listeners has no native listener"},
+    {"--listeners|native://:1", "FLOTILLA_KAFKA_PORT=9092", "kafka-port has no effect when listeners is set"},
     {"start", "", "unexpected argument \"start\""},
     {"--", "", "unexpected argument \"--\""},
     {"", "FLOTILLA_NODE_IDD=1",
@@ -247,6 +283,14 @@ static const struct {
     {"node-id: \"1\n", " line "},
     {"rack: \tx: y: z\n\t\n", " line "},
     {"peers:\n  - [1]\n", " line 2: a list may hold plain values only"},
+    {"listeners:\n  - protocol: native\n    bind: :1\n    security: tls\n",
+     " line 4: listeners: security \"tls\" is not supported"},
+    {"listeners:\n  - native://:1\n  - name: a\n    bind: :2\n",
+     " line 3: listeners: listener \"a\" has no protocol"},
+    {"listeners:\n  - native://:1\n  - native://:2\n", " line 3: listeners: two native listeners"},
+    {"listeners:\n  - bind: [a]\n", " line 2: listeners: expected \"key: value\""},
+    {"listeners:\n  - [a]\n", " line 2: listeners: expected the keys"},
+    {"listeners: []\nlisteners: []\n", " line 2: \"listeners\" is set twice"},
     {"? [a]\n: b\n", " line 1: expected \"setting: value\""},
     {"\x01\x02", " line "},
 };
@@ -261,6 +305,92 @@ static void test_bad_files(void **state)
             fail_msg("accepted: %s", bad_files[i].text);
         assert_contains(l.message, bad_files[i].expected);
     }
+}
+
+/* ---- listeners ---- */
+
+/* Compares the resolved listeners with lines of the form "NAME PROTOCOL BIND ADVERTISED". */
+static void assert_listeners(const struct load *l, const char *expected)
+{
+    struct listener_list list;
+    char text[4096] = "", bind[ADDRESS_TEXT_SIZE], advertised[ADDRESS_TEXT_SIZE];
+    assert_string_equal(l->message, "");
+    config_listeners(&l->config, &list);
+    for (unsigned i = 0; i < list.count; i++) {
+        const struct listener_config *item = &list.items[i];
+        const struct endpoint *e = &item->advertised;
+        size_t used = strlen(text);
+        snprintf(text + used, sizeof(text) - used, "%s %s %s %s%s\n", e->name,
+                 listener_protocol_name(e->protocol), address_format(item->bind.host, item->bind.port, bind),
+                 address_format(e->address.host, e->address.port, advertised),
+                 item->advertises_local_address ? " local" : "");
+    }
+    assert_string_equal(text, expected);
+}
+
+static void test_listeners_not_set_come_from_the_port_settings(void **state)
+{
+    (void)state;
+    struct load l;
+    load(&l, "--listen-host|::|--advertise-host|[2001:db8::1]|--kafka-port|0", "FLOTILLA_LISTENERS=");
+    assert_listeners(&l, "default native [::]:9192 [2001:db8::1]:9192\n"
+                         "default kafka [::]:0 [2001:db8::1]:0\n"
+                         "default http [::]:9392 [2001:db8::1]:9392\n");
+}
+
+static void test_listeners_omitted_parts_get_defaults(void **state)
+{
+    (void)state;
+    struct load l;
+    load(&l, "--peers|1@one:9292,2@two:9292",
+         "FLOTILLA_LISTENERS=native://:1, a=native://10.0.0.1:2\n b=native://10.0.0.2:2?advertise=:3,"
+         "a=kafka://[::]:4?advertise=example.org&security=plaintext,http://"
+         "[fe80::1%eth0]:5?advertise=[::1]:6");
+    assert_listeners(&l, "default native 0.0.0.0:1 one:1\n"
+                         "a native 10.0.0.1:2 10.0.0.1:2\n"
+                         "b native 10.0.0.2:2 10.0.0.2:3\n"
+                         "a kafka [::]:4 example.org:4\n"
+                         "default http [fe80::1%eth0]:5 [::1]:6\n");
+}
+
+static void test_listener_on_all_addresses_without_a_host_is_marked_local(void **state)
+{
+    (void)state;
+    struct load l;
+    load(&l, "--listeners|native://:1,kafka://0.0.0.0:2,a=kafka://0.0.0.0:3?advertise=localhost", "");
+    assert_listeners(&l, "default native 127.0.0.1:1 127.0.0.1:1\n"
+                         "default kafka 0.0.0.0:2 127.0.0.1:2 local\n"
+                         "a kafka 0.0.0.0:3 localhost:3\n");
+}
+
+static void test_listeners_in_the_file_are_replaced_by_the_environment(void **state)
+{
+    (void)state;
+    struct load l;
+    const char *file = "listeners:\n  - native://:1\n  - {protocol: http, bind: \"[::1]:2\"}\n"
+                       "  - name: outside\n    protocol: kafka\n    bind: 0.0.0.0:3\n"
+                       "    advertise: example.org:4\n    security: plaintext\nrack: r\n";
+    with_file(&l, file, "", "");
+    assert_listeners(&l, "default native 127.0.0.1:1 127.0.0.1:1\n"
+                         "default http [::1]:2 [::1]:2\n"
+                         "outside kafka 0.0.0.0:3 example.org:4\n");
+    assert_string_equal(l.config.rack, "r");
+    with_file(&l, file, "", "FLOTILLA_LISTENERS=native://:5");
+    assert_listeners(&l, "default native 127.0.0.1:5 127.0.0.1:5\n");
+}
+
+static void test_listeners_over_the_limit_are_rejected(void **state)
+{
+    (void)state;
+    struct load l;
+    char flags[1024] = "--listeners|";
+    for (unsigned count = 1; count <= LISTENERS_MAX + 1; count++) {
+        size_t used = strlen(flags);
+        snprintf(flags + used, sizeof(flags) - used, "n%u=native://:%u,", count, count);
+        load(&l, flags, "");
+        assert_int_equal(l.status, count <= LISTENERS_MAX ? 0 : ERR_INVALID_CONFIG);
+    }
+    assert_contains(l.message, "at most 16 listeners");
 }
 
 /* ---- what is printed ---- */
@@ -343,6 +473,11 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_file),
         cmocka_unit_test(test_precedence),
         cmocka_unit_test(test_bad_files),
+        cmocka_unit_test(test_listeners_not_set_come_from_the_port_settings),
+        cmocka_unit_test(test_listeners_omitted_parts_get_defaults),
+        cmocka_unit_test(test_listener_on_all_addresses_without_a_host_is_marked_local),
+        cmocka_unit_test(test_listeners_in_the_file_are_replaced_by_the_environment),
+        cmocka_unit_test(test_listeners_over_the_limit_are_rejected),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),
         cmocka_unit_test(test_help_names_every_setting),
         cmocka_unit_test(test_documentation_is_in_step),

@@ -1,0 +1,213 @@
+#include "node/config/listener.h"
+#include "node/base/assert.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+#define WHITESPACE " \t\r\n"
+
+enum key { KEY_NAME, KEY_PROTOCOL, KEY_BIND, KEY_ADVERTISE, KEY_SECURITY, KEYS };
+enum { COMPACT_FORM_SIZE = 2 * ADDRESS_TEXT_SIZE + 128 };
+
+static const char *const key_names[KEYS] = {"name", "protocol", "bind", "advertise", "security"};
+static const char *const protocol_names[LISTENER_PROTOCOLS] = {"native", "kafka", "http"};
+static const char *const security_names[LISTENER_SECURITIES] = {"plaintext"};
+
+const char *listener_protocol_name(enum listener_protocol protocol)
+{
+    ASSERT(protocol < LISTENER_PROTOCOLS);
+    return protocol_names[protocol];
+}
+
+const char *listener_security_name(enum listener_security security)
+{
+    ASSERT(security < LISTENER_SECURITIES);
+    return security_names[security];
+}
+
+const struct listener_config *listener_list_first(const struct listener_list *list,
+                                                  enum listener_protocol protocol)
+{
+    for (unsigned i = 0; i < list->count; i++)
+        if (list->items[i].advertised.protocol == protocol)
+            return &list->items[i];
+    return NULL;
+}
+
+/* ---- keys ---- */
+
+/* Returns the index of `text` in `choices`, or ERR_INVALID_CONFIG and a message that lists them. */
+static int choose(const char *kind, const char *text, const char *const *choices, int count, char *message,
+                  size_t message_size)
+{
+    for (int i = 0; i < count; i++)
+        if (strcmp(text, choices[i]) == 0)
+            return i;
+    snprintf(message, message_size, "%s \"%.40s\" is not supported; allowed:", kind, text);
+    for (int i = 0; i < count; i++) {
+        size_t used = strlen(message);
+        snprintf(message + used, message_size - used, "%s %s", i > 0 ? "," : "", choices[i]);
+    }
+    return ERR_INVALID_CONFIG;
+}
+
+static int set_name(struct endpoint *endpoint, const char *name, char *message, size_t message_size)
+{
+    size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_");
+    if (size == 0 || size >= sizeof(endpoint->name) || name[size] != '\0') {
+        snprintf(message, message_size,
+                 "\"%.40s\" is not a listener name; use 1 to %d lower-case letters, digits, '-' and '_'",
+                 name, LISTENER_NAME_SIZE - 1);
+        return ERR_INVALID_CONFIG;
+    }
+    memcpy(endpoint->name, name, size + 1);
+    return 0;
+}
+
+static int set_advertised(struct address *address, const char *text, char *message, size_t message_size)
+{
+    int rv = address_parse(text, address, message, message_size);
+    if (rv != 0 || !host_is_wildcard(address->host))
+        return rv;
+    snprintf(message, message_size,
+             "clients cannot connect to the wildcard address %.40s; advertise a name or address of this host",
+             address->host);
+    return ERR_INVALID_CONFIG;
+}
+
+int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, char *message,
+                       size_t message_size)
+{
+    struct listener_config *l = &draft->listener;
+    int index = choose("key", key, key_names, KEYS, message, message_size), choice;
+    if (index < 0)
+        return index;
+    if (draft->keys_seen & 1u << index) {
+        snprintf(message, message_size, "\"%s\" is set twice for one listener", key);
+        return ERR_INVALID_CONFIG;
+    }
+    draft->keys_seen |= 1u << index;
+    switch (index) {
+    case KEY_NAME:
+        return set_name(&l->advertised, value, message, message_size);
+    case KEY_BIND:
+        return address_parse(value, &l->bind, message, message_size);
+    case KEY_ADVERTISE:
+        return set_advertised(&l->advertised.address, value, message, message_size);
+    case KEY_PROTOCOL:
+        if ((choice = choose(key, value, protocol_names, LISTENER_PROTOCOLS, message, message_size)) < 0)
+            return choice;
+        l->advertised.protocol = (enum listener_protocol)choice;
+        return 0;
+    default:
+        if ((choice = choose(key, value, security_names, LISTENER_SECURITIES, message, message_size)) < 0)
+            return choice;
+        l->advertised.security = (enum listener_security)choice;
+        return 0;
+    }
+}
+
+/* ---- the list ---- */
+
+static int check_unique(const struct listener_list *list, const struct endpoint *endpoint, char *message,
+                        size_t message_size)
+{
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct endpoint *other = &list->items[i].advertised;
+        if (other->protocol == endpoint->protocol && strcmp(other->name, endpoint->name) == 0) {
+            snprintf(message, message_size, "two %s listeners are named \"%s\"; rename one of them",
+                     listener_protocol_name(endpoint->protocol), endpoint->name);
+            return ERR_INVALID_CONFIG;
+        }
+    }
+    return 0;
+}
+
+int listener_list_add(struct listener_list *list, const struct listener_draft *draft, char *message,
+                      size_t message_size)
+{
+    struct listener_config listener = draft->listener;
+    if (!(draft->keys_seen & 1u << KEY_NAME))
+        strcpy(listener.advertised.name, LISTENER_DEFAULT_NAME);
+    if (!(draft->keys_seen & 1u << KEY_PROTOCOL)) {
+        snprintf(message, message_size, "listener \"%s\" has no protocol; add one, as in \"protocol: kafka\"",
+                 listener.advertised.name);
+        return ERR_INVALID_CONFIG;
+    }
+    if (listener.bind.port == 0) {
+        snprintf(message, message_size,
+                 "listener \"%s\" has no port to bind; give its address as HOST:PORT or :PORT",
+                 listener.advertised.name);
+        return ERR_INVALID_CONFIG;
+    }
+    if (list->count == LISTENERS_MAX) {
+        snprintf(message, message_size, "a node can have at most %d listeners", LISTENERS_MAX);
+        return ERR_INVALID_CONFIG;
+    }
+    int rv = check_unique(list, &listener.advertised, message, message_size);
+    if (rv == 0)
+        list->items[list->count++] = listener;
+    return rv;
+}
+
+/* ---- the compact form ---- */
+
+static int parse_options(struct listener_draft *draft, char *options, char *message, size_t message_size)
+{
+    int rv = 0;
+    while (rv == 0 && options != NULL) {
+        char *value = strsep(&options, "&");
+        const char *key = strsep(&value, "=");
+        if (value == NULL) {
+            snprintf(message, message_size, "\"%.40s\" is not KEY=VALUE, as in advertise=example.org:9092",
+                     key);
+            return ERR_INVALID_CONFIG;
+        }
+        rv = listener_draft_set(draft, key, value, message, message_size);
+    }
+    return rv;
+}
+
+/* Parses one listener. Overwrites the separators in `text`. */
+static int parse_compact_form(struct listener_list *list, char *text, char *message, size_t message_size)
+{
+    struct listener_draft draft = {0};
+    char *scheme_end = strstr(text, "://");
+    if (scheme_end == NULL) {
+        snprintf(message, message_size,
+                 "\"%.80s\" is not a listener; use NAME=PROTOCOL://HOST:PORT, for example "
+                 "outside=kafka://0.0.0.0:19092?advertise=example.org:31092",
+                 text);
+        return ERR_INVALID_CONFIG;
+    }
+    *scheme_end = '\0';
+    char *options = scheme_end + strlen("://");
+    const char *bind = strsep(&options, "?");
+    int rv = 0;
+    if (strchr(text, '=') != NULL)
+        rv = listener_draft_set(&draft, "name", strsep(&text, "="), message, message_size);
+    if (rv != 0 || (rv = listener_draft_set(&draft, "protocol", text, message, message_size)) != 0 ||
+        (rv = listener_draft_set(&draft, "bind", bind, message, message_size)) != 0 ||
+        (rv = parse_options(&draft, options, message, message_size)) != 0)
+        return rv;
+    return listener_list_add(list, &draft, message, message_size);
+}
+
+int listener_list_parse(struct listener_list *list, const char *text, char *message, size_t message_size)
+{
+    while (*(text += strspn(text, "," WHITESPACE)) != '\0') {
+        char item[COMPACT_FORM_SIZE];
+        size_t size = strcspn(text, "," WHITESPACE);
+        if (size >= sizeof(item)) {
+            snprintf(message, message_size, "\"%.40s...\" is too long for a listener", text);
+            return ERR_INVALID_CONFIG;
+        }
+        memcpy(item, text, size);
+        item[size] = '\0';
+        int rv = parse_compact_form(list, item, message, message_size);
+        if (rv != 0)
+            return rv;
+        text += size;
+    }
+    return 0;
+}

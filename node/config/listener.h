@@ -1,0 +1,70 @@
+/* Listeners: the ports on which a node accepts clients.
+ *
+ * A listener has a protocol, an address that the node binds, and an address that the node advertises to
+ * clients. Its name stands for the network from which clients reach it, such as "inside" or "outside". A
+ * response that contains addresses of nodes uses, for each node, the listener with the same name and protocol
+ * as the one that accepted the connection (docs/decisions/0038-listeners.md).
+ *
+ * Invariants of a resolved list (config_listeners in config.h): no two listeners have both the same name and
+ * the same protocol, no two bind the same port on the same address, and at least one is native. */
+#ifndef CONFIG_LISTENER_H
+#define CONFIG_LISTENER_H
+
+#include "node/config/address.h"
+
+#define LISTENER_DEFAULT_NAME "default"
+
+enum { LISTENERS_MAX = 16, LISTENER_NAME_SIZE = 32 };
+
+/* The values of both enums are stored in the metadata log and must not change. */
+enum listener_protocol { LISTENER_NATIVE, LISTENER_KAFKA, LISTENER_HTTP, LISTENER_PROTOCOLS };
+enum listener_security { LISTENER_PLAINTEXT, LISTENER_SECURITIES };
+
+/* The part of a listener that is published to other nodes and to clients. */
+struct endpoint {
+    char name[LISTENER_NAME_SIZE];
+    enum listener_protocol protocol;
+    enum listener_security security;
+    struct address address;
+};
+
+struct listener_config {
+    struct endpoint advertised;
+    struct address bind;
+    /* The listener binds all addresses, but no host to advertise is configured and the default is a loopback
+     * address, which remote clients cannot use. */
+    bool advertises_local_address;
+};
+
+struct listener_list {
+    struct listener_config items[LISTENERS_MAX];
+    unsigned count;
+};
+
+const char *listener_protocol_name(enum listener_protocol protocol);
+const char *listener_security_name(enum listener_security security);
+
+/* Returns the first listener of the protocol, or NULL. */
+const struct listener_config *listener_list_first(const struct listener_list *list,
+                                                  enum listener_protocol protocol);
+
+/* The functions below return 0, or ERR_INVALID_CONFIG and a message. */
+
+/* Appends the listeners of a comma-separated list in the compact form
+ * [NAME=]PROTOCOL://[HOST]:PORT[?advertise=[HOST][:PORT]][&security=plaintext]. */
+int listener_list_parse(struct listener_list *list, const char *text, char *message, size_t message_size);
+
+/* A listener that is being read key by key. Start with a zeroed struct. */
+struct listener_draft {
+    struct listener_config listener;
+    unsigned keys_seen; /* one bit per key */
+};
+
+/* Sets one of the keys name, protocol, bind, advertise and security. */
+int listener_draft_set(struct listener_draft *draft, const char *key, const char *value, char *message,
+                       size_t message_size);
+/* Appends the draft, if it is complete and the list has no listener with its name and protocol. */
+int listener_list_add(struct listener_list *list, const struct listener_draft *draft, char *message,
+                      size_t message_size);
+
+#endif
