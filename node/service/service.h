@@ -10,6 +10,7 @@
 #define SERVICE_SERVICE_H
 
 #include "node/service/session.h"
+#include "node/service/wait_queue.h"
 
 struct broker;
 struct cluster;
@@ -33,9 +34,14 @@ struct service {
 
     /* Read-only. */
     bool draining; /* the node is stopping: calls no longer wait */
+
+    /* Private to the service layer. */
+    struct wait_queues waits;
 };
 
 void service_init(struct service *s);
+/* Retries the calls that wait for the partition. */
+void service_leader_changed(struct service *s, uint64_t raft_group_id);
 /* Makes waiting calls complete soon, and keeps new calls from waiting. */
 void service_drain(struct service *s);
 /* Requires that every call has completed. */

@@ -1,7 +1,7 @@
 /* A session identifies the client on whose behalf the service layer acts. Each connection embeds one.
  *
- * A session is a plain value. A call may outlive the connection that started it, so the service layer reads
- * the session only inside the submitting function and never keeps a pointer to it. */
+ * A call may outlive the connection that started it. A call that uses the session after the submitting
+ * function has returned documents this, and must be canceled before the session is freed. */
 #ifndef SERVICE_SESSION_H
 #define SERVICE_SESSION_H
 

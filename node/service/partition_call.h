@@ -1,0 +1,80 @@
+/* The part that all service calls to a single partition have in common: the address of the partition, the
+ * route that was found, and cancellation.
+ *
+ * A call is embedded in a request struct that the caller owns and keeps in place until the callback. The
+ * callback fires exactly once, never from inside the submitting function. The session must remain valid until
+ * the callback fires or the call is canceled.
+ *
+ * If the partition is between leaders and this node has a replica, the call waits for up to LEADER_WAIT_MS,
+ * because the client could not be redirected yet. */
+#ifndef SERVICE_PARTITION_CALL_H
+#define SERVICE_PARTITION_CALL_H
+
+#include "node/service/session.h"
+#include "node/service/wait_queue.h"
+
+enum {
+    LEADER_WAIT_MS = 250,
+    CAPACITY_WAIT_MS = 1000,
+    PARTITION_ID_TOPIC_SIZE = 16,
+    LEADER_EPOCH_ANY = -1,
+};
+
+struct partition_id {
+    uint8_t topic[PARTITION_ID_TOPIC_SIZE];
+    uint32_t index;
+};
+
+struct partition_id partition_id_of(const uint8_t topic_id[PARTITION_ID_TOPIC_SIZE], uint32_t index);
+/* Returns the id of a partition of the named topic. The name need not be zero-terminated. If there is no such
+ * topic, returns an id for which every call fails as it does for a deleted topic. */
+struct partition_id partition_id_by_name(const struct session *session, const char *name, size_t name_size,
+                                         uint32_t index);
+
+enum route_kind {
+    ROUTE_UNKNOWN,   /* the partition is not in this node's metadata */
+    ROUTE_LOCAL,     /* this node is the leader and is ready */
+    ROUTE_REMOTE,    /* another node is the leader: the client should be redirected to it */
+    ROUTE_NO_LEADER, /* no leader is known, or this node was elected and is not ready yet */
+};
+
+struct route {
+    enum route_kind kind;
+    uint32_t leader_id; /* 0: none */
+    int32_t leader_epoch;
+};
+
+struct partition_call_ops;
+
+/* Any call can fail with these errors:
+ *
+ *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION
+ *   ERR_LEADER_NOT_AVAILABLE  no ready leader; or ROUTE_UNKNOWN while this node's metadata may be stale
+ *   ERR_NOT_LEADER            another node leads, or this node has no replica
+ *   ERR_FENCED_EPOCH          `expected_epoch` differs from the leader's epoch, in either direction */
+struct partition_call {
+    /* Set by partition_call_init; the caller may change them before it submits the call. */
+    struct partition_id id;
+    int32_t expected_epoch; /* negative: any */
+    bool may_wait;
+
+    /* Result. After an error it names the current leader, unless the call was canceled. */
+    struct route route;
+
+    /* Private. */
+    const struct partition_call_ops *ops;
+    struct service *service;
+    const struct session *session; /* NULL once the call is canceled */
+    uint64_t raft_group_id;
+    struct waiter waiter;
+    struct env_task task;
+    int status;
+};
+
+void partition_call_init(struct partition_call *call, struct partition_id id);
+/* Detaches a submitted call from its session and keeps it from waiting. The callback still fires. Returns
+ * true if the call was waiting: it then has no effect and fails in this loop iteration, with the error that
+ * made it wait. Otherwise the partition has the call already, and it runs to its end. */
+bool partition_call_cancel(struct partition_call *call);
+
+#endif

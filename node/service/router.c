@@ -1,0 +1,183 @@
+#include "node/service/router.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/service/service.h"
+#include "proto/error.h"
+#include <string.h>
+
+_Static_assert((int)PARTITION_ID_TOPIC_SIZE == (int)TOPIC_ID_SIZE, "a partition id contains a topic id");
+
+/* ---- ids ---- */
+
+struct partition_id partition_id_of(const uint8_t topic_id[PARTITION_ID_TOPIC_SIZE], uint32_t index)
+{
+    struct partition_id id = {.index = index};
+    memcpy(id.topic, topic_id, sizeof(id.topic));
+    return id;
+}
+
+struct partition_id partition_id_by_name(const struct session *session, const char *name, size_t name_size,
+                                         uint32_t index)
+{
+    const struct partition_id missing = {.index = index}; /* no topic has the all-zero id */
+    char text[TOPIC_NAME_MAX + 1];
+    if (name_size == 0 || name_size > TOPIC_NAME_MAX || memchr(name, '\0', name_size) != NULL)
+        return missing;
+    memcpy(text, name, name_size);
+    text[name_size] = '\0';
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(session->service->cluster), text);
+    return topic != NULL ? partition_id_of(topic->id, index) : missing;
+}
+
+/* ---- resolution ---- */
+
+/* A node that has just started, or is in a minority, must not report that a topic does not exist. */
+static int missing_error(const struct service *s, int error)
+{
+    bool is_certain = cluster_metadata_loaded(s->cluster) && cluster_tables_current(s->cluster);
+    return is_certain ? error : ERR_LEADER_NOT_AVAILABLE;
+}
+
+static int find_leader(const struct service *s, uint64_t raft_group_id, struct route *route,
+                       struct partition **partition)
+{
+    int status = ERR_NOT_LEADER;
+    *partition = broker_partition(s->broker, raft_group_id);
+    if (*partition != NULL)
+        status = partition_check_leader(*partition, &route->leader_id, &route->leader_epoch);
+    else
+        route->leader_id = cluster_leader(s->cluster, raft_group_id, &route->leader_epoch);
+    if (status == 0)
+        route->kind = ROUTE_LOCAL;
+    else if (route->leader_id == 0 || route->leader_id == cluster_self(s->cluster))
+        route->kind = ROUTE_NO_LEADER;
+    else
+        route->kind = ROUTE_REMOTE;
+    return status;
+}
+
+int router_resolve(const struct session *session, const struct partition_id *id, int32_t expected_epoch,
+                   struct route *route, struct partition **partition)
+{
+    const struct service *s = session->service;
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(s->cluster), id->topic);
+    if (topic == NULL || id->index >= topic->partition_count) {
+        *route = (struct route){.kind = ROUTE_UNKNOWN};
+        *partition = NULL;
+        return missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
+    }
+    int status = find_leader(s, topic->partitions[id->index].raft_group_id, route, partition);
+    if (status == 0 && expected_epoch >= 0 && expected_epoch != route->leader_epoch)
+        return ERR_FENCED_EPOCH;
+    return status;
+}
+
+struct route router_route(const struct service *s, uint64_t raft_group_id)
+{
+    struct route route;
+    struct partition *partition;
+    (void)find_leader(s, raft_group_id, &route, &partition);
+    return route;
+}
+
+/* ---- calls ---- */
+
+void partition_call_init(struct partition_call *call, struct partition_id id)
+{
+    *call = (struct partition_call){.id = id, .expected_epoch = LEADER_EPOCH_ANY, .may_wait = true};
+}
+
+static void on_finish_task(struct env_task *task)
+{
+    struct partition_call *call = container_of(task, struct partition_call, task);
+    call->ops->done(call, call->status);
+}
+
+void router_finish_later(struct partition_call *call, int status)
+{
+    call->status = status;
+    env_defer(call->service->env, &call->task, on_finish_task);
+}
+
+/* A canceled call may complete while the node stops, when the cluster is already closed. */
+static void update_route(struct partition_call *call, int status)
+{
+    if (status != 0 && call->session != NULL)
+        call->route = router_route(call->service, call->raft_group_id);
+}
+
+void router_finish(struct partition_call *call, int status)
+{
+    update_route(call, status);
+    call->ops->done(call, status);
+}
+
+static bool waiting_helps(const struct partition_call *call, int status)
+{
+    const struct service *s = call->service;
+    if (call->session == NULL || !call->may_wait || s->draining)
+        return false;
+    if (status == ERR_OVERLOADED)
+        return waiter_is_within(&s->waits, &call->waiter, CAPACITY_WAIT_MS);
+    return (status == ERR_NOT_LEADER || status == ERR_LEADER_NOT_AVAILABLE) &&
+           call->route.kind != ROUTE_REMOTE && waiter_is_within(&s->waits, &call->waiter, LEADER_WAIT_MS);
+}
+
+static void enqueue(struct partition_call *call, int reason)
+{
+    call->status = reason;
+    wait_queue_add(&call->service->waits, &call->waiter, call->raft_group_id);
+}
+
+void router_retry_or_finish(struct partition_call *call, int status)
+{
+    update_route(call, status);
+    if (waiting_helps(call, status))
+        enqueue(call, status);
+    else
+        call->ops->done(call, status);
+}
+
+static void attempt(struct partition_call *call)
+{
+    struct partition *partition;
+    int status = router_resolve(call->session, &call->id, call->expected_epoch, &call->route, &partition);
+    if (partition == NULL) {
+        router_finish_later(call, status);
+        return;
+    }
+    call->raft_group_id = partition_group_id(partition);
+    if (wait_queue_must_follow(&call->service->waits, &call->waiter, call->raft_group_id))
+        enqueue(call, status != 0 ? status : ERR_OVERLOADED);
+    else if (status == 0)
+        call->ops->run(call, partition);
+    else if (waiting_helps(call, status))
+        enqueue(call, status);
+    else
+        router_finish_later(call, status);
+}
+
+static void on_retry(struct waiter *w)
+{
+    attempt(container_of(w, struct partition_call, waiter));
+}
+
+void router_start(struct partition_call *call, const struct session *session,
+                  const struct partition_call_ops *ops)
+{
+    call->ops = ops;
+    call->service = session->service;
+    call->session = session;
+    waiter_init(&call->service->waits, &call->waiter, ops->ordered, on_retry);
+    attempt(call);
+}
+
+bool partition_call_cancel(struct partition_call *call)
+{
+    call->session = NULL;
+    if (!waiter_is_queued(&call->waiter))
+        return false;
+    wait_queue_remove(&call->waiter);
+    router_finish_later(call, call->status);
+    return true;
+}

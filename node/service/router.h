@@ -1,0 +1,50 @@
+/* The router resolves a partition id to the replica on this node, to another node, or to "no leader yet". It
+ * also decides whether a call waits for a leader or for capacity.
+ *
+ *   router_start --> resolve --> ops->run --> router_finish --> ops->done
+ *                     |   ^          |
+ *                     v   |          | router_retry_or_finish
+ *                   wait queue <-----+
+ *
+ * Invariant: ordered calls to one partition reach ops->run in the order of their router_start. While one of
+ * them waits, the later ones wait behind it.
+ *
+ * Internal to the service layer, because it exposes replicas. Frontends see partition_call.h. */
+#ifndef SERVICE_ROUTER_H
+#define SERVICE_ROUTER_H
+
+#include "node/service/partition_call.h"
+
+struct partition;
+
+struct partition_call_ops {
+    bool ordered;
+    /* Executes the call on the local leader, and ends with one of the router_*finish* functions. May be
+     * called from inside router_start. */
+    void (*run)(struct partition_call *call, struct partition *partition);
+    /* Delivers the result. Called exactly once, never from inside router_start. */
+    void (*done)(struct partition_call *call, int status);
+};
+
+/* Resolves a partition without waiting, and fills `route`. Returns 0 if this node is the ready leader in
+ * `expected_epoch`, otherwise one of the errors in partition_call.h. Sets `*partition` to the local replica,
+ * leader or not, or to NULL; the pointer is valid until the end of the loop iteration.
+ *
+ * Every access of a client to a partition passes through this function, with its session. Authorization
+ * belongs here. */
+int router_resolve(const struct session *session, const struct partition_id *id, int32_t expected_epoch,
+                   struct route *route, struct partition **partition);
+/* Returns the current route of a partition that exists. */
+struct route router_route(const struct service *s, uint64_t raft_group_id);
+
+void router_start(struct partition_call *call, const struct session *session,
+                  const struct partition_call_ops *ops);
+/* Calls ops->done immediately. Must not be called from inside ops->run. */
+void router_finish(struct partition_call *call, int status);
+/* Calls ops->done at the end of the loop iteration. */
+void router_finish_later(struct partition_call *call, int status);
+/* Like router_finish, but runs the call again later if `status` means that the partition rejected it for lack
+ * of a leader or of capacity, and the call may still wait. */
+void router_retry_or_finish(struct partition_call *call, int status);
+
+#endif
