@@ -369,9 +369,19 @@ void scene_start_node(struct scene *s, unsigned node)
     }
 }
 
+static bool node_is_ready(void *node)
+{
+    int status = 0;
+    free(scrape(node, "/readyz", &status));
+    return status == 200;
+}
+
 void scene_bring_back(struct scene *s, unsigned node)
 {
     scene_start_node(s, node);
+    /* A leader updates its in-sync set on its next tick. After a very quick restart the set can still list
+     * this node although its log is gone, so the node itself must report that it has caught up. */
+    wait_until(node_is_ready, &s->cluster.nodes[node - 1], TIMEOUT_MS, "the restarted node to be ready");
     scene_wait_settled(s);
 }
 
