@@ -1,17 +1,17 @@
-/* libflotilla: the C client of Flotilla, a distributed, replicated log cluster.
+/* libflotilla is the C client library of Flotilla, a distributed, replicated log cluster.
  *
  * This is the only public header. All long-lived types are opaque. The library starts one background thread
- * per client, keeps no global state, installs no signal handler and prints nothing. All functions may be
- * called from any thread, except that one object must not be destroyed while another thread still uses it.
- * After fork() only the parent may go on using its clients: in the child their functions give
- * FLOTILLA_ERR_UNSUPPORTED at once (flotilla_consumer_poll: NULL), and destroying them does nothing.
+ * per client, keeps no global state, installs no signal handler and prints nothing. Any thread may call any
+ * function, but an object must not be destroyed while another thread uses it. After fork(), only the parent
+ * may use its clients. In the child, their functions immediately return FLOTILLA_ERR_UNSUPPORTED
+ * (flotilla_consumer_poll returns NULL), and destroying them does nothing.
  *
- * Functions return 0 (or a count) on success and one of the negative FLOTILLA_ERR_* codes on failure. Where a
- * function takes `error` and `error_size`, a sentence that names the topic, partition and node concerned is
- * written there (always terminated; `error` may be NULL).
+ * Functions return 0 or a count on success, and a negative FLOTILLA_ERR_* code on failure. A function that
+ * takes `error` and `error_size` writes a NUL-terminated message there, which names the affected topic,
+ * partition and node. `error` may be NULL.
  *
- * Structs that the library fills and hands out by pointer may grow at their end in later versions; never copy
- * them by size or put them in arrays of your own. */
+ * Structs that the library returns by pointer may gain fields at their end in later versions. Do not copy
+ * them by size or store them in arrays. */
 #ifndef FLOTILLA_H
 #define FLOTILLA_H
 
@@ -24,14 +24,14 @@ extern "C" {
 
 /* ---- errors ---- */
 
-/* What the caller should do next. */
+/* The class of an error determines what the caller should do next. */
 enum flotilla_error_class {
     FLOTILLA_CLASS_NONE = 0,
-    FLOTILLA_CLASS_RETRIABLE,       /* try again */
-    FLOTILLA_CLASS_OUTCOME_UNKNOWN, /* it may or may not have taken effect: check before repeating */
-    FLOTILLA_CLASS_BAD_ARGUMENT,    /* the request itself is wrong; repeating it cannot help */
-    FLOTILLA_CLASS_FENCED,          /* somebody newer has taken this caller's place; stop */
-    FLOTILLA_CLASS_FATAL            /* this object cannot go on */
+    FLOTILLA_CLASS_RETRIABLE,       /* The operation had no effect and may succeed if it is retried. */
+    FLOTILLA_CLASS_OUTCOME_UNKNOWN, /* The operation may have taken effect. Check before retrying it. */
+    FLOTILLA_CLASS_BAD_ARGUMENT,    /* The request is invalid, so a retry cannot succeed. */
+    FLOTILLA_CLASS_FENCED,          /* A newer instance has replaced this caller, which must stop. */
+    FLOTILLA_CLASS_FATAL            /* The object can no longer be used. */
 };
 
 enum flotilla_error {
@@ -96,125 +96,128 @@ enum flotilla_error {
     FLOTILLA_ERR_DUPLICATE_SEQUENCE = -58
 };
 
-/* "not_leader": stable, for logs and JSON; "unknown" for a number outside the table. */
+/* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */
 const char *flotilla_error_name(int code);
-/* A sentence without full stop; never NULL. */
+/* Returns a description of the error without a final period. Never returns NULL. */
 const char *flotilla_error_text(int code);
 enum flotilla_error_class flotilla_error_class_of(int code);
 
-/* "0.1.0" */
+/* Returns the library's version, such as "0.1.0". */
 const char *flotilla_version(void);
 
 /* clang-format off */
 /* ---- options ----
  *
- * One set of named options serves clients, producers and consumers; each takes what concerns it. Numbers are
- * plain decimals; sizes take the suffixes k, m, g (powers of 1024); flags are true or false.
+ * One set of named options configures clients, producers and consumers. Each object reads the options that
+ * apply to it. Numbers are decimal, sizes accept the suffixes k, m and g (powers of 1024), and flags are true
+ * or false. The columns below are name, default, range and meaning.
  *
  *   client
- *     client.id             flotilla  1..249 chars  shown in the nodes' logs
- *     cluster.id            (any)     0..64 chars   refuse to talk to any other cluster
- *     request.timeout.ms    1000      50..60000     a node that is silent for so long while it owes an answer is
- *                                                   taken for dead, and others are asked for the leader
- *     connect.timeout.ms    1000      10..60000     for each address; name resolution does not count
- *     metadata.refresh.ms   30000     100..3600000  how often the leaders are looked up without need
+ *     client.id             flotilla  1..249 chars  Identifies the client in the nodes' logs and quotas.
+ *     cluster.id            (any)     0..64 chars   Rejects connections to any other cluster.
+ *     request.timeout.ms    1000      50..60000     A node that sends nothing for this long while a response is
+ *                                                   due is considered down, and the client asks another node.
+ *     connect.timeout.ms    1000      10..60000     Applies to each address and excludes name resolution.
+ *     metadata.refresh.ms   30000     100..3600000  Interval of the periodic metadata refresh.
  *   producer
- *     acks                  all       all, 1, 0     all: on a quorum's disks; 1: on the leader's disk; 0: sent
- *     idempotence           true      flag          a retry never duplicates or reorders; off with acks=0
- *     retry.unknown         false     flag          without idempotence: retry also what may have been written;
- *                                                   records may then come twice, and out of order if in.flight > 1
- *     linger.ms             2         0..60000      a record is sent at once when nothing is in flight to its
- *                                                   partition; what comes meanwhile goes together once that is
- *                                                   acknowledged; several records after 1 ms at least and
- *                                                   linger.ms at most
- *     batch.bytes           256k      1k..64m       size at which a batch is sent (a larger record goes alone)
+ *     acks                  all       all, 1, 0     all: on a quorum's disks; 1: on the leader's disk; 0: sent.
+ *     idempotence           true      flag          Retries never duplicate or reorder records. Off with acks=0.
+ *     retry.unknown         false     flag          Without idempotence, also retries batches that may have been
+ *                                                   written. This can duplicate records, and reorder them if
+ *                                                   in.flight > 1.
+ *     linger.ms             2         0..60000      A record is sent immediately if its partition has no batch in
+ *                                                   flight. Later records are batched until that batch is
+ *                                                   acknowledged. A batch of several records waits at least 1 ms
+ *                                                   and at most linger.ms.
+ *     batch.bytes           256k      1k..64m       A batch is sent at this size. A larger record is sent alone.
  *     compression           none      none, gzip, snappy, lz4, zstd
- *     in.flight             5         1..5          batches in flight per partition
- *     delivery.timeout.ms   120000    100..3600000  from flotilla_produce to the delivery report, at most
- *     buffer.bytes          64m       64k..16g      records accepted and not delivered yet; beyond it
- *     block.ms              60000     0..3600000    flotilla_produce waits so long for room (or for the first
- *                                                   look-up of a topic), then gives FLOTILLA_ERR_OVERLOADED
- *     delivery.thread       poll      poll, io      who calls the delivery callback: flotilla_producer_poll and
- *                                                   _flush on the caller's thread, also flotilla_produce while
- *                                                   it waits for room; or the background thread at once (then
- *                                                   it must be quick and must not block)
+ *     in.flight             5         1..5          Maximum number of batches in flight per partition.
+ *     delivery.timeout.ms   120000    100..3600000  Maximum time from flotilla_produce to the delivery report.
+ *     buffer.bytes          64m       64k..16g      Limit on records that are accepted and not yet delivered.
+ *     block.ms              60000     0..3600000    How long flotilla_produce waits for buffer space or for a
+ *                                                   topic's metadata before it returns FLOTILLA_ERR_OVERLOADED.
+ *     delivery.thread       poll      poll, io      poll: the delivery callback runs on the caller's thread, in
+ *                                                   flotilla_producer_poll, in flotilla_producer_flush, and in
+ *                                                   flotilla_produce while it waits for buffer space. io: it runs
+ *                                                   on the background thread and must not block.
  *   consumer
- *     group                 (none)    0..249 chars  name under which offsets are committed
+ *     group                 (none)    0..249 chars  The consumer group for which offsets are committed.
  *     offset.reset          earliest  earliest, latest, error
- *                                                   where to go when there is no committed offset, or when the
- *                                                   position is no longer in the log
- *     prefetch.bytes        8m        64k..1g       received ahead of the application, per partition
- *     prefetch.total.bytes  64m       64k..16g      the same over all partitions of a consumer
- *     commit.interval.ms    1000      0..3600000    with a group: finished offsets are committed so often, and on
- *                                                   destroy; 0: only by flotilla_consumer_commit
+ *                                                   Where to start if there is no committed offset, or if the
+ *                                                   position is no longer in the log.
+ *     prefetch.bytes        8m        64k..1g       Limit on prefetched data per partition.
+ *     prefetch.total.bytes  64m       64k..16g      Limit on prefetched data over all partitions of a consumer.
+ *     commit.interval.ms    1000      0..3600000    Finished offsets are committed at this interval and on
+ *                                                   destroy. 0: only flotilla_consumer_commit commits.
  *     processing            at-least-once  at-least-once, at-most-once
- *                                                   at-most-once: a batch's end is committed before
- *                                                   flotilla_consumer_poll returns it, so a crash loses what was
- *                                                   not finished instead of repeating it
- *     report.end            false     flag          deliver FLOTILLA_BATCH_END events
+ *                                                   at-most-once commits a batch's end offset before
+ *                                                   flotilla_consumer_poll returns it, so a crash loses
+ *                                                   unfinished records instead of repeating them.
+ *     report.end            false     flag          Delivers FLOTILLA_BATCH_END events.
  *   membership, for flotilla_consumer_join
- *     group.instance.id     (none)    0..64 chars   a static member: restarted within session.timeout.ms it gets its
- *                                                   partitions back and nobody else notices; unique in the group
- *     client.rack           (none)    0..64 chars   where this member runs: partitions led there are preferred
+ *     group.instance.id     (none)    0..64 chars   Makes the member static: if it restarts within
+ *                                                   session.timeout.ms, it keeps its partitions without a
+ *                                                   rebalance. Must be unique in the group.
+ *     client.rack           (none)    0..64 chars   The member prefers partitions whose leader is in this rack.
  *     assignor              sticky    sticky, range, round-robin
- *                                                   who reads what; the longest-standing member's choice counts
- *     session.timeout.ms    10000     500..3600000  a member that was not heard of for so long has lost its
- *                                                   partitions; it stops reading them by itself then
- *     grace.ms              1000      0..3600000    the same after its connection broke (a static member has
- *                                                   session.timeout.ms); 0: the node's default
- *     revocation.timeout.ms 60000     100..3600000  to finish what it was given of a partition that is revoked
- *     max.poll.interval.ms  300000    100..86400000 a member whose application does not poll for so long leaves,
- *                                                   and joins again with the next poll
- */
+ *                                                   The assignment strategy. The oldest member's choice applies.
+ *     session.timeout.ms    10000     500..3600000  A member without a heartbeat for this long loses its
+ *                                                   partitions and stops reading them.
+ *     grace.ms              1000      0..3600000    Replaces session.timeout.ms after a dynamic member's connection
+ *                                                   breaks. 0 selects the node's default.
+ *     revocation.timeout.ms 60000     100..3600000  Time allowed to finish the batches of a revoked partition.
+ *     max.poll.interval.ms  300000    100..86400000 A member that is not polled for this long leaves the group. It
+ *                                                   joins again on the next poll. */
 /* clang-format on */
 struct flotilla_options;
 struct flotilla_client;
 
 struct flotilla_options *flotilla_options_create(void);
-void flotilla_options_destroy(struct flotilla_options *options); /* NULL is fine */
-/* FLOTILLA_ERR_INVALID_ARGUMENT for an unknown name (the message proposes the nearest one) or a bad value
- * (the message says what is allowed). */
+void flotilla_options_destroy(struct flotilla_options *options); /* Accepts NULL. */
+/* Sets one option. Returns FLOTILLA_ERR_INVALID_ARGUMENT for an unknown name (the message suggests the
+ * closest one) or an invalid value (the message lists the allowed values). */
 int flotilla_options_set(struct flotilla_options *options, const char *name, const char *value, char *error,
                          size_t error_size);
-/* The value in force as text, NULL for an unknown name. Valid until the next set or destroy. */
+/* Returns the current value as text, or NULL for an unknown name. The text is valid until the next set or
+ * destroy. */
 const char *flotilla_options_get(const struct flotilla_options *options, const char *name);
 
-/* Where the library reports what it does (leader changes, lost connections, retries): key=value text. Called
- * on the background thread; must be quick and must not call the library. */
+/* The log callback receives key=value messages about leader changes, lost connections and retries. It runs on
+ * the background thread, and must not block or call the library. */
 enum flotilla_log_level { FLOTILLA_LOG_DEBUG, FLOTILLA_LOG_INFO, FLOTILLA_LOG_WARNING, FLOTILLA_LOG_ERROR };
 typedef void (*flotilla_log_cb)(void *data, enum flotilla_log_level level, const char *message);
 void flotilla_options_set_log(struct flotilla_options *options, flotilla_log_cb cb, void *data);
 
-/* Chooses the partition of records with FLOTILLA_PARTITION_ANY instead of the rule below, on the producing
- * thread; must be quick and must not call the library. FLOTILLA_PARTITION_ANY leaves the choice to that rule.
- */
+/* A custom partitioner selects the partition of each record produced with FLOTILLA_PARTITION_ANY. It runs on
+ * the producing thread, and must not block or call the library. If it returns FLOTILLA_PARTITION_ANY, the
+ * default partitioner decides. */
 typedef int32_t (*flotilla_partitioner_cb)(void *data, const char *topic, const void *key, size_t key_size,
                                            int32_t partition_count);
 void flotilla_options_set_partitioner(struct flotilla_options *options, flotilla_partitioner_cb cb,
                                       void *data);
 
-/* Totals since a client was made. */
+/* Counters since the client was created. */
 struct flotilla_statistics {
-    uint64_t connections; /* open now */
-    uint64_t connects;    /* attempts */
+    uint64_t connections; /* Connections that are open now. */
+    uint64_t connects;    /* Connection attempts. */
     uint64_t connection_losses;
     uint64_t bytes_sent;
     uint64_t bytes_received;
-    uint64_t requests;         /* that want an answer */
-    uint64_t requests_waiting; /* for it, now */
+    uint64_t requests;         /* Requests sent that expect a response. */
+    uint64_t requests_waiting; /* Requests that await a response now. */
     uint64_t records_acknowledged;
     uint64_t records_failed;
-    uint64_t batches_sent; /* attempts */
+    uint64_t batches_sent; /* Send attempts, including retries. */
     uint64_t batches_repeated;
     uint64_t batches_received;
     uint64_t records_received;
-    uint64_t leader_changes; /* noticed */
+    uint64_t leader_changes; /* Leader changes that the client has observed. */
     uint64_t metadata_requests;
 };
-/* A result, to be freed by flotilla_result_free. */
+/* Returns the counters in `statistics`. Free them with flotilla_result_free. */
 int flotilla_client_statistics(struct flotilla_client *client, const struct flotilla_statistics **statistics);
-/* Gives them every interval_ms on the background thread; must be quick and must not call the library. Before
- * flotilla_client_create. */
+/* The statistics callback runs every interval_ms on the background thread, and must not block or call the
+ * library. Set it before flotilla_client_create. */
 typedef void (*flotilla_statistics_cb)(void *data, const struct flotilla_statistics *statistics);
 void flotilla_options_set_statistics(struct flotilla_options *options, int interval_ms,
                                      flotilla_statistics_cb cb, void *data);
@@ -223,98 +226,107 @@ void flotilla_options_set_statistics(struct flotilla_options *options, int inter
 
 struct flotilla_client;
 
-/* `bootstrap` is "host:port,host:port,..." (the port defaults to 9192). Connects in the background: a cluster
- * that is down is not an error here. `options` may be NULL and may be destroyed afterwards. */
+/* Creates a client. `bootstrap` is "host:port,host:port,..."; the port defaults to 9192. The client connects
+ * in the background, so an unreachable cluster is not an error here. `options` may be NULL, and may be
+ * destroyed after the call. */
 int flotilla_client_create(struct flotilla_client **client, const char *bootstrap,
                            const struct flotilla_options *options, char *error, size_t error_size);
-/* Producers and consumers must have been destroyed before. NULL is fine. */
+/* Destroys a client. Destroy its producers and consumers first. Accepts NULL. */
 void flotilla_client_destroy(struct flotilla_client *client);
 
 /* ---- producer ---- */
 
 struct flotilla_producer;
 
-enum {
-    FLOTILLA_PARTITION_ANY = -1
-}; /* by the key's hash (as Kafka's clients do); without key: in turn, a stream some 16 KiB at a time */
+/* The default partitioner hashes the key as Kafka's clients do, and spreads records without a key round-robin
+ * in runs of about 16 KiB. */
+enum { FLOTILLA_PARTITION_ANY = -1 };
 enum { FLOTILLA_TIMESTAMP_NOW = -1 };
 
-/* The acknowledgement that a delivery report stands for. */
+/* The durability that a delivery report guarantees. */
 enum flotilla_durability {
-    FLOTILLA_DURABLE_QUORUM = -1, /* on the disks of a majority of the partition's replicas */
-    FLOTILLA_DURABLE_NONE = 0,    /* handed to the network */
-    FLOTILLA_DURABLE_LEADER = 1   /* on the leader's disk */
+    FLOTILLA_DURABLE_QUORUM = -1, /* The record is on the disks of a majority of the replicas. */
+    FLOTILLA_DURABLE_NONE = 0,    /* The record was written to the socket. */
+    FLOTILLA_DURABLE_LEADER = 1   /* The record is on the leader's disk. */
 };
 
 struct flotilla_header {
     const char *key;
     size_t key_size;
-    const void *value; /* NULL: null, which differs from empty */
+    const void *value; /* NULL is a null value, which differs from an empty one. */
     size_t value_size;
 };
 
-/* What became of one record. Exactly one report per accepted record, in order per partition for those that
- * succeed. By the class of `status`: 0: written; OUTCOME_UNKNOWN: may have been written; any other: certainly
- * not written. */
+/* The result of producing one record. Each accepted record gets exactly one report, and successful reports
+ * arrive in order per partition. If `status` is 0, the record was written. If its class is
+ * FLOTILLA_CLASS_OUTCOME_UNKNOWN, the record may have been written. After any other error it was not
+ * written. */
 struct flotilla_delivery {
     int status;
-    const char *message; /* "" on success; else what failed, on which topic, partition and node */
+    const char *message; /* Empty on success; otherwise the error with its topic, partition and node. */
     const char *topic;
     int32_t partition;
-    int64_t offset;       /* -1 when unknown: on failure, and with acks=0 */
-    int64_t timestamp_ms; /* the time of the append when the topic uses that, else -1: as produced */
+    int64_t offset;       /* -1 on failure and with acks=0. */
+    int64_t timestamp_ms; /* The log append time if the topic uses it, otherwise -1. */
     enum flotilla_durability durability;
-    void *opaque; /* as given to flotilla_produce */
+    void *opaque; /* The pointer that was passed to flotilla_produce. */
 };
 typedef void (*flotilla_delivery_cb)(void *data, const struct flotilla_delivery *delivery);
 
-/* `cb` may be NULL: then nothing is reported per record and flotilla_producer_flush tells about failures. */
+/* Creates a producer. If `cb` is NULL, there are no per-record reports and flotilla_producer_flush returns
+ * failures. */
 int flotilla_producer_create(struct flotilla_producer **producer, struct flotilla_client *client,
                              const struct flotilla_options *options, flotilla_delivery_cb cb, void *data,
                              char *error, size_t error_size);
-/* Reports what is not delivered yet as FLOTILLA_ERR_CANCELED or _OUTCOME_UNKNOWN; flush first to keep it. */
-void flotilla_producer_destroy(struct flotilla_producer *producer); /* NULL is fine */
+/* Destroys a producer. Undelivered records are reported as FLOTILLA_ERR_CANCELED or
+ * FLOTILLA_ERR_OUTCOME_UNKNOWN; flush first to deliver them. Accepts NULL. */
+void flotilla_producer_destroy(struct flotilla_producer *producer);
 
-/* Accepts one record; everything is copied. `key` or `value` NULL: null, which differs from empty. Errors,
- * all of which mean that the record was not accepted and will not be reported: FLOTILLA_ERR_OVERLOADED (no
- * room within block.ms; in poll mode also when reports wait for flotilla_producer_poll), _UNKNOWN_TOPIC (no
- * node has known it for a second), _UNKNOWN_PARTITION, _TOO_LARGE, _FENCED_PRODUCER or another fatal error of
- * this producer. The first record of a topic waits for its metadata. */
+/* Copies one record into the send buffer. A NULL `key` or `value` is null, which differs from empty. The
+ * first record of a topic waits for the topic's metadata.
+ *
+ * After an error the record was not accepted and gets no delivery report:
+ * - FLOTILLA_ERR_OVERLOADED: no buffer space became free within block.ms. With delivery.thread=poll, reports
+ *   that wait for flotilla_producer_poll also occupy space.
+ * - FLOTILLA_ERR_UNKNOWN_TOPIC: the topic has been missing from the metadata for one second.
+ * - FLOTILLA_ERR_UNKNOWN_PARTITION or FLOTILLA_ERR_TOO_LARGE.
+ * - FLOTILLA_ERR_FENCED_PRODUCER or another fatal error of this producer. */
 int flotilla_produce(struct flotilla_producer *producer, const char *topic, int32_t partition,
                      int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
                      size_t value_size, const struct flotilla_header *headers, size_t header_count,
                      void *opaque);
 
-/* The same, and waits until the record is acknowledged or given up (delivery.timeout.ms at the latest). 0,
- * and its offset (-1 with acks=0) in `offset`, which may be NULL; else an error whose class tells whether the
- * record may have been written. The delivery callback is not called for it. */
+/* Produces one record and waits until it is acknowledged or fails, at most for delivery.timeout.ms. Returns 0
+ * and stores the offset (-1 with acks=0) in `offset`, which may be NULL. After a failure, the error's class
+ * shows whether the record may have been written. The delivery callback is not called for this record. */
 int flotilla_produce_sync(struct flotilla_producer *producer, const char *topic, int32_t partition,
                           int64_t timestamp_ms, const void *key, size_t key_size, const void *value,
                           size_t value_size, const struct flotilla_header *headers, size_t header_count,
                           int64_t *offset, char *error, size_t error_size);
 
-/* Calls the delivery callback for what is done, waiting for the first up to timeout_ms (-1: forever). Returns
- * how many reports were made. With delivery.thread=io or without callback there is nothing to do. */
+/* Calls the delivery callback for completed records, waiting up to timeout_ms (-1: no limit) for the first.
+ * Returns the number of reports. Does nothing with delivery.thread=io or without a callback. */
 int flotilla_producer_poll(struct flotilla_producer *producer, int timeout_ms);
-/* Sends everything at once and waits until every record that was accepted before is reported (calling the
- * callback here in poll mode); other threads may go on producing. 0; FLOTILLA_ERR_TIMED_OUT; without callback
- * the first failure since the last flush. */
+/* Sends all buffered records immediately and waits until every record accepted before this call is reported.
+ * With delivery.thread=poll the callback runs in this call. Other threads may continue to produce. Returns 0,
+ * FLOTILLA_ERR_TIMED_OUT or, if there is no callback, the first failure since the last flush. */
 int flotilla_producer_flush(struct flotilla_producer *producer, int timeout_ms);
-/* For a program's own event loop: readable while flotilla_producer_poll(producer, 0) has reports to make.
- * Negative: an error. Belongs to the producer. */
+/* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
+ * flotilla_producer_poll has reports to deliver. The producer owns the descriptor. */
 int flotilla_producer_fd(struct flotilla_producer *producer);
-/* Records accepted and not reported yet. */
+/* Returns the number of records that were accepted and not yet reported. */
 uint64_t flotilla_producer_pending(const struct flotilla_producer *producer);
-/* The message of the last error of flotilla_produce on the calling thread's producer, for a log line; "" if
- * none. The text is copied to `error`. */
+/* Copies the message of the last flotilla_produce error on this producer to `error`, or "" if there was
+ * none. */
 void flotilla_producer_last_error(struct flotilla_producer *producer, char *error, size_t error_size);
-/* The partition that FLOTILLA_PARTITION_ANY gives a key: murmur2 as in Kafka's Java client and librdkafka. */
+/* Returns the partition that the default partitioner selects for a key. It uses murmur2, like Kafka's Java
+ * client. */
 int32_t flotilla_partition_for_key(const void *key, size_t key_size, int32_t partition_count);
 
 /* ---- consumer ----
  *
- * Reads committed records, in offset order per partition, pushed by the leaders ahead of the application
- * within the prefetch bounds. A change of leader is invisible here. */
+ * A consumer reads committed records in offset order per partition. Leaders push records ahead of the
+ * application, within the prefetch limits. The consumer handles leader changes transparently. */
 
 struct flotilla_consumer;
 struct flotilla_batch;
@@ -322,105 +334,115 @@ struct flotilla_batch;
 enum { FLOTILLA_PARTITION_ALL = -1 };
 
 enum flotilla_start {
-    FLOTILLA_START_OFFSET,    /* `value` is the offset of the first record */
-    FLOTILLA_START_BEGINNING, /* the oldest record there is */
-    FLOTILLA_START_END,  /* only records written from now on: from when flotilla_consumer_position knows it */
-    FLOTILLA_START_TIME, /* the first record whose timestamp is at or after `value` ms, else the end */
-    FLOTILLA_START_COMMITTED /* the group's committed offset; where there is none: offset.reset */
+    FLOTILLA_START_OFFSET,    /* Start at the offset in `value`. */
+    FLOTILLA_START_BEGINNING, /* Start at the oldest record. */
+    /* Start at the end offset, as of the time when flotilla_consumer_position first returns it. */
+    FLOTILLA_START_END,
+    /* Start at the first record with a timestamp of at least `value` ms, or at the end if there is none. */
+    FLOTILLA_START_TIME,
+    /* Start at the group's committed offset, or apply offset.reset if there is none. */
+    FLOTILLA_START_COMMITTED
 };
 
 int flotilla_consumer_create(struct flotilla_consumer **consumer, struct flotilla_client *client,
                              const struct flotilla_options *options, char *error, size_t error_size);
-/* Commits what is finished first when commit.interval.ms is set (waits for it at most a few seconds). All
- * batches must have been released. Not from a callback. NULL is fine. */
+/* Destroys a consumer. If commit.interval.ms is set, it first commits the finished offsets and waits a few
+ * seconds at most. Release all batches first, and do not call this from a callback. Accepts NULL. */
 void flotilla_consumer_destroy(struct flotilla_consumer *consumer);
 
-/* Reading without a group's assignment. Begins to read a partition, or all partitions of a topic. Reading a
- * partition that is read already moves it. Takes effect in the background; what goes wrong comes as a
+/* Starts to read one partition, or all partitions of a topic, without group assignment. If the partition is
+ * already being read, its position changes. The subscription starts in the background, and failures arrive as
  * FLOTILLA_BATCH_ERROR. */
 int flotilla_consumer_subscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                 enum flotilla_start start, int64_t value, char *error, size_t error_size);
 int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
-/* Moves a partition that is being read, also one that the group assigned; what was prefetched is dropped.
- * FLOTILLA_ERR_NOT_FOUND when it is not being read here. */
+/* Changes the position of a subscribed or assigned partition and drops its prefetched records. Returns
+ * FLOTILLA_ERR_NOT_FOUND if this consumer does not read the partition. */
 int flotilla_consumer_seek(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                            enum flotilla_start start, int64_t value, char *error, size_t error_size);
-/* A paused partition keeps its place and what was prefetched; poll passes over it. A group's partition that
- * is assigned again is no longer paused. */
+/* Pauses a partition: it keeps its position and prefetched records, and poll skips it. A partition that the
+ * group assigns again is no longer paused. */
 int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 
-/* ---- membership of a group ----
+/* ---- consumer group membership ----
  *
- * The group's coordinator spreads the partitions of the topics over all members. When members come and go,
- * only partitions that move stop: the old owner is told, finishes and commits what it was given, and lets go;
- * the new owner begins at the committed offset. So while everybody leaves in order, no record is processed
- * twice.
+ * The group coordinator distributes the topics' partitions over the members. When membership changes, only
+ * the partitions that move are interrupted: the old owner is notified, finishes and commits its records, and
+ * releases the partition. The new owner starts at the committed offset. If all members leave cleanly, no
+ * record is processed twice.
  *
- * A member that is not heard of in time loses its partitions: what it finishes afterwards can no longer be
- * committed, and the next owner processes it again. It then joins anew by itself. */
+ * A member that misses its session timeout loses its partitions. It can no longer commit their offsets, so
+ * the next owner processes the uncommitted records again. The member then rejoins automatically. */
 
 struct flotilla_partition {
     const char *topic;
     int32_t partition;
 };
 enum flotilla_rebalance {
-    FLOTILLA_ASSIGNED, /* these are being read from now on, from the committed offset (else offset.reset) */
-    FLOTILLA_REVOKED,  /* these go to another member: no further batch of them comes; finish, and with
-                          commit.interval.ms=0 commit, those you have */
-    FLOTILLA_LOST      /* these are gone already: nothing of them can be committed any more */
+    /* The consumer now reads these partitions from the committed offset, or from offset.reset. */
+    FLOTILLA_ASSIGNED,
+    /* These partitions move to another member and deliver no more batches. Finish the batches in progress,
+     * and commit them if commit.interval.ms=0. */
+    FLOTILLA_REVOKED,
+    /* Another member may already own these partitions, so their offsets cannot be committed. */
+    FLOTILLA_LOST
 };
-/* Called by flotilla_consumer_poll, _leave and _destroy on their thread, before the next batch is returned.
- * May commit, seek, pause. A revoked partition moves on once this has returned and its batches are released.
- */
+/* The rebalance callback runs inside flotilla_consumer_poll, flotilla_consumer_leave and
+ * flotilla_consumer_destroy, before the next batch is returned. It may commit, seek and pause. A revoked
+ * partition moves once the callback has returned and the partition's batches are released. */
 typedef void (*flotilla_rebalance_cb)(void *data, struct flotilla_consumer *consumer,
                                       enum flotilla_rebalance event,
                                       const struct flotilla_partition *const *partitions, size_t count);
 
-/* Joins the option `group` to read these topics and those whose name matches `pattern` (* and ?; NULL: none),
- * also ones that appear later. Called again it changes the topics. What goes wrong comes as a
- * FLOTILLA_BATCH_ERROR without partition. `cb` may be NULL. */
+/* Joins the consumer group named by the `group` option. The member subscribes to `topics` and to all current
+ * and future topics that match `pattern` (wildcards * and ?; may be NULL). A second call replaces the
+ * subscription. Failures arrive as a FLOTILLA_BATCH_ERROR without a partition. `cb` may be NULL. */
 int flotilla_consumer_join(struct flotilla_consumer *consumer, const char *const *topics, size_t topic_count,
                            const char *pattern, flotilla_rebalance_cb cb, void *data, char *error,
                            size_t error_size);
-/* Finishes as for a revocation of everything, commits, and leaves, also as a static member. All batches must
- * have been released. flotilla_consumer_destroy does it too, but a static member's place is kept. */
+/* Revokes all partitions, commits and leaves the group, even for a static member. Release all batches first.
+ * flotilla_consumer_destroy also leaves the group, but keeps a static member's assignment. */
 int flotilla_consumer_leave(struct flotilla_consumer *consumer, int timeout_ms, char *error,
                             size_t error_size);
 struct flotilla_membership {
     const char *member_id;
-    int64_t epoch;                                      /* 0: not a member at the moment */
-    int is_stable;                                      /* everybody in the group has what it should have */
-    const struct flotilla_partition *const *partitions; /* being read, or being let go */
+    int64_t epoch; /* 0 while the consumer is not a member. */
+    int is_stable; /* Nonzero if every member owns its target assignment. */
+    const struct flotilla_partition *const *partitions; /* Includes partitions that are being revoked. */
     size_t partition_count;
 };
-/* What this consumer owns now, as a result to be freed by flotilla_result_free. */
+/* Returns this consumer's current assignment in `membership`. Free it with flotilla_result_free. */
 int flotilla_consumer_membership(struct flotilla_consumer *consumer,
                                  const struct flotilla_membership **membership);
 
-/* The next batch of one partition, or NULL when none came within timeout_ms (-1: forever). Every batch must
- * be released; until then it counts as prefetched. */
+/* Returns the next batch of one partition, or NULL if none arrived within timeout_ms (-1: no limit). The
+ * caller must release every batch; until then the batch counts against the prefetch limits. */
 struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer, int timeout_ms);
 
-/* For a program's own event loop: readable while flotilla_consumer_poll(consumer, 0) has something to return
- * or to tell. Negative: an error. Belongs to the consumer. Finished offsets are committed in poll, so call
- * that at least every commit.interval.ms. */
+/* Returns a file descriptor for the application's event loop, or a negative error. It is readable while
+ * flotilla_consumer_poll has a batch or a rebalance event to deliver. The consumer owns the descriptor.
+ * Automatic commits happen in poll, so call poll at least every commit.interval.ms. */
 int flotilla_consumer_fd(struct flotilla_consumer *consumer);
 
 enum flotilla_batch_kind {
     FLOTILLA_BATCH_RECORDS,
-    FLOTILLA_BATCH_END,  /* with report.end: every record that was committed when the node last told has been
-                            returned */
-    FLOTILLA_BATCH_ERROR /* this partition is no longer read (see status); subscribe again, as a member seek,
-                            to go on */
+    /* With report.end: all records up to the last reported high watermark have been returned. */
+    FLOTILLA_BATCH_END,
+    /* The partition is no longer read; see flotilla_batch_status. To continue, subscribe again, or seek if
+     * the consumer is a group member. */
+    FLOTILLA_BATCH_ERROR
 };
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch);
-int flotilla_batch_status(const struct flotilla_batch *batch);          /* of an error, else 0 */
-const char *flotilla_batch_message(const struct flotilla_batch *batch); /* of an error, else "" */
+/* Returns 0 unless the batch is an error. */
+int flotilla_batch_status(const struct flotilla_batch *batch);
+/* Returns "" unless the batch is an error. */
+const char *flotilla_batch_message(const struct flotilla_batch *batch);
 const char *flotilla_batch_topic(const struct flotilla_batch *batch);
-int32_t flotilla_batch_partition(const struct flotilla_batch *batch); /* -1: an error of the whole topic */
-int64_t
-flotilla_batch_offset(const struct flotilla_batch *batch); /* of its first record; at an END: the end */
+/* Returns -1 for an error that affects the whole topic. */
+int32_t flotilla_batch_partition(const struct flotilla_batch *batch);
+/* Returns the first record's offset, or the end offset for FLOTILLA_BATCH_END. */
+int64_t flotilla_batch_offset(const struct flotilla_batch *batch);
 int64_t flotilla_batch_high_watermark(const struct flotilla_batch *batch);
 int32_t flotilla_batch_leader_epoch(const struct flotilla_batch *batch);
 
@@ -429,64 +451,66 @@ struct flotilla_record {
     int32_t partition;
     int64_t offset;
     int64_t timestamp_ms;
-    int is_append_time; /* timestamp_ms was set by the leader, not by the producer */
-    const void *key;    /* NULL: null */
+    int is_append_time; /* Nonzero if the leader set timestamp_ms instead of the producer. */
+    const void *key;    /* NULL for a null key. */
     size_t key_size;
-    const void *value; /* NULL: null */
+    const void *value; /* NULL for a null value. */
     size_t value_size;
     const struct flotilla_header *headers;
     size_t header_count;
 };
-/* The next record, or NULL at the end (or where the batch turns out to be damaged: then flotilla_batch_status
- * says so). Asking for the next one says that the one before is finished. The pointers go into the received
- * bytes (or what they were decompressed to): the struct is valid until the next call, key, value and headers
- * until the batch is released. */
+/* Returns the next record and marks the previous one as finished. Returns NULL at the end of the batch, or if
+ * the batch is corrupt; flotilla_batch_status then returns the error. The struct is valid until the next
+ * call. Its key, value and headers point into the batch and are valid until the batch is released. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
-/* Says that the records returned so far are finished. The rest of the batch is not given again. To get that,
- * or a record that could not be processed, once more: flotilla_consumer_seek to its offset, then release. */
+/* Releases the batch and marks the records returned so far as finished. The remaining records are skipped. To
+ * receive them, or a record that failed, again, call flotilla_consumer_seek with that offset before
+ * releasing. */
 void flotilla_batch_release(struct flotilla_batch *batch);
 
-/* ---- committed offsets: at-least-once ----
+/* ---- committed offsets ----
  *
- * Only finished records count: those after which the application asked for the next one or released the
- * batch. With commit.interval.ms=0 a member commits before it polls again, since then a revoked partition may
- * move on; where several threads share a consumer, each commits before it releases its batch. */
+ * Only finished records are committed, which gives at-least-once processing. A record is finished once the
+ * application requests the next one or releases the batch. With commit.interval.ms=0, a member must commit
+ * before it polls again, because a revoked partition may move during the poll. If several threads share a
+ * consumer, each must commit before it releases its batch. */
 
-/* Commits the finished offsets of all partitions that moved since the last commit, and waits. Needs a group.
- */
+/* Commits the finished offsets of all partitions that advanced since the last commit, and waits for the
+ * result. Requires the `group` option. */
 int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms, char *error,
                              size_t error_size);
-/* The same without waiting; `cb` (may be NULL) is called once, on the background thread, and before
- * flotilla_consumer_destroy returns: then with FLOTILLA_ERR_OUTCOME_UNKNOWN or _CANCELED if it was not done.
- */
+/* Commits without waiting. `cb` may be NULL. It runs once, on the background thread, before
+ * flotilla_consumer_destroy returns. A commit that is still pending then gets FLOTILLA_ERR_OUTCOME_UNKNOWN or
+ * FLOTILLA_ERR_CANCELED. */
 typedef void (*flotilla_commit_cb)(void *data, int status, const char *message);
 int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data);
-/* Commits this offset (the next one to read) of one partition, and waits. `metadata` (at most 4096
- * characters, NULL: none) is kept with it and shown by `flotilla group describe`. */
+/* Commits `offset`, the next offset to read, for one partition and waits for the result. `metadata` (at most
+ * 4096 characters; may be NULL) is stored with it and shown by `flotilla group describe`. */
 int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                                     int64_t offset, const char *metadata, int timeout_ms, char *error,
                                     size_t error_size);
 
-/* Per partition; -1 when not known (yet), or not subscribed. */
+/* These two functions return -1 if the value is not known yet or the partition is not subscribed. */
 int64_t flotilla_consumer_position(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 int64_t flotilla_consumer_high_watermark(struct flotilla_consumer *consumer, const char *topic,
                                          int32_t partition);
-/* Committed records that the application has not been given: high watermark - position. */
+/* Returns the high watermark minus the position: the committed records that the application has not
+ * received. */
 int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
-/* Reading one's own writes: waits until this consumer has finished (see above: its batch is released) every
- * record of the partition before `offset`, such as the one behind a delivery report's.
- * FLOTILLA_ERR_TIMED_OUT. Another thread polls meanwhile. */
+/* Waits until this consumer has finished every record of the partition before `offset`, or returns
+ * FLOTILLA_ERR_TIMED_OUT. Another thread must poll meanwhile. To read your own writes, pass a delivery
+ * report's offset plus one. */
 int flotilla_consumer_wait(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                            int64_t offset, int timeout_ms);
-/* The last offset whose commit succeeded, or that was found at the start. */
+/* Returns the last offset that was committed successfully, or the committed offset found at the start. */
 int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
 
 /* ---- administration ----
  *
- * Each call waits up to timeout_ms and hides dead nodes and changes of leader as far as it can. Results
- * belong to the caller until flotilla_result_free. */
+ * Each call waits up to timeout_ms, and retries after node failures and leader changes. The caller owns each
+ * result and frees it with flotilla_result_free. */
 
-void flotilla_result_free(const void *result); /* of any result below; NULL is fine */
+void flotilla_result_free(const void *result); /* Frees any result of this library. Accepts NULL. */
 
 struct flotilla_config_entry {
     const char *name;
@@ -495,13 +519,14 @@ struct flotilla_config_entry {
 };
 struct flotilla_partition_info {
     uint32_t index;
-    uint32_t leader_id; /* 0: none at the moment */
+    uint32_t leader_id; /* 0 while the partition has no leader. */
     int32_t leader_epoch;
-    const uint32_t *replicas; /* node ids */
+    const uint32_t *replicas; /* Node ids. */
     size_t replica_count;
     const uint32_t *in_sync;
     size_t in_sync_count;
-    int64_t log_start_offset; /* these four come from the leader and with describe only; -1: unknown */
+    /* Only flotilla_topic_describe fills these four fields, from the leader. They are -1 if unknown. */
+    int64_t log_start_offset;
     int64_t high_watermark;
     int64_t end_offset;
     int64_t size_bytes;
@@ -512,11 +537,11 @@ struct flotilla_topic_info {
     int internal;
     const struct flotilla_partition_info *const *partitions;
     size_t partition_count;
-    const struct flotilla_config_entry *const *config; /* with describe only */
+    const struct flotilla_config_entry *const *config; /* Only flotilla_topic_describe fills this. */
     size_t config_count;
 };
 struct flotilla_topics {
-    const struct flotilla_topic_info *const *topics; /* by name */
+    const struct flotilla_topic_info *const *topics; /* Sorted by name. */
     size_t count;
 };
 struct flotilla_node_info {
@@ -528,50 +553,55 @@ struct flotilla_node_info {
     const char *rack;
     int alive;
     int draining;
-    uint32_t leads; /* partitions; this and all that follows with cluster status only */
+    /* Number of partitions that the node leads. Only flotilla_cluster_status fills this and the later
+     * fields. */
+    uint32_t leads;
     uint32_t replicas;
     uint32_t preferred;
-    uint64_t uptime_ms; /* 0: unknown */
+    uint64_t uptime_ms; /* 0 if unknown. */
     const char *software;
-    int answered; /* this client; `alive` is what the nodes see of each other */
+    /* Nonzero if the node responded to this client. `alive` is the view of the other nodes. */
+    int answered;
 };
 struct flotilla_problem {
-    uint32_t node_id;    /* 0: of the cluster as a whole */
-    const char *code;    /* stable, such as "disk_full"; docs/operations.md lists them */
-    const char *message; /* the cause */
-    const char *advice;  /* what to do next */
-    int warning;         /* it has no effect yet, and does not make the cluster unhealthy */
+    uint32_t node_id;    /* 0 for a problem of the whole cluster. */
+    const char *code;    /* A stable code such as "disk_full". The operations guide lists them. */
+    const char *message; /* Describes the cause. */
+    const char *advice;  /* Describes the next step for the operator. */
+    int warning; /* Nonzero if the problem has no effect yet and does not make the cluster unhealthy. */
 };
 struct flotilla_cluster_info {
     const char *cluster_id;
-    uint32_t controller_id; /* 0: none at the moment */
+    uint32_t controller_id; /* 0 while there is no controller. */
     uint32_t topics;
     uint32_t partitions;
     uint32_t leaderless;
-    uint32_t under_replicated;                     /* over all nodes that answered */
-    const struct flotilla_node_info *const *nodes; /* by id */
+    uint32_t under_replicated;                     /* Sum over the nodes that responded. */
+    const struct flotilla_node_info *const *nodes; /* Sorted by id. */
     size_t node_count;
-    int metadata_missing; /* no node that responded has loaded the metadata: the counts above mean nothing */
-    int healthy;          /* there are no problems other than warnings */
-    const struct flotilla_problem *const *problems; /* of the nodes by id, then of the cluster */
+    /* Nonzero if no responding node has loaded the metadata. The counts above are then invalid. */
+    int metadata_missing;
+    int healthy; /* Nonzero if there are no problems other than warnings. */
+    /* Problems of nodes come first, by node id, then those of the cluster. */
+    const struct flotilla_problem *const *problems;
     size_t problem_count;
 };
 struct flotilla_group_offset {
-    const char *topic; /* "" when the topic no longer exists */
+    const char *topic; /* Empty if the topic no longer exists. */
     uint32_t partition;
-    int64_t offset; /* negative in a result: a Kafka client has discarded the group's position */
+    int64_t offset; /* Negative in a result if a Kafka client has discarded the group's position. */
     const char *metadata;
-    int64_t commit_time_ms; /* 0: unknown; not read where this is given to the library */
+    int64_t commit_time_ms; /* 0 if unknown. Ignored in a commit request. */
 };
 struct flotilla_offsets {
-    const struct flotilla_group_offset *const *offsets; /* by topic, partition */
+    const struct flotilla_group_offset *const *offsets; /* Sorted by topic and partition. */
     size_t count;
 };
 
-/* `config` is `config_count` pairs: name, value, name, value, ... `partitions` and `replicas` 0: the
- * cluster's default. Returns once every partition has a leader that accepts records. When an earlier attempt
- * of the same call lost its answer, a topic that exists, or on delete one that does not, counts as success.
- */
+/* Creates a topic, and returns once every partition has a leader that accepts records. `config` holds
+ * `config_count` pairs: name, value, name, value, ... A `partitions` or `replicas` of 0 selects the cluster's
+ * default. If the response to an earlier attempt of this call was lost, an existing topic counts as success;
+ * flotilla_topic_delete treats a missing topic the same way. */
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size);
@@ -579,8 +609,8 @@ int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const st
                         char *error, size_t error_size);
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
                             const struct flotilla_topic_info **info, char *error, size_t error_size);
-/* `partitions` 0: unchanged, only growth is possible. `config` as above; `reset` are names to put back to the
- * default. */
+/* Changes a topic. The partition count can only grow; 0 leaves it unchanged. `config` holds name and value
+ * pairs. `reset` names the settings that return to their defaults. */
 int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint32_t partitions,
                          const char *const *config, size_t config_count, const char *const *reset,
                          size_t reset_count, int timeout_ms, char *error, size_t error_size);
@@ -589,50 +619,53 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
 
 int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
                             const struct flotilla_cluster_info **info, char *error, size_t error_size);
-/* Moves leadership away from a node (drain != 0) or allows it again. `still_leads` (may be NULL) is what is
- * left. */
+/* Transfers leadership away from a node if `drain` is nonzero, or allows the node to lead again.
+ * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size);
-/* For operators and fault tests, over loopback only. `log_level` NULL: unchanged. `blocked` NULL: unchanged,
- * else the node drops all traffic from and to these nodes (count 0: none), if it was started with
- * allow-fault-injection. */
+/* Changes a node's log level or injects a network partition; allowed over loopback only. A NULL `log_level`
+ * or `blocked` leaves that setting unchanged. Otherwise the node drops all traffic from and to the nodes in
+ * `blocked`, provided it was started with allow-fault-injection. */
 int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
                           const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
                           size_t error_size);
 
-/* The offset of the first record at or after timestamp_ms, or -1 when there is none; with one of these: */
+/* flotilla_offset_list finds the offset of the first record at or after timestamp_ms, or -1 if there is none.
+ * It also accepts these special timestamps. */
 enum { FLOTILLA_OFFSET_END = -1, FLOTILLA_OFFSET_BEGINNING = -2, FLOTILLA_OFFSET_MAX_TIMESTAMP = -3 };
 int flotilla_offset_list(struct flotilla_client *client, const char *topic, int32_t partition,
                          int64_t timestamp_ms, int timeout_ms, int64_t *offset, char *error,
                          size_t error_size);
-/* Committed offsets of a group; `topic` NULL: all. */
+/* Fetches a group's committed offsets for one topic, or for all topics if `topic` is NULL. */
 int flotilla_group_offsets(struct flotilla_client *client, const char *group, const char *topic,
                            int timeout_ms, const struct flotilla_offsets **offsets, char *error,
                            size_t error_size);
-/* Refused with FLOTILLA_ERR_GROUP_NOT_EMPTY while the group has members: they commit by themselves. */
+/* Sets a group's committed offset. Returns FLOTILLA_ERR_GROUP_NOT_EMPTY while the group has members, because
+ * they commit their own offsets. */
 int flotilla_group_commit(struct flotilla_client *client, const char *group, const char *topic,
                           int32_t partition, int64_t offset, int timeout_ms, char *error, size_t error_size);
-/* The same for many, of which either all are taken or none. */
+/* Sets several committed offsets atomically, under the same condition as flotilla_group_commit. */
 int flotilla_group_commit_all(struct flotilla_client *client, const char *group,
                               const struct flotilla_group_offset *const *offsets, size_t count,
                               int timeout_ms, char *error, size_t error_size);
 
 struct flotilla_group_info {
     const char *group;
-    const char *state;    /* empty, reconciling, stable; of Kafka's classic groups also preparing-rebalance,
-                             completing-rebalance */
-    const char *protocol; /* flotilla, classic; "": only offsets are committed under the name */
+    /* "empty", "reconciling" or "stable". Classic Kafka groups may also be "preparing-rebalance" or
+     * "completing-rebalance". */
+    const char *state;
+    const char *protocol; /* "flotilla", "classic", or "" if the group only has committed offsets. */
     const char *assignor;
     int64_t epoch;
     uint32_t members;
 };
 struct flotilla_groups {
-    const struct flotilla_group_info *const *groups; /* by name */
+    const struct flotilla_group_info *const *groups; /* Sorted by name. */
     size_t count;
 };
 struct flotilla_group_member {
     const char *member_id;
-    const char *instance_id; /* "": dynamic */
+    const char *instance_id; /* Empty for a dynamic member. */
     const char *client_id;
     const char *host;
     const char *rack;
@@ -640,9 +673,10 @@ struct flotilla_group_member {
     const char *const *topics;
     size_t topic_count;
     const char *pattern;
-    const struct flotilla_partition *const *assigned; /* may read now */
+    const struct flotilla_partition *const *assigned; /* Partitions that the member may read now. */
     size_t assigned_count;
-    const struct flotilla_partition *const *target; /* will in the end */
+    /* Partitions that the member will own after the rebalance. */
+    const struct flotilla_partition *const *target;
     size_t target_count;
     uint64_t heartbeat_age_ms;
 };
@@ -650,23 +684,25 @@ struct flotilla_group_description {
     const struct flotilla_group_info *info;
     const struct flotilla_group_member *const *members;
     size_t member_count;
-    const struct flotilla_group_offset *const *offsets; /* by topic, partition */
+    const struct flotilla_group_offset *const *offsets; /* Sorted by topic and partition. */
     size_t offset_count;
 };
-/* The partition of the topic __consumer_offsets, of so many, whose leader coordinates a group. */
+/* Returns the partition of __consumer_offsets whose leader coordinates the group. */
 int32_t flotilla_group_partition(const char *group, int32_t partition_count);
-/* Of all coordinators: while one is missing, this waits for it, and fails rather than leave groups out. */
+/* Lists the groups of all coordinators. If a coordinator is unavailable, the call waits for it and fails
+ * instead of returning an incomplete list. */
 int flotilla_group_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **groups,
                         char *error, size_t error_size);
 int flotilla_group_describe(struct flotilla_client *client, const char *group, int timeout_ms,
                             const struct flotilla_group_description **description, char *error,
                             size_t error_size);
-/* Gives a static member's partitions to the others at once, where they would wait for its session timeout. If
- * it runs, it is told FLOTILLA_ERR_FENCED_MEMBER. FLOTILLA_ERR_UNKNOWN_MEMBER: there is none of that instance
- * id. */
+/* Removes a static member, so that its partitions are reassigned without waiting for its session timeout. If
+ * the member is running, it gets FLOTILLA_ERR_FENCED_MEMBER. Returns FLOTILLA_ERR_UNKNOWN_MEMBER if no member
+ * has that instance id. */
 int flotilla_group_remove(struct flotilla_client *client, const char *group, const char *instance_id,
                           int timeout_ms, char *error, size_t error_size);
-/* Deletes a group without members and its offsets; with `topic` only its offsets of that topic. */
+/* Deletes an empty group and its offsets. If `topic` is not NULL, deletes only the group's offsets for that
+ * topic. */
 int flotilla_group_delete(struct flotilla_client *client, const char *group, const char *topic,
                           int timeout_ms, char *error, size_t error_size);
 
