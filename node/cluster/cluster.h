@@ -29,8 +29,6 @@ struct cluster_replica_callbacks {
     void (*stop)(void *data, uint64_t raft_group_id, bool erase);
     /* The Raft group of a running replica (for leadership policy), or NULL. */
     struct raft_group *(*group)(void *data, uint64_t raft_group_id);
-    /* When a record was last stored in any of them, by env_now_ns; 0: not yet. */
-    uint64_t (*written_ns)(void *data);
 };
 
 struct cluster_peer {

@@ -10,7 +10,6 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
-#include "node/cluster/pace.h"
 #include "node/cluster/retry.h"
 #include "proto/util/units.h"
 
@@ -54,7 +53,6 @@ struct replica {
     int failure;        /* the error with which it last stopped or failed to start */
     struct retry retry;
     uint64_t retry_ns;          /* when it is tried again, if it has failed */
-    uint64_t begun_ns;          /* when its start began */
     struct topic_config config; /* what it runs with */
     int64_t start_offset;       /* likewise */
     struct led led;
@@ -73,8 +71,6 @@ struct reconciler {
     unsigned stopping;
     unsigned open; /* replicas with is_open */
     bool logged_over_limit;
-    struct pace pace; /* of creations */
-    struct env_timer pace_timer;
     uint64_t retry_ns; /* when failed ones are tried again; 0: there are none */
     uint64_t version;  /* of the tables as last reconciled */
     bool has_run;

@@ -302,7 +302,6 @@ static void start(struct cluster *c, struct replica *replica)
         return;
     }
     replica->state = REPLICA_STARTING;
-    replica->begun_ns = env_now_ns(c->env);
     struct replica_start how = {.campaign_at_once = should_campaign(c, partition),
                                 .is_blank = replica->is_blank};
     replica->is_blank = false;
@@ -314,40 +313,16 @@ static void start(struct cluster *c, struct replica *replica)
     c->options.replicas->start(c->options.replicas_data, topic, partition, how);
 }
 
-static void on_pause_over(struct env_timer *timer)
-{
-    cluster_wake(container_of(timer, struct cluster, reconciler.pace_timer));
-}
-
-static bool may_create(struct cluster *c)
-{
-    struct reconciler *r = &c->reconciler;
-    if (r->starting >= CREATING_MAX) {
-        return false;
-    }
-    uint64_t now = env_now_ns(c->env);
-    uint64_t next = pace_next_ns(&r->pace, now, c->options.replicas->written_ns(c->options.replicas_data));
-    if (next > now) {
-        env_timer_start(c->env, &r->pace_timer, next - now, on_pause_over);
-        return false;
-    }
-    pace_note_begun(&r->pace, now);
-    return true;
-}
-
 static void start_next(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
     while (!queue_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
         struct replica *replica = QUEUE_ENTRY(queue_first(&r->waiting), struct replica, node);
-        if (replica->was_there ? r->starting >= OPENING_MAX : !may_create(c)) {
+        if (r->starting >= (replica->was_there ? OPENING_MAX : CREATING_MAX)) {
             break;
         }
         queue_remove(&replica->node);
         start(c, replica);
-    }
-    if (queue_empty(&r->created) && queue_empty(&r->waiting) && !r->is_making) {
-        pace_note_all_begun(&r->pace);
     }
 }
 
@@ -372,9 +347,6 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
     if (status == 0) {
         replica->state = REPLICA_RUNNING;
         replica->has_caught_up = false;
-        if (!replica->was_there) {
-            pace_note_created(&c->reconciler.pace, env_now_ns(c->env) - replica->begun_ns);
-        }
         retry_note_success(&replica->retry, env_now_ns(c->env));
     } else {
         char name[REPLICA_NAME_SIZE];
@@ -420,9 +392,6 @@ static void want(struct cluster *c, const struct topic_meta *topic, const struct
         replica = add(r, partition->raft_group_id);
         replica->was_there = !r->orphans_checked;
         queue_push(replica->was_there ? &r->waiting : &r->created, &replica->node);
-        if (!replica->was_there) {
-            pace_note_wanted(&r->pace);
-        }
     }
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
@@ -561,7 +530,6 @@ static void close_step(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     struct replica *replica;
     struct replica *next;
-    env_timer_stop(c->env, &r->pace_timer);
     HASH_ITER (hh, r->replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
             leave(r, replica, false);

@@ -19,7 +19,6 @@ struct broker {
     size_t in_flight_bytes; /* proposed by produce requests and not yet committed */
     size_t producer_count;  /* entries in the producer tables of all replicas */
     size_t reading_bytes;   /* of fetches */
-    uint64_t written_ns;    /* when a record was last stored here in this life; 0: not yet */
     struct queue completed; /* produce requests whose callback is due */
     struct env_task complete;
     uint64_t answers_queued, answers_given; /* of produce requests, in the same order */
