@@ -123,10 +123,7 @@ static void bootstrap(struct raft_group *g, uint64_t term)
                               .kind = LOG_CHANGE,
                               .bytes = slice_copy(encoded.base, encoded.len)};
     raft_free(encoded.base);
-    /* A partition's goes with the entry that follows an election. The metadata group's is stored at once:
-     * while only some have theirs, the founders need each other. */
-    (g->abstains_when_new ? log_append : log_append_soon)(g->log, &g->bootstrap_req, &entry, 1,
-                                                          on_bootstrapped);
+    log_append(g->log, &g->bootstrap_req, &entry, 1, on_bootstrapped);
     slice_unref(&entry.bytes);
     start_new_replica(g);
 }

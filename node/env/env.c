@@ -116,25 +116,12 @@ void env_run_deferred(struct env *env)
     }
 }
 
-static void submit_work(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
-                        void (*done)(struct env_work *job), bool brief)
-{
-    job->work = work;
-    job->done = done;
-    job->brief = brief;
-    env->ops->work(env, job);
-}
-
 void env_work(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
               void (*done)(struct env_work *job))
 {
-    submit_work(env, job, work, done, false);
-}
-
-void env_work_brief(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
-                    void (*done)(struct env_work *job))
-{
-    submit_work(env, job, work, done, true);
+    job->work = work;
+    job->done = done;
+    env->ops->work(env, job);
 }
 
 void env_post(struct env *env, struct env_post *post, void (*cb)(struct env_post *post))
@@ -170,12 +157,6 @@ void env_file_forget(struct env_file *file, uint64_t position, uint64_t size)
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)
 {
     return file->ops->write(file, iov, n, position);
-}
-
-int env_file_write_bulk(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)
-{
-    const struct env_file_ops *ops = file->ops;
-    return (ops->write_bulk != NULL ? ops->write_bulk : ops->write)(file, iov, n, position);
 }
 
 int env_file_sync(struct env_file *file)

@@ -73,17 +73,10 @@ void env_task_cancel(struct env *env, struct env_task *task);
 struct env_work {
     void (*work)(struct env_work *job);
     void (*done)(struct env_work *job);
-    void *private_; /* of the implementation, as is what follows */
-    bool brief;
-    uint64_t took_ns;
+    void *private_; /* of the implementation */
 };
 void env_work(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
               void (*done)(struct env_work *job));
-/* The same for a small write and its sync, which may be over sooner than a worker would begin with it: the
- * loop itself runs it at the end of its turn while it is the only work there is and such jobs have been fast
- * of late. */
-void env_work_brief(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
-                    void (*done)(struct env_work *job));
 
 /* Runs `cb` on the loop: the one way in for a thread that is neither the loop nor a worker of ours, such as a
  * library's own. May be called on any thread. The post stays in place until `cb`; posts of one thread arrive
@@ -122,9 +115,6 @@ ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t p
 enum { ENV_TO_THE_END = 0 }; /* as a size */
 void env_file_forget(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
-/* For what nobody waits for: step by step to the disk, which is left to others for most of the time. It
- * sleeps meanwhile. Nothing is durable before env_file_sync, but an error may be that of a sync. */
-int env_file_write_bulk(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
 /* fdatasync. After an error the file's un-synced state is unknown: it must never be retried as if it had
  * worked. */
 int env_file_sync(struct env_file *file);

@@ -15,7 +15,7 @@ struct env_ops {
     uint64_t (*random)(struct env *env);
     void (*random_bytes)(struct env *env, void *out, size_t size);
     uint64_t (*memory_bytes)(struct env *env);
-    /* job->work, job->done and job->brief are set. */
+    /* job->work and job->done are set. */
     void (*work)(struct env *env, struct env_work *job);
     /* post->cb is set. Any thread. */
     void (*post)(struct env *env, struct env_post *post);
@@ -68,8 +68,6 @@ struct env_file_ops {
     ssize_t (*read)(struct env_file *file, void *data, size_t size, uint64_t position);
     void (*forget)(struct env_file *file, uint64_t position, uint64_t size);
     int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
-    int (*write_bulk)(struct env_file *file, const struct env_iovec *iov, unsigned n,
-                      uint64_t position); /* NULL: as write */
     int (*sync)(struct env_file *file);
     int (*allocate)(struct env_file *file, uint64_t position, uint64_t size);
     int (*truncate)(struct env_file *file, uint64_t size);

@@ -71,63 +71,22 @@ static int write_all(int fd, struct iovec *iov, int n, uint64_t position)
     return 0;
 }
 
-enum {
-    IOV_AT_ONCE = 64,
-    STEP_BYTES = 64 * 1024, /* of a bulk write */
-};
-
-/* What is still to be written. */
-struct rest {
-    const struct env_iovec *iov;
-    unsigned n;
-    size_t done; /* of iov[0] */
-};
-
-/* The next `most` bytes or fewer, as one call takes them. Returns how many iovecs they are. */
-static int take(struct rest *rest, struct iovec part[IOV_AT_ONCE], size_t most, size_t *size)
-{
-    int count = 0;
-    *size = 0;
-    while (rest->n > 0 && count < IOV_AT_ONCE && *size < most) {
-        size_t left = rest->iov->size - rest->done;
-        size_t taken = left < most - *size ? left : most - *size;
-        part[count++] = (struct iovec){(char *)(uintptr_t)rest->iov->data + rest->done, taken};
-        *size += taken;
-        rest->done += taken;
-        if (taken == left) {
-            rest->iov++;
-            rest->n--;
-            rest->done = 0;
-        }
-    }
-    return count;
-}
-
-static int write_some(struct env_file *file, struct rest *rest, size_t most, uint64_t *position)
-{
-    struct iovec part[IOV_AT_ONCE];
-    size_t size;
-    int count = take(rest, part, most, &size);
-    int rv = write_all(fd_of(file), part, count, *position);
-    *position += size;
-    return rv;
-}
-
 static int file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)
 {
-    struct rest rest = {iov, n, 0};
+    enum { IOV_PER_CALL = 64 };
     int rv = 0;
-    while (rest.n > 0 && rv == 0)
-        rv = write_some(file, &rest, SIZE_MAX, &position);
+    while (n > 0 && rv == 0) {
+        struct iovec part[IOV_PER_CALL];
+        int count = 0;
+        size_t size = 0;
+        for (; n > 0 && count < IOV_PER_CALL; iov++, n--) {
+            part[count++] = (struct iovec){(void *)(uintptr_t)iov->data, iov->size};
+            size += iov->size;
+        }
+        rv = write_all(fd_of(file), part, count, position);
+        position += size;
+    }
     return rv;
-}
-
-/* A failure is told once, here or by the next sync, and means that pages are lost. */
-static int write_out(struct env_file *file, uint64_t from, uint64_t end)
-{
-    int rv = sync_file_range(fd_of(file), (off_t)from, (off_t)(end - from),
-                             SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-    return rv != 0 && (errno == EIO || errno == ENOSPC || errno == EDQUOT) ? ERR_IO : 0;
 }
 
 uint64_t posix_clock_ns(void)
@@ -135,33 +94,6 @@ uint64_t posix_clock_ns(void)
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
-}
-
-/* For three times as long as the step took, but never so long that less than 32 MiB/s would be written. */
-static void leave_disk_to_others(uint64_t began_ns)
-{
-    enum { TIMES = 3 };
-    uint64_t most_ns = STEP_BYTES * NS_PER_S / (32 << 20), took_ns = posix_clock_ns() - began_ns;
-    if (took_ns >= most_ns)
-        return;
-    uint64_t pause_ns = TIMES * took_ns < most_ns - took_ns ? TIMES * took_ns : most_ns - took_ns;
-    (void)nanosleep(&(struct timespec){0, (long)pause_ns}, NULL);
-}
-
-/* The kernel makes one request of what one call has written, whatever part of it is to be written out. */
-static int file_write_bulk(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)
-{
-    struct rest rest = {iov, n, 0};
-    int rv = 0;
-    while (rest.n > 0 && rv == 0) {
-        uint64_t from = position, end = (from / STEP_BYTES + 1) * STEP_BYTES, began_ns = posix_clock_ns();
-        while (rest.n > 0 && rv == 0 && position < end)
-            rv = write_some(file, &rest, (size_t)(end - position), &position);
-        if (rv == 0)
-            rv = write_out(file, from, position);
-        leave_disk_to_others(began_ns);
-    }
-    return rv;
 }
 
 static int file_sync(struct env_file *file)
@@ -233,7 +165,6 @@ static const struct env_file_ops file_ops = {
     .read = file_read,
     .forget = file_forget,
     .write = file_write,
-    .write_bulk = file_write_bulk,
     .sync = file_sync,
     .allocate = file_allocate,
     .truncate = file_truncate,

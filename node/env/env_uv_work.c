@@ -2,22 +2,12 @@
  * at 4: the fdatasyncs of many files have to wait for the disk side by side. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
 #include "proto/util/thread.h"
-#include "proto/util/units.h"
 #include <pthread.h>
 #include <stdlib.h>
-#include <time.h>
 
 enum { MAX_THREADS = 16 };
-
-/* A job whose kind takes longer than this is not for the loop. Handing one to a worker and hearing of its end
- * costs two wake-ups, 20 to 50 microseconds each. */
-static const uint64_t brief_typical_ns = 200 * 1000u;
-/* After one that took so long, the loop leaves them to the workers for a while. */
-static const uint64_t brief_slow_ns = 4 * NS_PER_MS;
-static const uint64_t brief_pause_ns = NS_PER_S;
 
 /* A first-in-first-out list linked by env_work.private_. */
 struct job_list {
@@ -26,11 +16,8 @@ struct job_list {
 };
 
 struct work_pool {
-    struct loop_wake wake;  /* loop: some jobs are finished */
-    size_t outstanding;     /* loop only, and what follows */
-    struct env_work *brief; /* waits for the end of the turn; or NULL */
-    uint64_t brief_ns;      /* what such a job takes: a moving average */
-    uint64_t brief_from_ns; /* when the loop may run one again */
+    struct loop_wake wake; /* loop: some jobs are finished */
+    size_t outstanding;    /* loop only, and what follows */
     unsigned threads;
     pthread_t ids[MAX_THREADS];
 
@@ -86,14 +73,6 @@ static void finish_job(struct work_pool *pool, struct env_work *job)
     pthread_mutex_lock(&pool->lock);
 }
 
-static void run_job(struct env_work *job)
-{
-    uint64_t start_ns = job->brief ? posix_clock_ns() : 0;
-    job->work(job);
-    if (job->brief)
-        job->took_ns = posix_clock_ns() - start_ns;
-}
-
 static void *worker_main(void *arg)
 {
     struct work_pool *pool = arg;
@@ -101,7 +80,7 @@ static void *worker_main(void *arg)
     pthread_mutex_lock(&pool->lock);
     while ((job = next_job(pool)) != NULL) {
         pthread_mutex_unlock(&pool->lock);
-        run_job(job);
+        job->work(job);
         pthread_mutex_lock(&pool->lock);
         finish_job(pool, job);
     }
@@ -112,11 +91,6 @@ static void *worker_main(void *arg)
 /* The job's memory may go here. */
 static void end_job(struct work_pool *pool, struct env_work *job)
 {
-    enum { WEIGHT = 8 };
-    if (job->brief)
-        pool->brief_ns = (pool->brief_ns * (WEIGHT - 1) + job->took_ns) / WEIGHT;
-    if (job->brief && job->took_ns > brief_slow_ns)
-        pool->brief_from_ns = posix_clock_ns() + brief_pause_ns;
     pool->outstanding--;
     job->done(job);
 }
@@ -140,7 +114,6 @@ struct work_pool *work_pool_create(uv_loop_t *loop)
     loop_wake_init(&pool->wake, loop, on_finished);
     pthread_mutex_init(&pool->lock, NULL);
     pthread_cond_init(&pool->work_or_end, NULL);
-    pool->brief_ns = brief_slow_ns; /* until workers have shown better */
     return pool;
 }
 
@@ -153,8 +126,9 @@ static bool start_worker(struct work_pool *pool)
     return true;
 }
 
-static void give_to_worker(struct work_pool *pool, struct env_work *job)
+void work_pool_submit(struct work_pool *pool, struct env_work *job)
 {
+    pool->outstanding++;
     pthread_mutex_lock(&pool->lock);
     list_push(&pool->waiting, job);
     pool->waiting_count++;
@@ -170,44 +144,6 @@ static void give_to_worker(struct work_pool *pool, struct env_work *job)
         pool->idle--;
         pthread_mutex_unlock(&pool->lock);
     }
-}
-
-/* ---- brief jobs ---- */
-
-/* Only one that is alone: several are done side by side by workers, and while workers are busy so is the
- * disk. */
-static bool is_for_the_loop(const struct work_pool *pool, const struct env_work *job)
-{
-    return job->brief && pool->outstanding == 0 && pool->brief_ns < brief_typical_ns &&
-           posix_clock_ns() >= pool->brief_from_ns;
-}
-
-void work_pool_submit(struct work_pool *pool, struct env_work *job)
-{
-    struct env_work *alone = pool->brief;
-    bool here = is_for_the_loop(pool, job);
-    pool->outstanding++;
-    pool->brief = here ? job : NULL;
-    if (alone != NULL)
-        give_to_worker(pool, alone);
-    if (!here)
-        give_to_worker(pool, job);
-}
-
-bool work_pool_brief_waits(const struct work_pool *pool)
-{
-    return pool->brief != NULL;
-}
-
-bool work_pool_run_brief(struct work_pool *pool)
-{
-    struct env_work *job = pool->brief;
-    if (job == NULL)
-        return false;
-    pool->brief = NULL;
-    run_job(job);
-    end_job(pool, job);
-    return true;
 }
 
 size_t work_pool_outstanding(const struct work_pool *pool)

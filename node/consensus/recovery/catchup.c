@@ -244,7 +244,6 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
         env_bound_passed(raft_group_env(u->group), BOUND_CATCHUP_CHUNK);
     u->group->consensus->counts.catchup_bytes += bytes;
     append->req.journal_sequence = u->group->hard_sequence;
-    append->req.is_bulk = governor_has_time(&u->group->consensus->governor);
     append->req.drop_behind = true;
     log_append(u->group->log, &append->req, entries, n, on_append_durable);
 }

@@ -42,7 +42,6 @@ struct gather {
     uint64_t position;       /* of iov[0] */
     uint64_t end;
     unsigned n;
-    bool is_bulk;                        /* all of iov */
     bool drop_behind;                    /* as the last operation says */
     unsigned written;                    /* operations whose bytes are in the file, durably */
     struct env_iovec iov[ROUND_IOV_MAX]; /* the first n; many more than most rounds have */
@@ -53,9 +52,7 @@ static int gather_write(struct gather *g)
     if (g->n == 0)
         return 0;
     uint64_t start_ns = env_clock_ns(g->round->env);
-    struct env_file *file = g->segment->writer.file;
-    int status = g->is_bulk ? env_file_write_bulk(file, g->iov, g->n, g->position)
-                            : env_file_write(file, g->iov, g->n, g->position);
+    int status = env_file_write(g->segment->writer.file, g->iov, g->n, g->position);
     g->round->write_ns += env_clock_ns(g->round->env) - start_ns;
     if (status == 0)
         g->position = g->end;
@@ -87,7 +84,7 @@ static void gather_zeros(struct gather *g)
 {
     static const unsigned char zeros[4096];
 
-    if (g->n == 0 || g->is_bulk || g->round->bytes > SMALL_ROUND_BYTES)
+    if (g->n == 0 || g->round->bytes > SMALL_ROUND_BYTES)
         return;
     uint64_t left = segment_file_zeros(g->segment, g->end);
     while (left > 0 && g->n < ROUND_IOV_MAX) {
@@ -137,9 +134,6 @@ static int gather_add(struct gather *g, const struct operation *op, unsigned bef
         int finished = gather_finish(g, before);
         return finished != 0 ? finished : status;
     }
-    if (status == 0 && g->is_bulk != op->is_bulk)
-        status = gather_write(g);
-    g->is_bulk = op->is_bulk;
     g->drop_behind = op->drop_behind;
     for (unsigned i = 0; i < op->n && status == 0; i++) {
         if (g->n == ROUND_IOV_MAX)

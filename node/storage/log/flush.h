@@ -22,7 +22,6 @@ struct operation {
     uint64_t position;         /* WRITE: of the first slice; SEAL, TRUNCATE: the size */
     uint64_t bytes;            /* WRITE */
     uint64_t limit;            /* WRITE: the segment's size to allocate for */
-    bool is_bulk;              /* WRITE: see env_file_write_bulk */
     bool drop_behind;          /* WRITE: see segment_file_drop_behind */
     uint64_t journal_sequence; /* what must be durable in the journal before */
     /* Loop only, lowered when a truncation is submitted after it: */

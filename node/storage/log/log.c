@@ -192,7 +192,6 @@ static void log_close_start(struct log *log)
     struct env *env = log->options.env;
 
     env_timer_stop(env, &log->retry_timer);
-    env_timer_stop(env, &log->linger_timer);
     env_timer_stop(env, &log->floor_timer);
     env_timer_stop(env, &log->quiet_timer);
     env_task_cancel(env, &log->reject_task);

@@ -118,7 +118,6 @@ struct log_append_req {
     void *data;
     uint64_t
         journal_sequence; /* what must be durable in the journal before any of it is written; 0: nothing */
-    bool is_bulk;         /* the disk is left to others for most of the time */
     bool drop_behind;     /* nobody reads here: only the end of the log stays in the page cache */
     void (*cb)(struct log_append_req *req, int status); /* private from here */
     struct queue node;
@@ -136,10 +135,6 @@ unsigned log_continues(const struct log *log, const struct log_entry *entries, u
  * journal. */
 void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
                 void (*cb)(struct log_append_req *req, int status));
-/* The same for what is needed only once something follows it: written together with that, which saves a round
- * and its sync, or by itself 5 ms later. */
-void log_append_soon(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
-                     void (*cb)(struct log_append_req *req, int status));
 /* Drops the entries from `index` on. Callbacks of appends in flight there still fire, in order. Finding the
  * place may read the file (blocking, a bounded piece of it) when the entry is not in the tail cache any more.
  */

@@ -1,12 +1,9 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
-#include "proto/util/units.h"
 
 /* Above it a write goes into an operation of its own, so that a round can stop at its bound. */
 enum { OPERATION_BYTES = 1024 * 1024 };
-/* How long log_append_soon waits for an entry to share its write with. An undisturbed election takes less. */
-static const uint64_t linger_ns = 5 * NS_PER_MS;
 
 /* ---- rolling ---- */
 
@@ -159,8 +156,8 @@ unsigned log_continues(const struct log *log, const struct log_entry *entries, u
     return fitting;
 }
 
-static void log_submit(struct log *log, struct log_append_req *req, const struct log_entry *entries,
-                       unsigned n, void (*cb)(struct log_append_req *req, int status))
+void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
+                void (*cb)(struct log_append_req *req, int status))
 {
     struct operation *op = NULL;
 
@@ -171,36 +168,17 @@ static void log_submit(struct log *log, struct log_append_req *req, const struct
     queue_init(&req->node);
     if (log->status != 0) {
         log_reject(log, req);
+        log_schedule(log);
         return;
     }
     for (unsigned i = 0; i < n; i++) {
         struct slice batch = log_entry_batch(log, &entries[i]);
         op = log_write_operation(log, op, n - i, &batch);
         op->journal_sequence = req->journal_sequence;
-        op->is_bulk = req->is_bulk;
         op->drop_behind = req->drop_behind;
         log_add_batch(log, op, batch);
     }
     op->req = req;
     tail_evict(&log->tail, log->options.cache_bytes, log->durable_index);
-}
-
-void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
-                void (*cb)(struct log_append_req *req, int status))
-{
-    log_submit(log, req, entries, n, cb);
     log_schedule(log);
-}
-
-static void log_linger_over(struct env_timer *timer)
-{
-    log_schedule(container_of(timer, struct log, linger_timer));
-}
-
-void log_append_soon(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
-                     void (*cb)(struct log_append_req *req, int status))
-{
-    log_submit(log, req, entries, n, cb);
-    if (!env_timer_running(&log->linger_timer))
-        env_timer_start(log->options.env, &log->linger_timer, linger_ns, log_linger_over);
 }

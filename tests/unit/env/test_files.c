@@ -79,10 +79,9 @@ static void only_regular_files_are_opened(void **state)
     }
 }
 
-static void check_gathered_write(struct fixture *f,
-                                 int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n,
-                                              uint64_t position))
+static void a_gathered_write_reads_back(void **state)
 {
+    struct fixture *f = *state;
     enum { PIECES = 3000, TOTAL_MAX = PIECES * 400 };
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
     struct env_iovec *iov = memory_alloc(PIECES * sizeof(*iov));
@@ -97,7 +96,7 @@ static void check_gathered_write(struct fixture *f,
     }
     for (size_t i = 0; i < total; i++)
         bytes[i] = (unsigned char)prng_next(&p);
-    assert_int_equal(write(file, iov, PIECES, 77), 0);
+    assert_int_equal(env_file_write(file, iov, PIECES, 77), 0);
     assert_int_equal(env_file_sync(file), 0);
     assert_int_equal(env_file_read(file, back, TOTAL_MAX, 77), total);
     assert_memory_equal(bytes, back, total);
@@ -108,16 +107,6 @@ static void check_gathered_write(struct fixture *f,
     free(bytes);
     free(back);
     env_file_close(f->env, file);
-}
-
-static void a_gathered_write_reads_back(void **state)
-{
-    check_gathered_write(*state, env_file_write);
-}
-
-static void a_bulk_write_reads_back(void **state)
-{
-    check_gathered_write(*state, env_file_write_bulk);
 }
 
 static void allocated_space_is_zero_and_in_the_size(void **state)
@@ -286,7 +275,6 @@ int main(void)
         WITH_FILES(open_flags),
         WITH_FILES(only_regular_files_are_opened),
         WITH_FILES(a_gathered_write_reads_back),
-        WITH_FILES(a_bulk_write_reads_back),
         WITH_FILES(allocated_space_is_zero_and_in_the_size),
         WITH_FILES(impossible_allocation_leaves_the_file_as_it_was),
         WITH_FILES(a_lock_excludes_others_until_closed),

@@ -200,10 +200,7 @@ void crash_append(struct crash_test *t, bool new_term)
     a->test = t;
     a->env = t->life.env;
     a->state = t->count - 1;
-    if (prng_below(&t->prng, 8) == 0)
-        log_append_soon(t->life.log, &a->req, entries, n, on_appended);
-    else
-        log_append(t->life.log, &a->req, entries, n, on_appended);
+    log_append(t->life.log, &a->req, entries, n, on_appended);
     for (unsigned i = 0; i < n; i++)
         slice_unref(&entries[i].bytes);
 }
