@@ -218,10 +218,13 @@ static int start_consensus(struct start *s)
     struct node *n = s->node;
     const struct node_config *c = &n->config;
     n->flusher = flusher_create(n->env, c->flush_threads);
+    throttle_init(&n->throttle, n->env, &n->metrics,
+                  (struct throttle_limits){THROTTLE_DEFAULT_LIMITS.min, c->catchup_bytes_per_s});
     const struct consensus_options options = {.env = n->env,
                                               .logger = n->logger,
                                               .metrics = &n->metrics,
                                               .flusher = n->flusher,
+                                              .throttle = &n->throttle,
                                               .journal = n->journal,
                                               .cluster_id = c->cluster_id,
                                               .node_id = c->node_id,
@@ -231,7 +234,6 @@ static int start_consensus(struct start *s)
                                               .entry_memory_total_bytes = c->entry_memory_total_bytes,
                                               .inflight_bytes = c->inflight_bytes,
                                               .link_queue_bytes = LINK_QUEUE_BYTES,
-                                              .catchup_bytes_per_s = c->catchup_bytes_per_s,
                                               .max_batch_bytes = BATCH_MAX_SIZE,
                                               .handshakes_max = n->files.peer_handshakes,
                                               .guards = GUARD_ALL & ~c->guards_off,
@@ -255,6 +257,7 @@ static int create_broker(struct start *s)
                                            .logger = n->logger,
                                            .metrics = &n->metrics,
                                            .consensus = n->consensus,
+                                           .throttle = &n->throttle,
                                            .data_dir = n->data_dir,
                                            .journal = n->journal,
                                            .cache_bytes = n->config.cache_bytes,

@@ -11,6 +11,7 @@
 #include "node/partition/partition.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
+#include "node/storage/throttle.h"
 
 struct node_metrics;
 
@@ -24,6 +25,7 @@ struct node {
     struct data_dir *data_dir;
     struct journal *journal;
     struct flusher *flusher;
+    struct throttle throttle;
     struct consensus *consensus;
     struct broker *broker;
     struct cluster *cluster;

@@ -17,6 +17,7 @@ static void on_journal_closed(void *data)
     void *stopped_data = n->stopped_data;
     if (n->flusher != NULL)
         flusher_destroy(n->flusher);
+    throttle_close(&n->throttle);
     if (n->data_dir != NULL)
         data_dir_close(n->data_dir);
     if (n->server_open) {

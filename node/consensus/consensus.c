@@ -32,8 +32,6 @@ static void set_defaults(struct consensus_options *o)
         o->inflight_bytes = 32 << 20;
     if (o->link_queue_bytes == 0)
         o->link_queue_bytes = 64 << 20;
-    if (o->catchup_bytes_per_s == 0)
-        o->catchup_bytes_per_s = 100 << 20;
     if (o->max_batch_bytes == 0)
         o->max_batch_bytes = 64 << 20;
 }
@@ -92,7 +90,6 @@ struct consensus *consensus_create(const struct consensus_options *options)
     queue_init(&c->catchups);
     queue_init(&c->catchups_waiting);
     queue_init(&c->tickets);
-    governor_init(&c->governor, c->options.env, c->options.metrics);
     roll_call_init(c);
     message_encoder_init(&c->encoder);
     arena_init(&c->arena, ARENA_LIMIT_BYTES);
@@ -138,7 +135,6 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     c->closed_data = data;
     env_timer_stop(c->options.env, &c->tick);
     election_stop(c);
-    governor_close(&c->governor);
     roll_call_close(c);
     forward_close(c);
     if (c->listener)
@@ -162,11 +158,6 @@ static void on_connection(void *data, struct env_stream *stream)
 int consensus_listen(struct consensus *c, const char *host, uint16_t port)
 {
     return env_listen(c->options.env, host, port, &c->listener, on_connection, c);
-}
-
-struct governor *consensus_governor(struct consensus *c)
-{
-    return &c->governor;
 }
 
 uint16_t consensus_port(const struct consensus *c)

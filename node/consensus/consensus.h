@@ -18,8 +18,8 @@
 #include "node/storage/log/log.h"
 
 struct consensus;
-struct governor;
 struct raft_group;
+struct throttle;
 
 /* Switches for the simulator only: each guard can be turned off to prove that the simulator catches what it
  * prevents. */
@@ -46,6 +46,7 @@ struct consensus_options {
     struct logger *logger;
     struct metrics *metrics;
     struct flusher *flusher;
+    struct throttle *throttle; /* limits catch-up, and is given the latency of appends */
     struct journal *journal; /* opened by the owner, whose durable callback calls consensus_journal_durable */
     const char *cluster_id;
     uint32_t node_id;
@@ -56,8 +57,7 @@ struct consensus_options {
     uint64_t inflight_bytes;           /* per group: proposed and not yet committed, default 32 MiB */
     uint64_t link_queue_bytes; /* per peer: once so many wait for the socket, messages are dropped; the last
                                   one may go beyond. Default 64 MiB */
-    uint64_t catchup_bytes_per_s; /* of all catch-ups of this node together, default 100 MiB/s */
-    uint32_t max_batch_bytes;     /* largest entry accepted from a peer */
+    uint32_t max_batch_bytes;  /* largest entry accepted from a peer */
     unsigned handshakes_max; /* incoming connections before their HELLO; one more closes the oldest. 0: 64 */
     unsigned guards;         /* GUARD_ALL, except in the simulator */
     /* Who leads a group changed, by own state or by a peer's word: node 0 means nobody. */
@@ -79,9 +79,6 @@ int consensus_listen(struct consensus *c, const char *host, uint16_t port);
 uint16_t consensus_port(const struct consensus *c);
 /* All groups must be closed. */
 void consensus_close(struct consensus *c, void (*closed)(void *data), void *data);
-
-/* Who tells bulk work on this node when it may go on. */
-struct governor *consensus_governor(struct consensus *c);
 
 /* The owner of the journal passes its callback on. */
 void consensus_journal_durable(struct consensus *c, uint64_t sequence);

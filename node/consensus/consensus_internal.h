@@ -10,7 +10,6 @@
 #include "node/consensus/consensus.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/raft_group_map.h"
-#include "node/consensus/recovery/catchup_pace.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
 #include "node/rpc/peer.h"
@@ -80,15 +79,12 @@ struct consensus {
     uint64_t announced_all_ms; /* when this node last repeated its announcements */
     struct env_task close_task;
 
-    struct governor governor;
     struct roll_call roll_call;
     struct queue forwards;         /* struct forward_req: sent and not answered */
     struct queue catchups;         /* struct catchup with a request in flight */
-    struct queue catchups_waiting; /* for their turn */
+    struct queue catchups_waiting; /* for their next chunk, the most endangered first */
     struct env_timer catchup_timer;
-    unsigned catchup_turns;
-    uint64_t catchup_next_ns; /* when the node's budget allows another request */
-    struct slow_start catchup_start;
+    struct catchup *catchup_active; /* fetches and stores a chunk; or NULL */
     struct queue tickets;
     uint64_t next_correlation;
     uint64_t next_ticket;

@@ -149,6 +149,11 @@ ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t p
     return file->ops->read(file, data, size, position);
 }
 
+bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size)
+{
+    return file->ops->is_cached(file, position, size);
+}
+
 void env_file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
     file->ops->forget(file, position, size);

@@ -110,6 +110,9 @@ struct env_iovec {
 int env_file_open(struct env *env, const char *path, int flags, struct env_file **file);
 void env_file_close(struct env *env, struct env_file *file); /* does not sync */
 ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t position);
+/* Returns true if the page cache holds the entire range, and false if it does not or that is unknown. Causes
+ * no disk I/O. */
+bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size);
 /* Takes these bytes out of the page cache, as far as the disk has them: they are read from there next. For
  * what nobody will read, and for a wrong bit that may be in memory only. */
 enum { ENV_TO_THE_END = 0 }; /* as a size */

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -41,6 +42,26 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
         done += (size_t)n;
     }
     return (ssize_t)done;
+}
+
+/* Uses mincore, because a failed read with RWF_NOWAIT starts readahead, which would bypass the throttle. */
+static bool file_is_cached(struct env_file *file, uint64_t position, size_t size)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    size_t length = size + position % page;
+    char *map = mmap(NULL, length, PROT_READ, MAP_SHARED, fd_of(file), (off_t)(position - position % page));
+    if (map == MAP_FAILED)
+        return false;
+    bool cached = true;
+    unsigned char resident[256];
+    for (size_t done = 0; cached && done < length; done += sizeof resident * page) {
+        size_t part = length - done < sizeof resident * page ? length - done : sizeof resident * page;
+        cached = mincore(map + done, part, resident) == 0;
+        for (size_t i = 0; cached && i * page < part; i++)
+            cached = (resident[i] & 1) != 0;
+    }
+    munmap(map, length);
+    return cached;
 }
 
 static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
@@ -163,6 +184,7 @@ static int file_lock(struct env_file *file)
 static const struct env_file_ops file_ops = {
     .close = file_close,
     .read = file_read,
+    .is_cached = file_is_cached,
     .forget = file_forget,
     .write = file_write,
     .sync = file_sync,

@@ -4,7 +4,7 @@
  *     |  ^
  *     v  |      the high watermark moved far enough, or the time is over
  *   WAITING, or, once, CONFIRMING: the offset is beyond the log's end; is this node still the leader?
- *   or GIVING_WAY: the records are old ones, whose readers take turns (storage/throttle.h)
+ *   or THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h)
  *
  * How much is missing is counted in bytes applied to the partition, so that a waiter is looked at again only
  * when its min_bytes can be there, however many small batches arrive. */
@@ -72,8 +72,8 @@ static void finish(struct fetch_req *req, int status)
     req->status = status;
     env_timer_stop(env, &req->timer);
     partition_unwatch(&req->watcher);
-    queue_remove(&req->turn_node);
-    governor_withdraw(broker_governor(p->broker), &req->turn);
+    queue_remove(&req->throttled_node);
+    throttle_release(p->broker->options.throttle, &req->permit, 0);
     req->high_watermark = p->high_watermark;
     req->start_offset = partition_start_offset(p);
     count_result(p, req);
@@ -134,11 +134,11 @@ static void park(struct fetch_req *req)
         env_timer_start(env, &req->timer, req->deadline_ns - now_ns, on_timeout);
 }
 
-bool fetch_fail_turns(struct partition *p, unsigned most)
+bool fetch_fail_throttled(struct partition *p, unsigned most)
 {
-    for (unsigned told = 0; !queue_empty(&p->turns) && told < most; told++)
-        finish(QUEUE_ENTRY(queue_first(&p->turns), struct fetch_req, turn_node), ERR_NOT_LEADER);
-    return queue_empty(&p->turns);
+    for (unsigned told = 0; !queue_empty(&p->throttled) && told < most; told++)
+        finish(QUEUE_ENTRY(queue_first(&p->throttled), struct fetch_req, throttled_node), ERR_NOT_LEADER);
+    return queue_empty(&p->throttled);
 }
 
 /* ---- reading ---- */
@@ -160,13 +160,16 @@ static void look(struct fetch_req *req, int status)
         park(req);
 }
 
+static void read_disk(struct fetch_req *req);
+
 static void has_read(struct fetch_req *req, int status)
 {
     hold(req, req->read.size);
-    if (req->has_turn)
-        governor_spent(broker_governor(req->broker), req->read.size);
-    req->has_turn = false;
-    look(req, status);
+    throttle_release(req->broker->options.throttle, &req->permit, req->read.size);
+    if (status == 0 && req->read.needs_disk && !req->canceled)
+        read_disk(req);
+    else
+        look(req, status);
 }
 
 static void on_read(struct log_read_req *read, int status)
@@ -217,8 +220,10 @@ static void start_read(struct fetch_req *req, size_t most)
 {
     struct partition *p = req->partition;
     req->state = FETCH_READING;
-    int status =
-        log_read(raft_group_log(p->group), &req->read, req->offset, req->limit_offset, most, on_read);
+    struct log *log = raft_group_log(p->group);
+    int status = req->permit.state == THROTTLE_ADMITTED
+                     ? log_read(log, &req->read, req->offset, req->limit_offset, most, on_read)
+                     : log_read_cached(log, &req->read, req->offset, req->limit_offset, most, on_read);
     if (status == 0) {
         partition_ref(p);
         hold(req, most);
@@ -227,30 +232,35 @@ static void start_read(struct fetch_req *req, size_t most)
     }
 }
 
-static void read_old(struct fetch_req *req)
+/* Returns the size of a read from a file. Unlike the tail cache, it needs a buffer. */
+static size_t file_read_bytes(struct fetch_req *req)
 {
-    size_t most = req->room != NULL ? req->room(req, req->max_bytes) : req->max_bytes;
-    req->has_turn = true;
-    start_read(req, governor_piece(broker_governor(req->broker), most, 0));
+    return req->room != NULL ? req->room(req, req->max_bytes) : req->max_bytes;
 }
 
-static void on_turn(struct governor_turn *turn)
+static void on_admitted(struct throttle_req *permit)
 {
-    struct fetch_req *req = container_of(turn, struct fetch_req, turn);
-    queue_remove(&req->turn_node);
-    read_old(req);
+    struct fetch_req *req = container_of(permit, struct fetch_req, permit);
+    queue_remove(&req->throttled_node);
+    start_read(req, file_read_bytes(req));
 }
 
-/* Records that have left the tail cache are bulk work: their readers take turns. */
-static void give_way(struct fetch_req *req)
+static void read_disk(struct fetch_req *req)
 {
     struct partition *p = req->partition;
-    if (governor_take(broker_governor(p->broker), &req->turn, on_turn)) {
-        read_old(req);
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    /* Leadership may have ended during the cache lookup, when this request was in no queue. */
+    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    if (status != 0) {
+        finish(req, status);
         return;
     }
-    req->state = FETCH_GIVING_WAY;
-    queue_push(&p->turns, &req->turn_node);
+    req->state = FETCH_THROTTLED;
+    queue_push(&p->throttled, &req->throttled_node);
+    if (throttle_acquire(p->broker->options.throttle, &req->permit, THROTTLE_NORMAL, req->max_bytes,
+                         on_admitted))
+        on_admitted(&req->permit);
 }
 
 static void read_more(struct fetch_req *req)
@@ -276,10 +286,7 @@ static void read_more(struct fetch_req *req)
         look(req, 0);
         return;
     }
-    if (log_is_cached(log, req->offset))
-        start_read(req, req->max_bytes);
-    else
-        give_way(req);
+    start_read(req, log_is_cached(log, req->offset) ? req->max_bytes : file_read_bytes(req));
 }
 
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
@@ -292,8 +299,8 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
     req->cb = cb;
     req->room = room;
     queue_init(&req->watcher.node);
-    queue_init(&req->turn_node);
-    governor_turn_init(&req->turn);
+    queue_init(&req->throttled_node);
+    req->permit = (struct throttle_req){0};
     memset(&req->timer, 0, sizeof req->timer);
     memset(&req->task, 0, sizeof req->task);
     req->read.n = 0;
@@ -306,7 +313,6 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
     req->min_bytes = min_bytes;
     req->held_bytes = 0;
     req->deadline_ns = max_wait_ns > UINT64_MAX - now_ns ? UINT64_MAX : now_ns + max_wait_ns;
-    req->has_turn = false;
     req->confirmed = false;
     req->expired = false;
     req->canceled = false;
@@ -324,6 +330,6 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
 void partition_fetch_cancel(struct fetch_req *req)
 {
     req->canceled = true;
-    if (req->state == FETCH_WAITING || req->state == FETCH_GIVING_WAY)
+    if (req->state == FETCH_WAITING || req->state == FETCH_THROTTLED)
         finish(req, ERR_CANCELED);
 }

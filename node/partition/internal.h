@@ -52,7 +52,6 @@ struct partition {
     struct proposal start_proposal;
     bool start_is_proposed;
     int64_t retention_logged_offset; /* the deletion of records below it has been logged */
-    int64_t found_offset; /* the log's end when it was opened: below is what an earlier life has stored */
     int64_t high_watermark;
     int64_t leader_start_offset; /* the high watermark when this replica last became the ready leader */
     uint64_t leader_start_term;
@@ -67,8 +66,8 @@ struct partition {
     const struct partition_state_machine *machine; /* NULL: none */
     void *state;
 
-    struct queue watchers; /* those that have seen the least come first */
-    struct queue turns;    /* fetches that wait for a turn at old records */
+    struct queue watchers;  /* those that have seen the least come first */
+    struct queue throttled; /* fetches that wait for the throttle */
     struct env_task wake;
     struct env_timer more_wakes; /* runs while some have not been woken yet */
     struct partition_metrics metrics;
@@ -103,11 +102,6 @@ static inline int partition_read_error(int status)
     return status == ERR_CORRUPT || status == ERR_IO || status == ERR_NOT_FOUND ? ERR_REPLICA_FAILED : status;
 }
 
-static inline struct governor *broker_governor(const struct broker *b)
-{
-    return consensus_governor(b->options.consensus);
-}
-
 static inline bool partition_is_running(const struct partition *p)
 {
     return p->phase == PARTITION_RUNNING;
@@ -126,7 +120,7 @@ int partition_state_decode(struct partition *p, const void *data, size_t size);
 bool watch_wake(struct partition *p, unsigned most); /* watch.c */
 /* The same with ERR_NOT_LEADER: no longer served here. */
 bool watch_fail(struct partition *p, unsigned most);
-bool fetch_fail_turns(struct partition *p, unsigned most); /* fetch.c */
+bool fetch_fail_throttled(struct partition *p, unsigned most); /* fetch.c */
 
 /* ---- produce.c ---- */
 

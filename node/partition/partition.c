@@ -27,7 +27,7 @@ static void on_more_wakes(struct env_timer *timer)
 static bool wake_some(struct partition *p, bool leads)
 {
     bool all = leads ? watch_wake(p, WAKES_PER_TURN)
-                     : fetch_fail_turns(p, WAKES_PER_TURN) && watch_fail(p, WAKES_PER_TURN);
+                     : fetch_fail_throttled(p, WAKES_PER_TURN) && watch_fail(p, WAKES_PER_TURN);
     if (!all)
         env_timer_start(p->broker->env, &p->more_wakes, 0, on_more_wakes);
     return all;
@@ -169,10 +169,9 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     snprintf(p->name, sizeof p->name, "%s/%u", topic->name, meta->index);
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
-    p->found_offset = INT64_MAX; /* not known yet */
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
     produce_queue_init(&p->produce_queue);
-    queue_init(&p->turns);
+    queue_init(&p->throttled);
     queue_init(&p->watchers);
     if (strcmp(topic->name, OFFSETS_TOPIC) == 0)
         p->machine = b->options.offsets;
@@ -186,7 +185,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
 void partition_destroy(struct partition *p)
 {
     ASSERT(p->group == NULL && p->references == 0);
-    ASSERT(queue_empty(&p->watchers) && queue_empty(&p->turns));
+    ASSERT(queue_empty(&p->watchers) && queue_empty(&p->throttled));
     if (p->machine != NULL)
         p->machine->destroy(p->state);
     producer_table_destroy(p->producers);
@@ -196,10 +195,10 @@ void partition_destroy(struct partition *p)
 static void on_opened(void *data, struct raft_group *group, int status, const char *message)
 {
     struct partition *p = data;
+    (void)group;
     if (status == 0) {
         p->phase = PARTITION_RUNNING;
         p->announced_high_watermark = p->high_watermark;
-        p->found_offset = log_end_offset(raft_group_log(group));
         partition_metrics_init(&p->metrics, p, p->broker->options.metrics);
     } else {
         char quoted[320];

@@ -34,6 +34,7 @@ struct broker_options {
     struct logger *logger;
     struct metrics *metrics;
     struct consensus *consensus;
+    struct throttle *throttle; /* limits scrubbing, and fetches that read the disk */
     struct data_dir *data_dir;
     struct journal *journal;       /* an erased replica's record is taken out of it */
     uint64_t cache_bytes;          /* tail cache per partition */
@@ -145,7 +146,7 @@ void partition_unwatch(struct partition_watcher *w); /* removed already: no effe
 
 /* ---- fetch ---- */
 
-enum fetch_state { FETCH_READING = 1, FETCH_WAITING, FETCH_CONFIRMING, FETCH_GIVING_WAY, FETCH_DONE };
+enum fetch_state { FETCH_READING = 1, FETCH_WAITING, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_DONE };
 
 struct fetch_req {
     void *data;
@@ -155,11 +156,11 @@ struct fetch_req {
     void (*cb)(struct fetch_req *req, int status); /* private from here */
     size_t (*room)(struct fetch_req *req, size_t wanted);
     struct partition_watcher watcher; /* while it waits for records */
-    struct queue turn_node;           /* while it waits for its turn */
+    struct queue throttled_node;      /* in partition.throttled */
     struct env_timer timer;
     struct env_task task;
     struct read_index_req read_index;
-    struct governor_turn turn;
+    struct throttle_req permit;
     struct partition *partition;
     struct broker *broker;
     int64_t offset;
@@ -172,7 +173,6 @@ struct fetch_req {
     uint64_t read_at_bytes; /* and what they were at the last look */
     enum fetch_state state;
     int status;
-    bool has_turn;  /* of the governor's, while reading */
     bool confirmed; /* a majority has said that this node leads */
     bool expired;
     bool canceled;

@@ -42,7 +42,7 @@ static void on_read(struct log_range_req *read, int status)
         next_partition(s);
     slice_unref(&read->bytes);
     s->bytes += size;
-    governor_spent(broker_governor(b), size);
+    throttle_release(b->options.throttle, &b->scrub.permit, size);
     scrub_wait(b, (uint64_t)size * 1000 * NS_PER_MS / b->options.scrub_bytes_per_s);
     partition_unref(p);
 }
@@ -60,8 +60,7 @@ static bool read_some(struct broker *b, struct partition *p)
         s->last_index = durable;
     s->read.data = b;
     if (from > s->last_index ||
-        log_read_range(log, &s->read, from, s->last_index,
-                       governor_piece(broker_governor(b), SCRUB_READ_BYTES, 0), on_read) != 0)
+        log_read_range(log, &s->read, from, s->last_index, SCRUB_READ_BYTES, on_read) != 0)
         return false;
     partition_ref(p);
     s->partition = p;
@@ -125,13 +124,13 @@ static bool go_on(struct broker *b)
     return false;
 }
 
-static void on_turn(struct governor_turn *turn)
+static void on_admitted(struct throttle_req *permit)
 {
-    struct broker *b = container_of(turn, struct broker, scrub.turn);
+    struct broker *b = container_of(permit, struct broker, scrub.permit);
 
     if (go_on(b))
         return;
-    governor_spent(broker_governor(b), 0);
+    throttle_release(b->options.throttle, &b->scrub.permit, 0);
     end_pass(b);
 }
 
@@ -139,13 +138,13 @@ static void on_timer(struct env_timer *timer)
 {
     struct broker *b = container_of(timer, struct broker, scrub.timer);
 
-    if (governor_take(broker_governor(b), &b->scrub.turn, on_turn))
-        on_turn(&b->scrub.turn);
+    if (throttle_acquire(b->options.throttle, &b->scrub.permit, THROTTLE_NORMAL, SCRUB_READ_BYTES,
+                         on_admitted))
+        on_admitted(&b->scrub.permit);
 }
 
 void scrub_start(struct broker *b)
 {
-    governor_turn_init(&b->scrub.turn);
     if (b->options.scrub_interval_ms > 0)
         scrub_wait(b, b->options.scrub_interval_ms * NS_PER_MS / START_FRACTION);
 }
@@ -154,6 +153,6 @@ void scrub_stop(struct broker *b)
 {
     ASSERT(b->scrub.partition == NULL);
     env_timer_stop(b->env, &b->scrub.timer);
-    governor_withdraw(broker_governor(b), &b->scrub.turn);
+    throttle_release(b->options.throttle, &b->scrub.permit, 0);
     free(b->scrub.groups);
 }

@@ -20,7 +20,7 @@ struct scrub {
     uint64_t bytes;         /* that were read and found whole */
     struct env_timer timer; /* private from here */
     struct log_range_req read;
-    struct governor_turn turn;
+    struct throttle_req permit;
     struct partition *partition; /* whose read is in flight; referenced */
     uint64_t next_index;         /* in the partition that is being read; 0: not begun */
     uint64_t last_index;         /* what comes behind it meanwhile is the next pass's */

@@ -2,181 +2,238 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "proto/util/units.h"
-#include <string.h>
 
-/* A loop that comes late makes up for no more than this. */
-static const uint64_t burst_ns = 2 * NS_PER_MS;
-/* Whoever waits for long is let go when the limit ends. */
-static const uint64_t look_ns = 50 * NS_PER_MS;
-/* A turn costs something however little is done in it. */
-enum { TURN_LEAST_BYTES = 8 * 1024 };
+static const uint64_t interval_ns = 100 * NS_PER_MS;
+/* Appends are congested when their mean latency exceeds twice the baseline by this much. Without the margin,
+ * any I/O at all would count as congestion on a fast disk. */
+static const uint64_t congestion_margin_ns = 10 * NS_PER_MS;
+/* A bucket admits requests while it can drain its debt within this time, so that timer latency costs no
+ * throughput. */
+static const uint64_t burst_ns = 5 * NS_PER_MS;
 
-/* ---- metrics ---- */
+/* ---- the rate ---- */
+
+static uint64_t rate_of(const struct throttle *t, enum throttle_priority priority)
+{
+    return priority == THROTTLE_URGENT ? t->limits.max : t->rate;
+}
+
+static void set_rate(struct throttle *t, uint64_t rate)
+{
+    t->rate = rate < t->limits.min ? t->limits.min : rate > t->limits.max ? t->limits.max : rate;
+}
+
+static void raise_rate(struct throttle *t, uint64_t intervals)
+{
+    for (; intervals > 0 && t->rate < t->limits.max; intervals--)
+        set_rate(t, t->rate + t->rate / 8 + 1);
+}
+
+static void end_interval(struct throttle *t)
+{
+    uint64_t mean_ns = t->interval.appends > 0 ? t->interval.append_sum_ns / t->interval.appends : 0;
+
+    if (t->interval.has_io[THROTTLE_URGENT]) {
+        set_rate(t, t->limits.min);
+    } else if (t->interval.has_io[THROTTLE_NORMAL] && mean_ns > 2 * t->baseline_ns + congestion_margin_ns) {
+        set_rate(t, t->rate / 2);
+        t->congestions++;
+    } else {
+        raise_rate(t, 1);
+        if (!t->interval.has_io[THROTTLE_NORMAL] && mean_ns > 0)
+            t->baseline_ns = t->baseline_ns == 0 ? mean_ns : (7 * t->baseline_ns + mean_ns) / 8;
+    }
+}
+
+/* Brings the debts and the rate up to date. Doing this on demand spares an idle node a periodic timer. */
+static void update(struct throttle *t)
+{
+    uint64_t now_ns = env_now_ns(t->env);
+    double elapsed_s = (double)(now_ns - t->drained_ns) / (double)NS_PER_S;
+    uint64_t intervals = (now_ns - t->interval.began_ns) / interval_ns;
+
+    t->drained_ns = now_ns;
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++) {
+        double debt = t->buckets[p].debt_bytes - elapsed_s * (double)rate_of(t, p);
+        t->buckets[p].debt_bytes = debt > 0 ? debt : 0;
+    }
+    if (intervals == 0)
+        return;
+    end_interval(t);
+    raise_rate(t, intervals - 1);
+    t->interval.began_ns = now_ns;
+    t->interval.appends = t->interval.append_sum_ns = 0;
+    /* A bucket in debt is still paying for its I/O, however long ago that was admitted. */
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
+        t->interval.has_io[p] = t->buckets[p].debt_bytes > 0;
+}
+
+uint64_t throttle_rate(struct throttle *t)
+{
+    update(t);
+    return t->rate;
+}
+
+void throttle_record_append(struct throttle *t, uint64_t latency_ns)
+{
+    if (env_now_ns(t->env) - t->interval.began_ns >= interval_ns)
+        update(t);
+    t->interval.appends++;
+    t->interval.append_sum_ns += latency_ns;
+}
+
+/* ---- admission ---- */
+
+/* Returns the time until the bucket admits its next request. */
+static uint64_t delay_ns(const struct throttle *t, enum throttle_priority priority)
+{
+    double drain_ns = t->buckets[priority].debt_bytes * (double)NS_PER_S / (double)rate_of(t, priority);
+    return drain_ns > (double)burst_ns ? (uint64_t)(drain_ns - (double)burst_ns) : 0;
+}
+
+static void admit(struct throttle *t, struct throttle_req *req)
+{
+    req->state = THROTTLE_ADMITTED;
+    t->buckets[req->priority].debt_bytes += (double)req->bytes;
+    t->interval.has_io[req->priority] = true;
+}
+
+static void on_timer(struct env_timer *timer);
+
+/* The timer fires at least once per interval, because the rate may have risen by then. */
+static void schedule(struct throttle *t)
+{
+    uint64_t next_ns = UINT64_MAX;
+
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
+        if (!queue_empty(&t->buckets[p].waiting) && delay_ns(t, p) < next_ns)
+            next_ns = delay_ns(t, p);
+    if (next_ns == UINT64_MAX)
+        env_timer_stop(t->env, &t->timer);
+    else
+        env_timer_start(t->env, &t->timer, next_ns < interval_ns ? next_ns : interval_ns, on_timer);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct throttle *t = container_of(timer, struct throttle, timer);
+
+    update(t);
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++) {
+        struct queue *waiting = &t->buckets[p].waiting;
+        if (queue_empty(waiting) || delay_ns(t, p) > 0)
+            continue;
+        struct throttle_req *req = QUEUE_ENTRY(queue_first(waiting), struct throttle_req, node);
+        queue_remove(&req->node);
+        histogram_record(&t->wait_ns, env_now_ns(t->env) - req->queued_ns);
+        admit(t, req);
+        req->cb(req);
+    }
+    schedule(t);
+}
+
+bool throttle_acquire(struct throttle *t, struct throttle_req *req, enum throttle_priority priority,
+                      size_t bytes, void (*cb)(struct throttle_req *req))
+{
+    struct queue *waiting = &t->buckets[priority].waiting;
+
+    ASSERT(req->state == THROTTLE_IDLE);
+    update(t);
+    *req = (struct throttle_req){.priority = priority, .bytes = bytes, .cb = cb};
+    if (queue_empty(waiting) && delay_ns(t, priority) == 0) {
+        admit(t, req);
+        return true;
+    }
+    req->state = THROTTLE_WAITING;
+    req->queued_ns = env_now_ns(t->env);
+    queue_push(waiting, &req->node);
+    schedule(t);
+    return false;
+}
+
+void throttle_release(struct throttle *t, struct throttle_req *req, size_t bytes)
+{
+    if (req->state == THROTTLE_IDLE)
+        return;
+    update(t);
+    if (req->state == THROTTLE_WAITING) {
+        queue_remove(&req->node);
+    } else {
+        struct throttle_bucket *bucket = &t->buckets[req->priority];
+        double debt = bucket->debt_bytes + (double)bytes - (double)req->bytes;
+        bucket->debt_bytes = debt > 0 ? debt : 0;
+        bucket->total_bytes += bytes;
+    }
+    req->state = THROTTLE_IDLE;
+    schedule(t);
+}
+
+static void apply_limits(struct throttle *t, struct throttle_limits limits)
+{
+    ASSERT(limits.min > 0 && limits.max > 0);
+    t->limits.min = limits.min < limits.max ? limits.min : limits.max;
+    t->limits.max = t->rate = limits.max;
+}
+
+void throttle_set_limits(struct throttle *t, struct throttle_limits limits)
+{
+    update(t);
+    apply_limits(t, limits);
+    schedule(t);
+}
+
+/* ---- metrics and lifetime ---- */
+
+static double read_rate(void *data)
+{
+    return (double)throttle_rate(data);
+}
 
 static double read_limit(void *data)
 {
-    const struct governor *g = data;
-    uint64_t rate = bulk_rate_now(&g->rate, env_now_ns(g->env));
-    return rate == BULK_UNLIMITED ? 0 : (double)rate;
+    return (double)*(const uint64_t *)data;
 }
 
-static void add_metrics(struct governor *g)
+static void add_metrics(struct throttle *t, struct metrics *registry)
 {
-    metrics_add_counter(g->registry, &g->metrics[0], "flotilla_bulk_bytes_total",
-                        "Old data read for consumers, other replicas and the scrubber", "", &g->bytes);
-    metrics_add_histogram(g->registry, &g->metrics[1], "flotilla_bulk_wait_seconds",
-                          "How long such a read gave way to what is being appended", "", &g->wait_ns);
-    metrics_add_gauge(g->registry, &g->metrics[2], "flotilla_bulk_limit_bytes_per_second",
-                      "What such reads may take now; 0: there is no limit, since nothing is being appended",
-                      "", read_limit, g);
-    metrics_add_counter(g->registry, &g->metrics[3], "flotilla_bulk_limit_lowered_total",
-                        "Times that appends took too long, so that the limit was halved", "",
-                        &g->rate.times_lowered);
+    static const char *const labels[THROTTLE_PRIORITIES] = {"priority=\"urgent\"", "priority=\"normal\""};
+    struct metric *m = t->metrics;
+
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
+        metrics_add_counter(registry, m++, "flotilla_throttle_bytes_total",
+                            "Background I/O: catch-up, scrubbing, and fetches that miss the page cache",
+                            labels[p], &t->buckets[p].total_bytes);
+    metrics_add_histogram(registry, m++, "flotilla_throttle_wait_seconds",
+                          "Time that delayed background I/O waited for the throttle", "", &t->wait_ns);
+    metrics_add_gauge(registry, m++, "flotilla_throttle_rate_bytes_per_second",
+                      "Current rate limit for background I/O of normal priority", "", read_rate, t);
+    metrics_add_gauge(registry, m++, "flotilla_throttle_min_bytes_per_second",
+                      "Lowest rate limit for background I/O", "", read_limit, &t->limits.min);
+    metrics_add_gauge(registry, m++, "flotilla_throttle_max_bytes_per_second",
+                      "Highest rate limit for background I/O, at which urgent repairs run", "", read_limit,
+                      &t->limits.max);
+    metrics_add_counter(registry, m++, "flotilla_throttle_congestions_total",
+                        "Intervals of 100 ms in which slow appends halved the rate limit", "",
+                        &t->congestions);
+    t->metric_count = (unsigned)(m - t->metrics);
+    ASSERT(t->metric_count == sizeof t->metrics / sizeof *t->metrics);
 }
 
-void governor_init(struct governor *g, struct env *env, struct metrics *metrics)
+void throttle_init(struct throttle *t, struct env *env, struct metrics *metrics,
+                   struct throttle_limits limits)
 {
-    memset(g, 0, sizeof *g);
-    g->env = env;
-    g->registry = metrics;
-    bulk_rate_init(&g->rate);
-    queue_init(&g->waiting);
+    *t = (struct throttle){.env = env};
+    t->drained_ns = t->interval.began_ns = env_now_ns(env);
+    for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
+        queue_init(&t->buckets[p].waiting);
+    apply_limits(t, limits);
     if (metrics != NULL)
-        add_metrics(g);
+        add_metrics(t, metrics);
 }
 
-void governor_close(struct governor *g)
+void throttle_close(struct throttle *t)
 {
-    ASSERT(queue_empty(&g->waiting));
-    for (unsigned i = 0; g->registry != NULL && i < GOVERNOR_METRICS; i++)
-        metrics_remove(&g->metrics[i]);
-}
-
-void governor_note_append(struct governor *g, uint64_t took_ns, size_t bytes)
-{
-    bulk_rate_note(&g->rate, env_now_ns(g->env), took_ns, bytes);
-}
-
-/* ---- when the next turn is due ---- */
-
-uint64_t governor_appended_per_s(const struct governor *g)
-{
-    return bulk_rate_appended_per_s(&g->rate, env_now_ns(g->env));
-}
-
-bool governor_has_time(const struct governor *g)
-{
-    return bulk_rate_has_time(&g->rate, env_now_ns(g->env));
-}
-
-static uint64_t cost_ns(const struct governor *g, size_t bytes)
-{
-    uint64_t rate = bulk_rate_now(&g->rate, env_now_ns(g->env));
-    return rate == BULK_UNLIMITED ? 0 : bytes * NS_PER_S / rate;
-}
-
-size_t governor_piece(const struct governor *g, size_t bytes, uint64_t took_ns)
-{
-    uint64_t rate = bulk_rate_now(&g->rate, env_now_ns(g->env));
-    if (rate == BULK_UNLIMITED)
-        return bytes;
-    double meanwhile = (double)rate * (double)took_ns / (double)NS_PER_S;
-    double piece = meanwhile > GOVERNOR_PIECE_BYTES ? meanwhile : GOVERNOR_PIECE_BYTES;
-    return piece < (double)bytes ? (size_t)piece : bytes;
-}
-
-/* A piece's size is known only once it has been read: governor_spent puts right what is charged here. */
-static void begin_turn(struct governor *g)
-{
-    uint64_t now_ns = env_now_ns(g->env);
-    uint64_t earliest = now_ns > burst_ns ? now_ns - burst_ns : 0;
-    g->next_ns = (g->next_ns > earliest ? g->next_ns : earliest) + cost_ns(g, GOVERNOR_PIECE_BYTES);
-}
-
-static uint64_t due_in_ns(const struct governor *g)
-{
-    uint64_t now_ns = env_now_ns(g->env);
-    bool limited = bulk_rate_now(&g->rate, now_ns) != BULK_UNLIMITED;
-    return limited && g->next_ns > now_ns ? g->next_ns - now_ns : 0;
-}
-
-/* ---- turns ---- */
-
-static void on_due(struct env_timer *timer);
-
-static void schedule(struct governor *g)
-{
-    uint64_t due_ns = due_in_ns(g);
-    if (queue_empty(&g->waiting))
-        env_timer_stop(g->env, &g->timer);
-    else
-        env_timer_start(g->env, &g->timer, due_ns < look_ns ? due_ns : look_ns, on_due);
-}
-
-static void on_due(struct env_timer *timer)
-{
-    struct governor *g = container_of(timer, struct governor, timer);
-    if (due_in_ns(g) == 0) {
-        struct governor_turn *turn = QUEUE_ENTRY(queue_first(&g->waiting), struct governor_turn, node);
-        queue_remove(&turn->node);
-        histogram_record(&g->wait_ns, env_now_ns(g->env) - turn->asked_ns);
-        begin_turn(g);
-        turn->cb(turn);
-    }
-    schedule(g);
-}
-
-void governor_turn_init(struct governor_turn *turn)
-{
-    memset(turn, 0, sizeof *turn);
-    queue_init(&turn->node);
-}
-
-static void wait_for(struct governor *g, struct governor_turn *turn, void (*cb)(struct governor_turn *turn))
-{
-    turn->cb = cb;
-    turn->asked_ns = env_now_ns(g->env);
-    if (!env_timer_running(&g->timer))
-        schedule(g);
-}
-
-bool governor_take(struct governor *g, struct governor_turn *turn, void (*cb)(struct governor_turn *turn))
-{
-    if (queue_empty(&g->waiting) && due_in_ns(g) == 0) {
-        begin_turn(g);
-        return true;
-    }
-    queue_push(&g->waiting, &turn->node);
-    wait_for(g, turn, cb);
-    return false;
-}
-
-bool governor_take_first(struct governor *g, struct governor_turn *turn,
-                         void (*cb)(struct governor_turn *turn))
-{
-    if (due_in_ns(g) == 0) {
-        begin_turn(g);
-        return true;
-    }
-    queue_push_front(&g->waiting, &turn->node);
-    wait_for(g, turn, cb);
-    return false;
-}
-
-void governor_withdraw(struct governor *g, struct governor_turn *turn)
-{
-    queue_remove(&turn->node);
-    if (queue_empty(&g->waiting))
-        env_timer_stop(g->env, &g->timer);
-}
-
-void governor_spent(struct governor *g, size_t bytes)
-{
-    uint64_t assumed_ns = cost_ns(g, GOVERNOR_PIECE_BYTES);
-    uint64_t cost = cost_ns(g, bytes > TURN_LEAST_BYTES ? bytes : TURN_LEAST_BYTES);
-    g->bytes += bytes;
-    bulk_rate_spent(&g->rate, bytes);
-    g->next_ns = g->next_ns > assumed_ns ? g->next_ns - assumed_ns + cost : cost;
-    if (env_timer_running(&g->timer))
-        schedule(g);
+    ASSERT(!env_timer_running(&t->timer));
+    while (t->metric_count > 0)
+        metrics_remove(&t->metrics[--t->metric_count]);
 }

@@ -1,64 +1,93 @@
-/* Bulk work gives way: what nobody waits for in milliseconds (reads of old data, catch-up, scrubbing) takes
- * what appending leaves over (docs/decisions/0021).
+/* The node's rate limit for background I/O: replica catch-up, scrubbing, and fetches that miss the page
+ * cache. See docs/decisions/0037-one-throttle.md.
  *
- * Bulk work takes a turn before each piece, and says afterwards how many bytes that was. Turns are given in
- * the order in which they were asked for, evenly spread at the rate of throttle_rate.h; all at once while
- * nothing is appended on this node. Loop only. */
+ * There are two priorities, each a leaky bucket with a FIFO queue. A request adds its bytes to the bucket's
+ * debt when it is admitted, and the debt drains at the rate of its priority:
+ *
+ * - Urgent I/O always runs at the maximum, and never waits for normal I/O.
+ * - Normal I/O runs at the current rate, which starts at the maximum. The rate is halved after each 100 ms
+ *   interval in which background I/O ran and appends were congested, and rises by an eighth after any other
+ *   interval. Urgent I/O drops it to the minimum.
+ *
+ * Invariants: minimum <= rate <= maximum, and the timer runs exactly while a request waits.
+ * All functions must be called on the event loop. */
 #ifndef STORAGE_THROTTLE_H
 #define STORAGE_THROTTLE_H
 
 #include "node/base/metrics.h"
 #include "node/env/env.h"
-#include "node/storage/throttle_rate.h"
 
-/* What a piece should have while somebody may have to wait behind it. */
-enum { GOVERNOR_PIECE_BYTES = 128 * 1024 };
+enum throttle_priority { THROTTLE_URGENT, THROTTLE_NORMAL, THROTTLE_PRIORITIES };
 
-enum { GOVERNOR_METRICS = 4 };
+/* In bytes per second; neither is 0. */
+struct throttle_limits {
+    uint64_t min;
+    uint64_t max;
+};
 
-struct governor {
-    struct env *env; /* private, as is all of it */
-    struct bulk_rate rate;
-    struct queue waiting; /* struct governor_turn */
+#define THROTTLE_DEFAULT_LIMITS                                                                              \
+    ((struct throttle_limits){.min = UINT64_C(32) << 20, .max = UINT64_C(1) << 30})
+
+struct throttle_bucket {
+    struct queue waiting; /* struct throttle_req */
+    double debt_bytes;
+    uint64_t total_bytes; /* of completed requests */
+};
+
+struct throttle {
+    struct throttle_limits limits; /* read-only */
+    struct env *env;               /* private from here */
+    uint64_t rate;                 /* of normal I/O, in bytes per second */
+    struct throttle_bucket buckets[THROTTLE_PRIORITIES];
+    uint64_t drained_ns; /* when the debts were last brought up to date */
     struct env_timer timer;
-    uint64_t next_ns; /* when the next turn is due */
-    uint64_t bytes;   /* done in turns */
+
+    struct {
+        uint64_t began_ns;
+        uint64_t appends;
+        uint64_t append_sum_ns;
+        bool has_io[THROTTLE_PRIORITIES];
+    } interval;
+    uint64_t baseline_ns; /* smoothed append latency without background I/O; 0 if unknown */
+
+    uint64_t congestions;
     struct histogram wait_ns;
-    struct metrics *registry;
-    struct metric metrics[GOVERNOR_METRICS];
+    struct metric metrics[7];
+    unsigned metric_count;
 };
 
-struct governor_turn {
-    struct queue node; /* private */
-    uint64_t asked_ns;
-    void (*cb)(struct governor_turn *turn);
+/* The caller owns the request, which must stay in place from throttle_acquire to throttle_release. A zeroed
+ * request is idle. */
+struct throttle_req {
+    enum { THROTTLE_IDLE, THROTTLE_WAITING, THROTTLE_ADMITTED } state; /* read-only */
+    struct queue node;                                                 /* private from here */
+    enum throttle_priority priority;
+    size_t bytes;
+    uint64_t queued_ns;
+    void (*cb)(struct throttle_req *req);
 };
 
-/* `metrics` may be NULL. */
-void governor_init(struct governor *g, struct env *env, struct metrics *metrics);
-void governor_close(struct governor *g); /* nobody may be waiting */
+/* Starts at the maximum. `metrics` may be NULL. */
+void throttle_init(struct throttle *t, struct env *env, struct metrics *metrics,
+                   struct throttle_limits limits);
+/* No request may be waiting. Has no effect on a zeroed throttle. */
+void throttle_close(struct throttle *t);
 
-/* What has to be given way to: an append of `bytes` was durable `took_ns` after it was handed to the log. */
-void governor_note_append(struct governor *g, uint64_t took_ns, size_t bytes);
+/* Replaces the limits, also for waiting requests, and restarts at the maximum. A minimum above the maximum is
+ * lowered to it. */
+void throttle_set_limits(struct throttle *t, struct throttle_limits limits);
+/* Returns the current rate of normal I/O, in bytes per second. */
+uint64_t throttle_rate(struct throttle *t);
 
-/* Bytes that are appended per second; 0: nothing was for a moment. */
-uint64_t governor_appended_per_s(const struct governor *g);
-/* Whether bulk work should take its time at the disk (env_file_write_bulk): see bulk_rate_has_time. */
-bool governor_has_time(const struct governor *g);
-/* How much of `bytes` one turn should do now. Who waits for a sync in each of its turns says how long the
- * last one took, so that the next one is worth the time; 0: any. */
-size_t governor_piece(const struct governor *g, size_t bytes, uint64_t took_ns);
+/* Records how long a foreground append took to become durable. This is the congestion signal. */
+void throttle_record_append(struct throttle *t, uint64_t latency_ns);
 
-void governor_turn_init(struct governor_turn *turn);
-/* True: it is this one's turn. False: `cb` tells when, never from inside; until then the turn stays in place.
- */
-bool governor_take(struct governor *g, struct governor_turn *turn, void (*cb)(struct governor_turn *turn));
-/* The same, before all others: a replica that is behind is one failure from being missed. */
-bool governor_take_first(struct governor *g, struct governor_turn *turn,
-                         void (*cb)(struct governor_turn *turn));
-/* It does not wait: no effect. */
-void governor_withdraw(struct governor *g, struct governor_turn *turn);
-/* Ends a turn, exactly once: what was done in it. */
-void governor_spent(struct governor *g, size_t bytes);
+/* Requests a permit for about `bytes` of I/O. Returns true if the idle request is admitted immediately.
+ * Otherwise `cb` is called when it is admitted, never from inside this call. */
+bool throttle_acquire(struct throttle *t, struct throttle_req *req, enum throttle_priority priority,
+                      size_t bytes, void (*cb)(struct throttle_req *req));
+/* Makes the request idle. An admitted request is charged `bytes` instead of its estimate, and a waiting one
+ * is canceled without a callback. Has no effect on an idle request. */
+void throttle_release(struct throttle *t, struct throttle_req *req, size_t bytes);
 
 #endif

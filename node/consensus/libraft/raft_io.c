@@ -43,8 +43,8 @@ static void on_durable(struct log_append_req *req, int status)
         return;
     }
     op->durable = true;
-    governor_note_append(&g->consensus->governor, env_clock_ns(g->consensus->options.env) - op->began_ns,
-                         op->bytes);
+    throttle_record_append(g->consensus->options.throttle,
+                           env_clock_ns(g->consensus->options.env) - op->began_ns);
     g->stored_index = op->last;
     if (!op->core) {
         leave_ahead(g, op);

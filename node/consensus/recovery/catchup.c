@@ -5,7 +5,7 @@
 #include <string.h>
 
 /* A chunk is synced as a whole, and whoever shares the disk waits for it: small ones, one at a time. */
-enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12, TURNS_MAX = 1, ANSWER_TIMEOUT_MS = 5000 };
+enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12, ANSWER_TIMEOUT_MS = 5000 };
 
 /* Outlives an abort: the log calls back in any case. */
 struct catchup_append {
@@ -14,7 +14,7 @@ struct catchup_append {
     size_t bytes;
 };
 
-/* ---- turns: one budget for all catch-ups of a node ---- */
+/* ---- scheduling: a node fetches one chunk at a time, for its most endangered partition ---- */
 
 static void request(struct catchup *u);
 
@@ -23,70 +23,60 @@ static size_t chunk_bytes(const struct consensus *c)
     return env_bound(c->options.env, BOUND_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
 }
 
-static uint64_t cost_ns(struct catchup *u, size_t bytes)
+/* Returns the number of other in-sync replicas beyond a majority. At 0 or less, one more failure stops the
+ * partition and puts acknowledged records at risk. An unknown in-sync set counts as empty. */
+static int spare_replicas(const struct raft_group *g)
 {
-    struct consensus *c = u->group->consensus;
-    uint64_t rate = catchup_pace_next(&c->catchup_start, env_now_ns(c->options.env),
-                                      governor_appended_per_s(&c->governor), u->leader_appends_per_s);
-    uint64_t most = c->options.catchup_bytes_per_s;
-    return bytes * NS_PER_S / (rate < most ? rate : most);
+    const struct consensus *c = g->consensus;
+    int in_sync = 0;
+    for (unsigned i = 0; i < g->replica_count; i++)
+        in_sync += g->replicas[i] != c->options.node_id && leaders_lists_in_sync(c, g->id, g->replicas[i]);
+    return in_sync - (int)(g->replica_count / 2 + 1);
 }
 
-static void on_turn(struct env_timer *timer);
-
-static void schedule_turns(struct consensus *c)
+static void on_admitted(struct throttle_req *permit)
 {
-    uint64_t now = env_now_ns(c->options.env);
-    if (c->catchup_turns < TURNS_MAX && !queue_empty(&c->catchups_waiting))
-        env_timer_start(c->options.env, &c->catchup_timer,
-                        c->catchup_next_ns > now ? c->catchup_next_ns - now : 0, on_turn);
+    request(container_of(permit, struct catchup, permit));
 }
 
-static void on_way_free(struct governor_turn *bulk)
-{
-    struct catchup *u = container_of(bulk, struct catchup, bulk);
-    u->gives_way = false;
-    request(u);
-}
-
-static void on_turn(struct env_timer *timer)
+static void on_next_chunk(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, catchup_timer);
     struct catchup *u = QUEUE_ENTRY(queue_first(&c->catchups_waiting), struct catchup, node);
-    uint64_t now = env_now_ns(c->options.env);
+    enum throttle_priority priority = u->spare_replicas <= 0 ? THROTTLE_URGENT : THROTTLE_NORMAL;
     queue_remove(&u->node);
-    u->has_turn = true;
-    c->catchup_turns++;
-    c->catchup_next_ns = c->catchup_next_ns > now ? c->catchup_next_ns : now;
-    u->gives_way = !governor_take_first(&c->governor, &u->bulk, on_way_free);
-    if (!u->gives_way)
+    c->catchup_active = u;
+    if (throttle_acquire(c->options.throttle, &u->permit, priority, chunk_bytes(c), on_admitted))
         request(u);
-    schedule_turns(c);
 }
 
-static void wait_for_turn(struct catchup *u)
+static void schedule_chunk(struct consensus *c)
 {
-    struct consensus *c = u->group->consensus;
-    queue_push(&c->catchups_waiting, &u->node);
-    schedule_turns(c);
+    if (c->catchup_active == NULL && !queue_empty(&c->catchups_waiting))
+        env_timer_start(c->options.env, &c->catchup_timer, 0, on_next_chunk);
 }
 
-/* The next one is due when this one's bytes are paid for. */
-static void end_turn(struct catchup *u, size_t bytes)
+/* Catch-ups with equally many spare replicas are served round-robin. */
+static void queue_chunk(struct catchup *u)
 {
     struct consensus *c = u->group->consensus;
-    if (!u->has_turn)
+    struct queue *before = queue_last(&c->catchups_waiting);
+    u->spare_replicas = spare_replicas(u->group);
+    while (before != &c->catchups_waiting &&
+           QUEUE_ENTRY(before, struct catchup, node)->spare_replicas > u->spare_replicas)
+        before = before->prev;
+    queue_push_front(before, &u->node);
+    schedule_chunk(c);
+}
+
+static void end_chunk(struct catchup *u, size_t bytes)
+{
+    struct consensus *c = u->group->consensus;
+    if (c->catchup_active != u)
         return;
-    u->has_turn = false;
-    if (u->gives_way)
-        governor_withdraw(&c->governor, &u->bulk);
-    else
-        governor_spent(&c->governor, bytes);
-    u->turn_took_ns = env_now_ns(c->options.env) - u->requested_ns;
-    u->gives_way = false;
-    c->catchup_turns--;
-    c->catchup_next_ns += cost_ns(u, bytes);
-    schedule_turns(c);
+    throttle_release(c->options.throttle, &u->permit, bytes);
+    c->catchup_active = NULL;
+    schedule_chunk(c);
 }
 
 static uint64_t target_index(const struct catchup *u)
@@ -98,7 +88,7 @@ static void catchup_free(struct catchup *u)
 {
     struct raft_group *g = u->group;
     queue_remove(&u->node);
-    end_turn(u, 0);
+    end_chunk(u, 0);
     if (queue_empty(&g->consensus->catchups_waiting))
         env_timer_stop(raft_group_env(g), &g->consensus->catchup_timer);
     env_timer_stop(raft_group_env(g), &u->timer);
@@ -163,7 +153,7 @@ static void advance(struct catchup *u)
         return;
     }
     if (u->next <= target_index(u)) {
-        wait_for_turn(u);
+        queue_chunk(u);
         return;
     }
     if (log_durable_index(g->log) < target_index(u)) {
@@ -204,9 +194,8 @@ static void request(struct catchup *u)
     message.raft_group_id = g->id;
     message.from_index = u->next;
     message.to_index = target_index(u);
-    message.max_bytes = (uint32_t)governor_piece(&c->governor, chunk_bytes(c), u->turn_took_ns);
+    message.max_bytes = (uint32_t)chunk_bytes(c);
     u->correlation = ++c->next_correlation;
-    u->requested_ns = env_now_ns(c->options.env);
     if (!p || peer_send(p, FRAME_PEER_CATCHUP, 0, u->correlation, &message.base, NULL, 0) != 0) {
         catchup_abort(g, "leader not reachable");
         return;
@@ -228,8 +217,8 @@ static void on_append_durable(struct log_append_req *req, int status)
         catchup_abort(u->group, "the log failed");
         return;
     }
-    end_turn(u, bytes);
-    advance_after(u, 0);
+    advance_after(u, 0); /* first, so that this catch-up is queued again before the next one is chosen */
+    end_chunk(u, bytes);
 }
 
 static void append_range(struct catchup *u, const struct log_entry *entries, unsigned n, size_t bytes)
@@ -302,7 +291,7 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
         u->next++;
     }
     if (skip == n) {
-        end_turn(u, bytes);
+        end_chunk(u, bytes);
         advance(u);
     } else if (log_continues(g->log, entries + skip, n - skip) == n - skip) {
         append_range(u, entries + skip, n - skip, bytes);
@@ -337,8 +326,8 @@ static void start_over(struct catchup *u, const Flotilla__CatchupResponse *respo
     if (raft_last_index(&g->raft) == 0) {
         log_reset(g->log, response->first_index, response->first_term, response->first_offset);
         u->next = response->first_index;
-        end_turn(u, 0);
-        wait_for_turn(u);
+        end_chunk(u, 0);
+        queue_chunk(u);
         return;
     }
     catchup_abort(g, "the leader does not keep the range any more");
@@ -371,7 +360,6 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
         return; /* aborted meanwhile, or the deadline will */
     queue_remove(&u->node);
     env_timer_stop(c->options.env, &u->timer);
-    u->leader_appends_per_s = response->appended_per_s;
     if (!response_is_in_range(u, response))
         reject_response(u, "catch-up response out of range");
     else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
@@ -451,7 +439,6 @@ static void start(struct raft_group *g, struct message *message)
 {
     struct catchup *u = memory_zalloc(sizeof *u);
     queue_init(&u->node);
-    governor_turn_init(&u->bulk);
     u->group = g;
     u->from = (uint32_t)message->m.server_id;
     u->install = *message;

@@ -8,20 +8,16 @@
 
 struct catchup {
     struct queue node; /* in consensus.catchups_waiting, or in consensus.catchups while a request is out */
-    bool has_turn;     /* from its request until what came is durable */
-    struct governor_turn bulk; /* its request waits for the node's other work */
-    bool gives_way;            /* while it does */
-    bool waits_for_record;     /* that what it fetches is fetched */
+    struct throttle_req permit; /* from before a request until its chunk is durable */
+    int spare_replicas;         /* in-sync replicas beyond a majority, when it was last queued */
+    bool waits_for_record;      /* that what it fetches is fetched */
     struct raft_group *group;
     struct message install; /* the newest one; delivered at the end */
     uint32_t from;
     uint64_t correlation;
-    uint64_t requested_ns;
-    uint64_t turn_took_ns;         /* the last one, from its request until what came was durable */
-    uint64_t leader_appends_per_s; /* bytes, as of its last answer */
     uint64_t next;                 /* index to ask for */
     uint64_t bytes;                /* fetched so far */
-    struct env_timer timer;        /* throttle, or the answer's deadline */
+    struct env_timer timer;        /* the next step, or the response's deadline */
     struct catchup_append *append; /* being made durable; outlives an abort */
 };
 

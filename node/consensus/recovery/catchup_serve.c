@@ -17,7 +17,6 @@ static void answer(struct consensus *c, uint32_t to, uint64_t correlation,
 {
     struct peer *p = peer_find(c, to);
     unsigned n = payload && payload->size > 0 ? 1 : 0;
-    response->appended_per_s = governor_appended_per_s(&c->governor);
     if (p)
         peer_send(p, FRAME_PEER_CATCHUP, FRAME_RESPONSE, correlation, &response->base, payload, n);
     else if (n > 0)

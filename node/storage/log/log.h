@@ -168,12 +168,14 @@ struct log_read_req {
     unsigned n;    /* whole data batches only, back to back; control batches are cut out */
     struct slice slices[LOG_READ_MAX_SLICES]; /* the callee of cb owns the references */
     int64_t next_offset; /* offset after the last batch returned; the asked one when n == 0 */
+    bool needs_disk;     /* log_read_cached returned nothing, because the page cache lacks the range */
     void (*cb)(struct log_read_req *req, int status); /* private from here */
     struct queue node;
     struct env_work job;
     struct log *log;
     int64_t offset, limit_offset;
     size_t max_bytes;
+    bool cached_only;
     void *private_;
 };
 
@@ -184,7 +186,10 @@ struct log_read_req {
  * that the file's bytes failed their check: the log has been marked damaged. */
 int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
              size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
-/* Whether a read from there is answered from memory. */
+/* Like log_read, but never reads the disk: on a page cache miss it succeeds with `needs_disk` set. */
+int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                    size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
+/* Returns true if the tail cache holds the offset. */
 bool log_is_cached(const struct log *log, int64_t offset);
 
 struct log_find_req {

@@ -168,7 +168,6 @@ void log_append(struct log *log, struct log_append_req *req, const struct log_en
     queue_init(&req->node);
     if (log->status != 0) {
         log_reject(log, req);
-        log_schedule(log);
         return;
     }
     for (unsigned i = 0; i < n; i++) {

@@ -51,6 +51,7 @@ struct file_read {
     unsigned n;
     struct read_span spans[LOG_READ_MAX_SLICES];
     size_t size;
+    bool needs_disk;
     struct place stopped; /* behind the last batch looked at with success */
 };
 
@@ -175,6 +176,11 @@ static int file_read_batches(struct file_read *f)
 static int file_read_segment(void *data)
 {
     struct file_read *f = data;
+    size_t size = file_read_at_most(f, &f->plan.from, file_read_size(f->req));
+
+    f->needs_disk = f->req->cached_only && !env_file_is_cached(f->plan.file, f->plan.from.position, size);
+    if (f->needs_disk)
+        return 0;
     int status = file_read_seek(f, &f->plan.from);
 
     f->stopped = f->plan.from;
@@ -224,10 +230,11 @@ static void file_read_deliver(struct file_read *f)
         req->slices[i] = slice_of(f->buf, f->buf->data + f->spans[i].from, f->spans[i].size);
     req->n = f->n;
     req->size = f->size;
-    if (f->n == 0)
-        return;
-    req->next_offset = f->stopped.offset;
-    if (f->plan.generation == f->plan.log->generation)
+    req->needs_disk = f->needs_disk;
+    if (f->n > 0)
+        req->next_offset = f->stopped.offset;
+    /* After a cache miss, the next read needs the cursor that this one has used up. */
+    if ((f->n > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
         log_remember(f->plan.log, f->plan.segment, &f->stopped);
 }
 
@@ -300,8 +307,8 @@ bool log_is_cached(const struct log *log, int64_t offset)
     return tail_position_of_offset(&log->tail, offset) < log->tail.count;
 }
 
-int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
-             size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+static int read_start(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                      size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
 {
     if (log->closing)
         return ERR_CANCELED;
@@ -314,6 +321,7 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
     req->max_bytes = max_bytes;
     req->size = 0;
     req->n = 0;
+    req->needs_disk = false;
     req->next_offset = offset;
     if (offset >= limit_offset || offset == log->end.offset)
         return 1;
@@ -324,4 +332,18 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
     }
     file_read_start(log, req);
     return 0;
+}
+
+int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+             size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+{
+    req->cached_only = false;
+    return read_start(log, req, offset, limit_offset, max_bytes, cb);
+}
+
+int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                    size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+{
+    req->cached_only = true;
+    return read_start(log, req, offset, limit_offset, max_bytes, cb);
 }

@@ -250,6 +250,14 @@ static int file_lock(struct env_file *file)
     return 0;
 }
 
+/* The simulator has no page cache. A pattern that depends on the position exercises both results. */
+static bool file_is_cached(struct env_file *file, uint64_t position, size_t size)
+{
+    (void)file;
+    (void)size;
+    return position % 3 == 1;
+}
+
 static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct sim_file *f = file_of(file);
@@ -263,6 +271,7 @@ static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
 static const struct env_file_ops file_ops = {
     .close = file_close,
     .read = file_read,
+    .is_cached = file_is_cached,
     .forget = file_forget,
     .write = file_write,
     .sync = file_sync,

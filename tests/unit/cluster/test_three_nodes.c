@@ -9,6 +9,7 @@
 
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/storage/throttle.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,6 +36,7 @@ struct test_node {
     struct data_dir *data_dir;
     struct journal *journal;
     struct flusher *flusher;
+    struct throttle throttle;
     struct consensus *consensus;
     struct cluster *cluster;
     struct running running[RUNNING_MAX];
@@ -275,6 +277,7 @@ static void open_storage(struct test_node *n)
         fail_msg("%s", message);
     }
     n->flusher = flusher_create(n->env, 4);
+    throttle_init(&n->throttle, n->env, NULL, THROTTLE_DEFAULT_LIMITS);
 }
 
 static void open_consensus(struct test_node *n)
@@ -283,6 +286,7 @@ static void open_consensus(struct test_node *n)
         .env = n->env,
         .logger = n->logger,
         .flusher = n->flusher,
+        .throttle = &n->throttle,
         .journal = n->journal,
         .cluster_id = "test",
         .node_id = n->id,

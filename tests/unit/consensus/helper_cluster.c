@@ -290,10 +290,12 @@ void node_start(struct test_node *node)
     for (unsigned i = 0; i < c->n_groups && node->id == c->distrusted; i++)
         journal_put_damaged(node->journal, i + 1, true);
     node->flusher = flusher_create(node->env, 4);
+    throttle_init(&node->throttle, node->env, NULL, THROTTLE_DEFAULT_LIMITS);
     struct consensus_options options = {
         .env = node->env,
         .logger = node->logger,
         .flusher = node->flusher,
+        .throttle = &node->throttle,
         .journal = node->journal,
         .cluster_id = "test",
         .node_id = node->id,

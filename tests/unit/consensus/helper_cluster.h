@@ -5,6 +5,7 @@
 #define HELPER_CLUSTER_H
 
 #include "node/consensus/raft_group.h"
+#include "node/storage/throttle.h"
 #include "proto/batch.h"
 
 enum { MAX_NODES = 5, MAX_GROUPS = 1024, ORACLE_SIZE = 1 << 18 };
@@ -42,6 +43,7 @@ struct test_node {
     uint16_t port; /* 0: any, at first */
     struct journal *journal;
     struct flusher *flusher;
+    struct throttle throttle;
     struct consensus *consensus;
     bool up;
     bool closing;

@@ -124,6 +124,7 @@ static void create_consensus(struct node *n)
         .env = n->env,
         .metrics = &n->metrics,
         .flusher = n->flusher,
+        .throttle = &n->throttle,
         .journal = n->journal,
         .cluster_id = "test",
         .node_id = NODE_ID,
@@ -132,7 +133,6 @@ static void create_consensus(struct node *n)
         .entry_memory_bytes = n->entry_memory_bytes,
         .inflight_bytes = 32 << 20,
         .link_queue_bytes = 1 << 20,
-        .catchup_bytes_per_s = 100 << 20,
         .max_batch_bytes = 64 << 20,
         .guards = GUARD_ALL,
         .leader_changed = on_leader_changed,
@@ -175,11 +175,13 @@ void node_open(struct node *n, const char *directory)
     if (journal_open(&journal, &n->journal, message, sizeof message) != 0)
         fail_msg("%s", message);
     n->flusher = flusher_create(n->env, 2);
+    throttle_init(&n->throttle, n->env, NULL, THROTTLE_DEFAULT_LIMITS);
     create_consensus(n);
     struct broker_options broker = {
         .env = n->env,
         .metrics = &n->metrics,
         .consensus = n->consensus,
+        .throttle = &n->throttle,
         .data_dir = n->data_dir,
         .journal = n->journal,
         .cache_bytes = 16 * 1024,

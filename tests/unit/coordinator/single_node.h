@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "node/coordinator/offsets/offsets.h"
+#include "node/storage/throttle.h"
 
 enum { ORDERS_GROUP = 10, OFFSETS_GROUP = 11, RECORDS_PER_BATCH = 10, WAIT_S = 20 };
 
@@ -20,6 +21,7 @@ struct node {
     struct data_dir *data_dir;
     struct journal *journal;
     struct flusher *flusher;
+    struct throttle throttle;
     struct consensus *consensus;
     struct broker *broker;
     struct topic_meta orders;

@@ -109,6 +109,20 @@ static void a_gathered_write_reads_back(void **state)
     env_file_close(f->env, file);
 }
 
+static void test_is_cached_after_write_is_true_only_for_written_pages(void **state)
+{
+    enum { SIZE = 3 << 20 };
+    struct fixture *f = *state;
+    struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
+    struct env_iovec iov = {memory_zalloc(SIZE), SIZE};
+    assert_int_equal(env_file_truncate(file, 4 * SIZE), 0);
+    assert_int_equal(env_file_write(file, &iov, 1, 0), 0);
+    assert_true(env_file_is_cached(file, 77, SIZE - 77));
+    assert_false(env_file_is_cached(file, 77, 3 * SIZE));
+    free((void *)(uintptr_t)iov.data);
+    env_file_close(f->env, file);
+}
+
 static void allocated_space_is_zero_and_in_the_size(void **state)
 {
     struct fixture *f = *state;
@@ -275,6 +289,7 @@ int main(void)
         WITH_FILES(open_flags),
         WITH_FILES(only_regular_files_are_opened),
         WITH_FILES(a_gathered_write_reads_back),
+        WITH_FILES(test_is_cached_after_write_is_true_only_for_written_pages),
         WITH_FILES(allocated_space_is_zero_and_in_the_size),
         WITH_FILES(impossible_allocation_leaves_the_file_as_it_was),
         WITH_FILES(a_lock_excludes_others_until_closed),

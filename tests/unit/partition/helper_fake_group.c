@@ -19,11 +19,6 @@ static struct fake_group *of_group(const struct raft_group *g)
 
 /* ---- the group ---- */
 
-struct governor *consensus_governor(struct consensus *c)
-{
-    return &((struct fixture *)c)->governor;
-}
-
 static void on_open(struct env_task *task)
 {
     struct fake_group *g = container_of(task, struct fake_group, open_task);
@@ -214,16 +209,6 @@ int64_t raft_group_trim(struct raft_group *group, int64_t offset)
 }
 
 /* ---- steps ---- */
-
-void fake_group_find(struct fake_group *g, unsigned n)
-{
-    for (; n > 0; n--) {
-        struct proposal nobody = {0};
-        add_batch(g, &nobody, plain_batch(1));
-        g->batches[g->count - 1].proposal = NULL;
-        g->batches[g->count - 1].stored = true;
-    }
-}
 
 void fake_group_store(struct fake_group *g, unsigned n)
 {

@@ -36,6 +36,7 @@ struct fake_group {
     int64_t start_offset;
 
     bool async_reads; /* log_read answers in the next turn, instead of at once */
+    bool is_cold;     /* the page cache holds nothing */
     bool hold_reads;  /* or when the test says so */
     int read_status;  /* what async reads and finds answer */
     struct log_read_req *reads[16];
@@ -64,8 +65,6 @@ struct fake_group {
     struct env_task close_task;
 };
 
-/* Before it is open: `n` batches of an earlier life, which nobody has said to be committed yet. */
-void fake_group_find(struct fake_group *g, unsigned n);
 /* The leader's disk has the next `n` batches; the quorum has them. Without a turn of the loop. */
 void fake_group_store(struct fake_group *g, unsigned n);
 void fake_group_commit(struct fake_group *g, unsigned n);

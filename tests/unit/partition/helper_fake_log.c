@@ -76,8 +76,8 @@ bool log_is_cached(const struct log *log, int64_t offset)
     return !g->async_reads && offset >= g->start_offset;
 }
 
-int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
-             size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+static int read_start(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                      size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
 {
     struct fake_group *g = of_log(log);
     if (offset < g->start_offset || offset > log_end_offset(log))
@@ -89,6 +89,9 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
     req->offset = offset;
     req->limit_offset = limit_offset;
     req->max_bytes = max_bytes;
+    req->needs_disk = req->cached_only && g->is_cold && g->async_reads;
+    if (req->needs_disk)
+        return 1;
     if (!g->async_reads) {
         fill_read(g, req);
         return 1;
@@ -97,6 +100,20 @@ int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t 
     if (!g->hold_reads)
         env_defer(&g->env->env, &g->read_task, on_read);
     return 0;
+}
+
+int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+             size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+{
+    req->cached_only = false;
+    return read_start(log, req, offset, limit_offset, max_bytes, cb);
+}
+
+int log_read_cached(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
+                    size_t max_bytes, void (*cb)(struct log_read_req *req, int status))
+{
+    req->cached_only = true;
+    return read_start(log, req, offset, limit_offset, max_bytes, cb);
 }
 
 uint64_t log_durable_index(const struct log *log)

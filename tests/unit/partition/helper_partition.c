@@ -15,10 +15,11 @@ void fixture_init(struct fixture *f)
     memset(f, 0, sizeof *f);
     fake_env_init(&f->env);
     metrics_init(&f->metrics);
-    governor_init(&f->governor, &f->env.env, NULL);
+    throttle_init(&f->throttle, &f->env.env, NULL, THROTTLE_DEFAULT_LIMITS);
     f->options = (struct broker_options){
         .env = &f->env.env,
         .metrics = &f->metrics,
+        .throttle = &f->throttle,
         .consensus = (struct consensus *)f,
         .journal = (struct journal *)f,
         .cache_bytes = 1 << 20,
@@ -57,7 +58,7 @@ void fixture_stop(struct fixture *f)
         broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     broker_destroy(f->broker);
-    governor_close(&f->governor);
+    throttle_close(&f->throttle);
     metrics_close(&f->metrics);
     fake_env_close(&f->env);
 }

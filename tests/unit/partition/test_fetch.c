@@ -412,27 +412,23 @@ static void test_stop_ends_waits_and_reads(void **state)
 
 /* ---- old records ---- */
 
-/* Appends that take ever longer: old data is read at the floor's rate, and a turn has just been had. */
+/* Makes the throttle delay its next request by about 30 ms. */
 static void make_busy(struct fixture *f)
 {
-    for (unsigned i = 0; i < 100; i++) {
-        fake_env_advance(&f->env, 1);
-        governor_note_append(&f->governor, (i + 1) * 1000000ull, 1024);
-    }
-    struct governor_turn turn;
-    governor_turn_init(&turn);
-    assert_true(governor_take(&f->governor, &turn, NULL));
-    governor_spent(&f->governor, 2 * GOVERNOR_PIECE_BYTES);
+    enum { RATE = 1000 * 1000 };
+    struct throttle_req req = {0};
+    throttle_set_limits(&f->throttle, (struct throttle_limits){RATE, RATE});
+    assert_true(throttle_acquire(&f->throttle, &req, THROTTLE_NORMAL, 0, NULL));
+    throttle_release(&f->throttle, &req, RATE / 30);
+    f->group->is_cold = true;
 }
 
-static void test_old_records_give_way(void **state)
+static void test_fetch_from_disk_waits_for_the_throttle(void **state)
 {
     struct fixture *f = *state;
-    struct fetch old, newest;
+    struct fetch old;
     append_committed(f, 1);
     make_busy(f);
-    fetch(f, &newest, 0, MAX_BYTES, 1, 0); /* from memory */
-    assert_got(&newest, 1, 1);
     f->group->async_reads = true;
     fetch(f, &old, 0, MAX_BYTES, 1, FOREVER_MS);
     assert_int_equal(old.answers, 0);
@@ -440,27 +436,23 @@ static void test_old_records_give_way(void **state)
     assert_int_equal(old.answers, 0);
     fake_env_advance(&f->env, 40);
     assert_got(&old, 1, 1);
-    assert_int_equal(f->governor.wait_ns.count, 1);
+    assert_int_equal(f->throttle.wait_ns.count, 1);
 }
 
-static void test_old_records_are_read_in_small_pieces(void **state)
+static void test_fetch_from_memory_is_not_throttled(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
-    size_t bytes = 0;
-    while (bytes < 2 * GOVERNOR_PIECE_BYTES) {
-        append_committed(f, 1000);
-        bytes += f->group->batches[f->group->count - 1].bytes.size;
-    }
-    f->group->async_reads = true;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
-    assert_true(t.req.read.size > GOVERNOR_PIECE_BYTES);
-    assert_got(&t, t.req.read.n, t.req.read.next_offset);
+    append_committed(f, 1);
     make_busy(f);
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
-    fake_env_advance(&f->env, 40);
-    assert_true(t.req.read.size <= GOVERNOR_PIECE_BYTES);
-    assert_got(&t, t.req.read.n, t.req.read.next_offset);
+    uint64_t charged = f->throttle.buckets[THROTTLE_NORMAL].total_bytes;
+    fetch(f, &t, 0, MAX_BYTES, 1, 0); /* from the tail cache */
+    assert_got(&t, 1, 1);
+    f->group->async_reads = true;
+    f->group->is_cold = false;
+    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS); /* from the page cache */
+    assert_got(&t, 1, 1);
+    assert_int_equal(f->throttle.buckets[THROTTLE_NORMAL].total_bytes, charged);
 }
 
 static size_t room_for_one_batch(struct fetch_req *req, size_t wanted)
@@ -532,8 +524,8 @@ int main(void)
         TEST(test_follower_does_not_serve),
         TEST(test_lost_leadership_ends_the_wait),
         TEST(test_stop_ends_waits_and_reads),
-        TEST(test_old_records_give_way),
-        TEST(test_old_records_are_read_in_small_pieces),
+        TEST(test_fetch_from_disk_waits_for_the_throttle),
+        TEST(test_fetch_from_memory_is_not_throttled),
         TEST(test_old_records_are_read_as_far_as_there_is_room),
         TEST(test_cancel_and_stop_while_giving_way),
     };

@@ -62,6 +62,13 @@ static ssize_t misread(struct fault_file *f, unsigned char *data, ssize_t n, uin
     return n;
 }
 
+static bool fault_is_cached(struct env_file *file, uint64_t position, size_t size)
+{
+    (void)position;
+    (void)size;
+    return !fault_file(file)->faults->is_cold;
+}
+
 static void fault_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct fault_file *f = fault_file(file);
@@ -151,6 +158,7 @@ static int fault_lock(struct env_file *file)
 static const struct env_file_ops fault_ops = {
     .close = fault_close,
     .read = fault_read,
+    .is_cached = fault_is_cached,
     .forget = fault_forget,
     .write = fault_write,
     .sync = fault_sync,

@@ -30,6 +30,7 @@ struct faults {
     _Atomic unsigned dir_syncs;
     _Atomic unsigned reads;
     _Atomic uint64_t bytes_read;
+    bool is_cold;            /* the page cache holds nothing */
     _Atomic bool hold_syncs; /* syncs wait until it is false again */
     struct misread misread;
     uint64_t claimed_size; /* of every file, which still ends where it does when it is read; 0: its own */

@@ -463,6 +463,30 @@ static void a_log_that_has_gone_quiet_holds_little(void **state)
     assert_true(log_is_cached(f->log, end));
 }
 
+static void on_cached_read(struct log_read_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    req->data = req;
+}
+
+static void test_read_cached_on_page_cache_miss_reads_nothing(void **state)
+{
+    struct fixture *f = *state;
+    fixture_open_filled(f, 20, 1, 10000);
+    RUN_UNTIL(f->env, !log_is_cached(f->log, 3));
+    for (int cold = 1; cold >= 0; cold--) {
+        struct log_read_req req = {0};
+        f->faults.is_cold = cold;
+        f->faults.reads = 0;
+        assert_int_equal(log_read_cached(f->log, &req, 3, 4, 1 << 20, on_cached_read), 0);
+        RUN_UNTIL(f->env, req.data != NULL);
+        assert_int_equal(req.needs_disk, cold);
+        assert_int_equal(req.next_offset, cold ? 3 : 4);
+        assert_int_equal(f->faults.reads == 0, cold);
+        helper_read_close(&req);
+    }
+}
+
 static void on_canceled(struct log_read_req *req, int status)
 {
     *(int *)req->data = status;
@@ -556,6 +580,7 @@ int main(void)
         TEST(reads_respect_limits),
         TEST(the_tail_is_served_from_memory),
         TEST(a_log_that_has_gone_quiet_holds_little),
+        TEST(test_read_cached_on_page_cache_miss_reads_nothing),
         TEST(close_cancels_reads_and_completes_appends),
         TEST(a_round_is_one_write_and_one_sync),
         TEST(small_writes_find_their_space_written),

@@ -1,0 +1,174 @@
+/* The speed and the order of catch-ups, in simulated time. */
+#include "node/consensus/consensus_internal.h"
+#include "tests/unit/consensus/helper_simulated.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+enum { LIVE, OLD, GROUPS };
+enum {
+    MIB = 1 << 20,
+    PAYLOAD = 64 * 1024,
+    BATCHES = 256,
+    FILL_BYTES = BATCHES * PAYLOAD,
+    TIMEOUT_MS = 60000
+};
+enum { FAST_NS = MS / 10, SLOW_NS = 20 * MS };
+enum { BEHIND = 0, OTHER = 1 }; /* nodes */
+
+static struct simulated simulated;
+static struct test_cluster *const cluster = &simulated.cluster;
+
+static int set_up(void **state)
+{
+    *state = &simulated;
+    return 0;
+}
+
+static void set_disks(uint64_t sync_ns)
+{
+    for (unsigned i = 0; i < cluster->n; i++)
+        sim_disk_latency(simulated.hosts[i], sync_ns, sync_ns);
+}
+
+static void open_cluster(unsigned nodes)
+{
+    simulated_init(&simulated, nodes, GROUPS);
+    cluster->entry_memory_bytes = PAYLOAD;
+    cluster->segment_bytes = 16 * MIB;
+    simulated_bring_up(&simulated);
+    set_disks(FAST_NS);
+}
+
+static void fill(unsigned group)
+{
+    for (unsigned proposed = 0; proposed < BATCHES; sim_run_for(simulated.sim, MS)) {
+        struct test_node *leader = cluster_leader(cluster, group);
+        proposed += leader != NULL && cluster_propose(cluster, leader, group, PAYLOAD);
+    }
+}
+
+/* Runs for 10 ms, optionally beside a producer of 100 small records per second. */
+static void step(bool has_producer)
+{
+    struct test_node *leader = cluster_leader(cluster, LIVE);
+    if (has_producer && leader != NULL)
+        cluster_propose(cluster, leader, LIVE, 100);
+    sim_run_for(simulated.sim, 10 * MS);
+}
+
+static uint64_t fetched_bytes(void)
+{
+    return cluster->nodes[BEHIND].consensus->counts.catchup_bytes;
+}
+
+/* Returns the simulated milliseconds until the node has fetched `bytes` since its start. */
+static unsigned fetch_until(uint64_t bytes, bool has_producer)
+{
+    unsigned ms = 0;
+    for (; fetched_bytes() < bytes; ms += 10) {
+        assert_true(ms < TIMEOUT_MS);
+        step(has_producer);
+    }
+    return ms;
+}
+
+static void start_with_limits(unsigned node, uint64_t min, uint64_t max)
+{
+    simulated_start(&simulated, node);
+    throttle_set_limits(&cluster->nodes[node].throttle, (struct throttle_limits){min, max});
+}
+
+static unsigned refill_ms(bool has_producer)
+{
+    simulated_kill(&simulated, BEHIND);
+    simulated_empty(&simulated, BEHIND);
+    cluster->distrusted = BEHIND + 1;
+    simulated_start(&simulated, BEHIND);
+    fetch_until(1, has_producer); /* elections and reconnects take a random time */
+    unsigned ms = fetch_until(FILL_BYTES - MIB, has_producer);
+    simulated_settle(&simulated);
+    return ms;
+}
+
+static void test_refill_beside_light_producer_takes_at_most_twice_the_idle_time(void **state)
+{
+    (void)state;
+    open_cluster(3);
+    set_disks(MS);
+    fill(OLD);
+    unsigned idle_ms = refill_ms(false);
+    assert_in_range(refill_ms(true), 1, 2 * idle_ms);
+}
+
+/* Returns how long the second half of a catch-up takes while the node's appends are congested. */
+static unsigned congested_half_ms(unsigned nodes)
+{
+    open_cluster(nodes);
+    simulated_kill(&simulated, BEHIND);
+    fill(OLD);
+    start_with_limits(BEHIND, MIB, 8 * MIB);
+    fetch_until(1, true);
+    set_disks(SLOW_NS);
+    fetch_until(FILL_BYTES / 2, true);
+    unsigned ms = fetch_until(FILL_BYTES - MIB, true);
+    simulated_settle(&simulated);
+    return ms;
+}
+
+static void test_catchup_without_spare_replica_runs_at_maximum_despite_congestion(void **state)
+{
+    (void)state;
+    assert_in_range(congested_half_ms(3), 700, 1100);
+}
+
+static void test_catchup_with_spare_replica_slows_to_minimum_under_congestion(void **state)
+{
+    (void)state;
+    assert_in_range(congested_half_ms(5), 5000, 8500);
+}
+
+static bool has_caught_up(unsigned group)
+{
+    return cluster->nodes[BEHIND].groups[group].next_offset > 0;
+}
+
+/* Of five replicas, LIVE has four in sync and OLD only three. */
+static void test_catchup_of_most_endangered_partition_runs_first(void **state)
+{
+    (void)state;
+    open_cluster(5);
+    simulated_kill(&simulated, BEHIND);
+    fill(LIVE);
+    sim_run_for(simulated.sim, 2000ull * MS);
+    simulated_kill(&simulated, OTHER);
+    fill(OLD);
+    start_with_limits(OTHER, 1, 1);
+    sim_run_for(simulated.sim, 2000ull * MS);
+    start_with_limits(BEHIND, 8 * MIB, 8 * MIB);
+    for (unsigned ms = 0; !has_caught_up(OLD); ms += 10) {
+        assert_true(ms < TIMEOUT_MS);
+        step(false);
+    }
+    assert_in_range(fetched_bytes(), FILL_BYTES - MIB, FILL_BYTES * 3 / 2);
+    throttle_set_limits(&cluster->nodes[OTHER].throttle, THROTTLE_DEFAULT_LIMITS);
+    simulated_settle(&simulated);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_refill_beside_light_producer_takes_at_most_twice_the_idle_time,
+                                        set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_catchup_without_spare_replica_runs_at_maximum_despite_congestion,
+                                        set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_catchup_with_spare_replica_slows_to_minimum_under_congestion,
+                                        set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_catchup_of_most_endangered_partition_runs_first, set_up,
+                                        simulated_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
