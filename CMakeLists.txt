@@ -8,6 +8,7 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
 set(FLOTILLA_SANITIZE "" CACHE STRING "Sanitizers to build with, e.g. address,undefined")
+option(FLOTILLA_WERROR "Treat warnings as errors; for developers and CI, because new compilers add warnings" OFF)
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -15,8 +16,11 @@ if(CCACHE)
 endif()
 
 add_compile_definitions(_GNU_SOURCE FLOTILLA_VERSION="${PROJECT_VERSION}")
-add_compile_options(-Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror
-                    -fno-omit-frame-pointer)
+# The compiler reads this flag from a file. The command lines then do not depend on FLOTILLA_WERROR, so switching it
+# rebuilds nothing and affects only the files that are compiled afterwards.
+file(GENERATE OUTPUT werror.flag CONTENT "$<IF:$<BOOL:${FLOTILLA_WERROR}>,-Werror,-Wno-error>\n")
+add_compile_options(-Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes
+                    @${CMAKE_BINARY_DIR}/werror.flag -fno-omit-frame-pointer)
 # Release keeps debug symbols: a core dump from a user's node must be readable.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
 if(FLOTILLA_SANITIZE)
@@ -24,8 +28,8 @@ if(FLOTILLA_SANITIZE)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 
-# The node and the simulator are optimised across files, which makes both a tenth faster and takes a while to link. So the
-# rooms' objects hold both forms, and all other programs are linked from the ordinary one.
+# Link-time optimization (LTO) makes the node and the simulator about 10 % faster, but linking is slow. The libraries
+# therefore contain both LTO and ordinary code, and all other programs link the ordinary code.
 set(FLOTILLA_LTO OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT FLOTILLA_SANITIZE)
   set(FLOTILLA_LTO ON)
@@ -41,14 +45,13 @@ endfunction()
 function(optimise_across_files program)
   if(FLOTILLA_LTO)
     get_target_property(options ${program} LINK_OPTIONS)
-    list(REMOVE_ITEM options -fno-lto) # gcc leaves its linker plugin out for it, wherever it stands
+    list(REMOVE_ITEM options -fno-lto) # in any position, this option disables gcc's linker plugin
     set_target_properties(${program} PROPERTIES LINK_OPTIONS "${options};-flto=auto")
   endif()
 endfunction()
 
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
@@ -61,11 +64,9 @@ find_library(SNAPPY_LIBRARY snappy REQUIRED)
 find_library(ISAL_LIBRARY isal REQUIRED)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(Threads REQUIRED)
-if(NOT RAFT_VERSION MATCHES "^0\\.15\\.")
-  message(WARNING "libraft ${RAFT_VERSION} found; the guards in node/consensus are proven against 0.15.x only")
-endif()
+include(packaging/libraft.cmake)
 
-# proto/: messages generated at build time, never kept in the tree.
+# The protobuf code is generated from proto/*.proto at build time.
 find_program(PROTOC_C protoc-c REQUIRED)
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/*.proto)
@@ -102,7 +103,7 @@ layer(net node/net env)
 layer(storage node/storage env)
 layer(config node/config storage PkgConfig::YAML PkgConfig::CRYPTO)
 layer(rpc node/rpc net)
-layer(consensus node/consensus rpc storage PkgConfig::RAFT)
+layer(consensus node/consensus rpc storage libraft)
 layer(cluster node/cluster consensus PkgConfig::CRYPTO)
 layer(partition node/partition cluster)
 layer(coordinator node/coordinator partition)
@@ -121,17 +122,15 @@ target_link_libraries(flotillad PRIVATE app)
 optimise_across_files(flotillad)
 
 file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c)
-if(CLIENT_SOURCES)
-  add_library(flotilla_client STATIC ${CLIENT_SOURCES})
-  target_include_directories(flotilla_client PUBLIC client/include PRIVATE ${CMAKE_SOURCE_DIR})
-  target_link_libraries(flotilla_client PUBLIC proto PkgConfig::UV Threads::Threads)
-  compile_for_both(flotilla_client)
-  include(client/packaging/libflotilla.cmake)
-endif()
+add_library(flotilla_client STATIC ${CLIENT_SOURCES})
+target_include_directories(flotilla_client PUBLIC client/include PRIVATE ${CMAKE_SOURCE_DIR})
+target_link_libraries(flotilla_client PUBLIC proto PkgConfig::UV Threads::Threads)
+compile_for_both(flotilla_client)
+include(client/packaging/libflotilla.cmake)
 
-# Small complete programs that use nothing but the public header.
+# Small complete programs that use only the public header.
 file(GLOB EXAMPLES CONFIGURE_DEPENDS client/examples/*.c)
-pkg_check_modules(SQLITE IMPORTED_TARGET sqlite3) # of one example, which is left out without it
+pkg_check_modules(SQLITE IMPORTED_TARGET sqlite3) # optional: only the accounts example needs it
 foreach(example ${EXAMPLES})
   get_filename_component(name ${example} NAME_WE)
   if(name STREQUAL "accounts" AND NOT SQLITE_FOUND)
@@ -146,41 +145,43 @@ endforeach()
 
 file(GLOB_RECURSE CLI_SOURCES CONFIGURE_DEPENDS client/cli/*.c)
 list(FILTER CLI_SOURCES EXCLUDE REGEX "/main\\.c$")
-if(CLIENT_SOURCES)
-  # Everything but main: the tests with real processes start and judge clusters with the same code.
-  add_library(cli STATIC ${CLI_SOURCES})
-  # `flotilla log dump|verify` reads a node's files offline through the node's own storage room, `flotilla doctor` its settings
-  # through the server's table.
-  target_link_libraries(cli PUBLIC flotilla_client app PkgConfig::JANSSON)
-  add_executable(flotilla client/cli/main.c)
-  target_link_libraries(flotilla PRIVATE cli)
-  target_link_options(flotilla PRIVATE -Wl,--as-needed)
-endif()
+# The command-line tool without main(). Cluster tests use the same code to start and verify clusters.
+add_library(cli STATIC ${CLI_SOURCES})
+# The tool links the node's code: `flotilla log` reads its files, and `flotilla doctor` reads its settings.
+target_link_libraries(cli PUBLIC flotilla_client app PkgConfig::JANSSON)
+add_executable(flotilla client/cli/main.c)
+target_link_libraries(flotilla PRIVATE cli)
+target_link_options(flotilla PRIVATE -Wl,--as-needed)
+
+# The entry point of the self-contained archive (packaging/dist.sh).
+add_executable(launcher EXCLUDE_FROM_ALL packaging/launcher.c)
+target_link_options(launcher PRIVATE -static -s)
 
 # cmake --install build/release --prefix /usr/local (the library: client/packaging/libflotilla.cmake)
 include(GNUInstallDirs)
-if(TARGET flotilla AND TARGET flotillad)
-  install(TARGETS flotilla RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT tool)
-  install(TARGETS flotillad RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT node)
-  install(FILES docs/man/flotilla.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1 COMPONENT tool)
-  # Where each shell finds it by itself.
-  foreach(shell bash zsh fish)
-    add_custom_command(OUTPUT completion/${shell} DEPENDS flotilla VERBATIM
-      COMMAND ${CMAKE_COMMAND} -E make_directory completion
-      COMMAND sh -c "\"$<TARGET_FILE:flotilla>\" completion ${shell} >completion/${shell}")
-    list(APPEND COMPLETIONS completion/${shell})
-  endforeach()
-  add_custom_target(completions ALL DEPENDS ${COMPLETIONS})
-  install(FILES ${CMAKE_BINARY_DIR}/completion/bash RENAME flotilla
-    DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions COMPONENT tool OPTIONAL)
-  install(FILES ${CMAKE_BINARY_DIR}/completion/zsh RENAME _flotilla
-    DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions COMPONENT tool OPTIONAL)
-  install(FILES ${CMAKE_BINARY_DIR}/completion/fish RENAME flotilla.fish
-    DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d COMPONENT tool OPTIONAL)
-  install(FILES docs/man/libflotilla.3 DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)
-  install(FILES docs/man/flotillad.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT node)
-  include(docker/debian/packages.cmake)
-endif()
+install(TARGETS flotilla RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT tool)
+install(TARGETS flotillad RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT node)
+install(FILES docs/man/flotilla.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1 COMPONENT tool)
+# Shell completions are installed where each shell loads them automatically.
+foreach(shell bash zsh fish)
+  add_custom_command(OUTPUT completion/${shell} DEPENDS flotilla VERBATIM
+    COMMAND ${CMAKE_COMMAND} -E make_directory completion
+    COMMAND sh -c "\"$<TARGET_FILE:flotilla>\" completion ${shell} >completion/${shell}")
+  list(APPEND COMPLETIONS completion/${shell})
+endforeach()
+add_custom_target(completions ALL DEPENDS ${COMPLETIONS})
+install(FILES ${CMAKE_BINARY_DIR}/completion/bash RENAME flotilla
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions COMPONENT tool OPTIONAL)
+install(FILES ${CMAKE_BINARY_DIR}/completion/zsh RENAME _flotilla
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions COMPONENT tool OPTIONAL)
+install(FILES ${CMAKE_BINARY_DIR}/completion/fish RENAME flotilla.fish
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d COMPONENT tool OPTIONAL)
+install(FILES docs/man/libflotilla.3 DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)
+install(FILES docs/man/flotillad.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT node)
+foreach(component node tool)
+  install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/flotilla-${component} COMPONENT ${component})
+endforeach()
+include(docker/debian/packages.cmake)
 
 enable_testing()
 add_subdirectory(tests)

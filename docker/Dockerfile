@@ -1,10 +1,12 @@
 # syntax=docker/dockerfile:1
 # docker build -t flotilla -f docker/Dockerfile .
 FROM debian:12 AS build
-COPY docker/steps.sh /steps.sh
-RUN apt-get update && apt-get install -y --no-install-recommends $(/steps.sh build-packages) && rm -rf /var/lib/apt/lists/*
+COPY packaging/build-packages.txt /
+RUN apt-get update && apt-get install -y --no-install-recommends $(cat /build-packages.txt) libraft-dev && \
+    rm -rf /var/lib/apt/lists/*
 COPY . /source
-RUN /steps.sh install /source /image
+RUN /source/docker/steps.sh install /source /image && \
+    install -D -m 644 /usr/share/doc/libraft-dev/copyright /image/usr/share/doc/libraft/copyright
 
 FROM debian:12-slim
 COPY docker/steps.sh /steps.sh
@@ -17,7 +19,7 @@ USER 10001:10001
 WORKDIR /var/lib/flotilla
 ENV FLOTILLA_DATA_DIR=/var/lib/flotilla/data FLOTILLA_LISTEN_HOST=0.0.0.0
 VOLUME /var/lib/flotilla
-# Kafka, clients, nodes among each other, HTTP
+# Kafka protocol, native protocol, peers, HTTP
 EXPOSE 9092 9192 9292 9392
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["flotilla-healthcheck"]
 STOPSIGNAL SIGTERM

@@ -1,3 +1,5 @@
+# Tests with the label `long` run only in `./run test --all`. Give it to a test that takes more than a few seconds.
+
 # tests/unit mirrors node/. Each tests/unit/LAYER/**/test_*.c is one cmocka program that links that layer and the
 # helper_*.c files at the top of its folder.
 find_library(CMOCKA_LIBRARY cmocka REQUIRED)
@@ -39,23 +41,24 @@ target_include_directories(sim_env PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(sim_env PUBLIC env)
 compile_for_both(sim_env)
 
-# The proving ground: whole clusters and their clients from one seed, see docs/simulation.md. Its program is `sim`.
-if(TARGET flotilla_client)
-  file(GLOB_RECURSE SIMULATOR_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
-  list(FILTER SIMULATOR_SOURCES EXCLUDE REGEX "/sim/(env/.*|consensus/.*|main\\.c)$")
-  add_library(simulator STATIC ${SIMULATOR_SOURCES})
-  target_link_libraries(simulator PUBLIC sim_env app flotilla_client)
-  compile_for_both(simulator)
-  add_executable(sim sim/main.c)
-  target_link_libraries(sim PRIVATE simulator)
-  optimise_across_files(sim)
-  set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME sim/cluster COMMAND sim --ci --jobs 2)
-  set_tests_properties(sim/cluster PROPERTIES TIMEOUT 900 PROCESSORS 2 ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
-  if(NOT FLOTILLA_SANITIZE) # what is broken on purpose need not be broken under a sanitizer as well
-    add_test(NAME sim/cluster_sabotage COMMAND sim --sabotage --runs 200 --jobs 2)
-    set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2)
-  endif()
+# The simulator, `sim`, runs clusters and their clients from one seed: see docs/simulation.md.
+file(GLOB_RECURSE SIMULATOR_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
+list(FILTER SIMULATOR_SOURCES EXCLUDE REGEX "/sim/(env/.*|consensus/.*|main\\.c)$")
+add_library(simulator STATIC ${SIMULATOR_SOURCES})
+target_link_libraries(simulator PUBLIC sim_env app flotilla_client)
+compile_for_both(simulator)
+add_executable(sim sim/main.c)
+target_link_libraries(sim PRIVATE simulator)
+optimise_across_files(sim)
+set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME sim/cluster COMMAND sim --ci --jobs 2)
+set_tests_properties(sim/cluster PROPERTIES LABELS long) # also runs new seeds, so its result can vary
+add_test(NAME sim/cluster_sample COMMAND sim --seeds 1..40 --jobs 2)
+set_tests_properties(sim/cluster sim/cluster_sample PROPERTIES TIMEOUT 900 PROCESSORS 2
+                     ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
+if(NOT FLOTILLA_SANITIZE) # sabotage tests the checkers, so sanitizers add nothing
+  add_test(NAME sim/cluster_sabotage COMMAND sim --sabotage --runs 200 --jobs 2)
+  set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS long)
 endif()
 
 unit_tests(proto base)
@@ -64,14 +67,14 @@ unit_tests(env env)
 unit_tests(sim sim_env)
 target_sources(unit_sim_history PRIVATE sim/checkers/history.c sim/counters.c)
 target_sources(unit_sim_group_history PRIVATE sim/checkers/group_history.c sim/checkers/history.c sim/counters.c)
-foreach(name votes scenario pair planned_stop) # whole nodes in the simulator
+foreach(name votes scenario pair planned_stop) # these run complete nodes in the simulator
   target_sources(unit_sim_${name} PRIVATE unit/sim/ground.c)
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
 unit_tests(storage storage sim_env)
 unit_tests(consensus consensus sim_env)
 unit_tests(cluster cluster sim_env)
-# A consensus in memory takes the place of the real one in these programs only.
+# These programs replace the consensus layer with an in-memory fake.
 foreach(name leadership operations replicas)
   target_sources(unit_cluster_${name} PRIVATE unit/cluster/fixture.c unit/cluster/fake_consensus.c)
 endforeach()
@@ -86,56 +89,69 @@ foreach(layer net config service frontend app)
   unit_tests(${layer} test_support)
 endforeach()
 unit_tests(client flotilla_client)
-if(TARGET cli)
-  unit_tests(cli cli)
-endif()
+unit_tests(cli cli)
 
 # tests/cluster drives real processes: test_*.c are cmocka programs on harness.c, test_*.sh use the tool as a user would.
-if(TARGET flotilla AND TARGET flotillad)
-  add_library(scene OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c)
-  target_link_libraries(scene PUBLIC cli ${CMOCKA_LIBRARY})
-  file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
-  foreach(program ${programs})
-    get_filename_component(name ${program} NAME_WE)
-    string(REGEX REPLACE "^test_" "" name ${name})
-    set(target cluster_${name})
-    add_executable(${target} ${program})
-    target_link_libraries(${target} PRIVATE scene)
-    # Beside flotillad, which they start.
-    set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-    add_test(NAME cluster/${name} COMMAND ${target})
-    set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-  endforeach()
-  # These wait more than they work, and measure nothing: they share the machine, and begin before the short ones.
-  foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
-    set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
-  endforeach()
-  # Preloaded below a node by cluster/disk_errors and the torture; without sanitizers, whose runtime would have to come first.
-  add_library(disk_fault MODULE cluster/support/disk_fault.c)
-  set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
-                                              COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
-  target_link_libraries(disk_fault PRIVATE ${CMAKE_DL_LIBS})
-  add_library(clock_fault MODULE cluster/support/clock_fault.c)
-  set_target_properties(clock_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
-                                               COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
-  target_link_libraries(clock_fault PRIVATE ${CMAKE_DL_LIBS})
-  add_dependencies(disk_fault clock_fault)
-  add_dependencies(cluster_disk_errors disk_fault)
-  file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
-       ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
-  foreach(script ${scripts})
-    get_filename_component(name ${script} NAME_WE)
-    string(REGEX REPLACE "^test_" "" name ${name})
-    add_test(NAME cluster/${name} COMMAND ${script} ${CMAKE_BINARY_DIR})
-    set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-  endforeach()
-  set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600) # a bench waits up to a minute for a calm disk
-  set_tests_properties(cluster/instructions cluster/overload PROPERTIES LABELS long) # minutes each, and alone
-endif()
+add_library(scene OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c)
+target_link_libraries(scene PUBLIC cli ${CMOCKA_LIBRARY})
+file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
+foreach(program ${programs})
+  get_filename_component(name ${program} NAME_WE)
+  string(REGEX REPLACE "^test_" "" name ${name})
+  set(target cluster_${name})
+  add_executable(${target} ${program})
+  target_link_libraries(${target} PRIVATE scene)
+  # The programs look for flotillad in their own directory.
+  set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/${name} COMMAND ${target})
+  set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
+endforeach()
+# These tests mostly wait and measure nothing, so they run in parallel. COST starts them before the short tests.
+foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
+  set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
+endforeach()
+# Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
+add_library(disk_fault MODULE cluster/support/disk_fault.c)
+set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
+                                            COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
+target_link_libraries(disk_fault PRIVATE ${CMAKE_DL_LIBS})
+add_library(clock_fault MODULE cluster/support/clock_fault.c)
+set_target_properties(clock_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
+                                             COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
+target_link_libraries(clock_fault PRIVATE ${CMAKE_DL_LIBS})
+add_dependencies(disk_fault clock_fault)
+add_dependencies(cluster_disk_errors disk_fault)
+file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
+     ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
+foreach(script ${scripts})
+  get_filename_component(name ${script} NAME_WE)
+  string(REGEX REPLACE "^test_" "" name ${name})
+  add_test(NAME cluster/${name} COMMAND ${script} ${CMAKE_BINARY_DIR})
+  set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+endforeach()
+set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
+set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/namespaces cluster/overload
+                     PROPERTIES LABELS long)
 
-# ./run torture; left out where librdkafka is not installed.
+# Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
+function(long_with_sample name case)
+  set_tests_properties(cluster/${name} PROPERTIES LABELS long)
+  add_test(NAME cluster/${name}_sample COMMAND cluster_${name})
+  # cmocka succeeds if the filter matches nothing, for example after the case was renamed.
+  set_tests_properties(cluster/${name}_sample PROPERTIES TIMEOUT 300 COST 50 ENVIRONMENT ONLY_TEST=${case}
+                                                         FAIL_REGULAR_EXPRESSION "\] 0 test\(s\) run")
+endfunction()
+long_with_sample(catchup long_absence)
+long_with_sample(disk two_of_three)
+long_with_sample(disk_errors failing_journal)
+long_with_sample(disk_state lost_disk)
+long_with_sample(groups a_killed_member_is_replaced)
+long_with_sample(kill all_at_once)
+long_with_sample(replaced emptied_disk_is_filled)
+
+# ./run torture; it is built only if librdkafka is installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
-if(TARGET scene AND RDKAFKA_FOUND)
+if(RDKAFKA_FOUND)
   add_library(torture_checkers STATIC torture/commits.c torture/kafka_ledger.c torture/pause.c)
   target_link_libraries(torture_checkers PUBLIC cli)
   unit_tests(torture torture_checkers)
@@ -147,7 +163,7 @@ if(TARGET scene AND RDKAFKA_FOUND)
   add_dependencies(torture disk_fault torture_librdkafka)
   set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture 1)
-  set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
+  set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
   add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
   set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
@@ -155,7 +171,7 @@ endif()
 # tests/fuzz/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`
 # builds them with clang's libFuzzer for campaigns of any length.
 option(FLOTILLA_LIBFUZZER "Link the fuzz targets with clang's libFuzzer" OFF)
-function(fuzz_target name corpus mutations room)
+function(fuzz_target name corpus mutations library)
   if(FLOTILLA_LIBFUZZER)
     add_executable(fuzz_${name} fuzz/fuzz_${name}.c ${ARGN})
     target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
@@ -164,7 +180,7 @@ function(fuzz_target name corpus mutations room)
     add_test(NAME fuzz/${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/${corpus} ${mutations})
     set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT 120)
   endif()
-  target_link_libraries(fuzz_${name} PRIVATE ${room} base)
+  target_link_libraries(fuzz_${name} PRIVATE ${library} base)
 endfunction()
 fuzz_target(batch golden/batch 20000 partition)
 fuzz_target(frame fuzz/corpus/frame 20000 proto)
@@ -175,7 +191,7 @@ fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/invent.c)
 
-# tests/bench/bench_<name>.c; the test only sees to it that it still runs.
+# tests/bench/bench_<name>.c; its test checks only that the benchmark still runs.
 add_executable(bench_proto bench/bench_proto.c)
 target_link_libraries(bench_proto PRIVATE proto base)
 add_test(NAME bench/proto COMMAND bench_proto 0.01)
@@ -190,7 +206,7 @@ add_executable(bench_groups bench/bench_groups.c)
 target_link_libraries(bench_groups PRIVATE test_support)
 add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
 
-# ./run bench kafka; left out where librdkafka is not installed.
+# ./run bench kafka; it is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(kafka_meter bench/kafka_meter.c bench/kafka_meter_client.c bench/kafka_meter_read.c
                              bench/kafka_meter_kill.c bench/kafka_meter_host.c bench/kafka_shelf.c bench/ready_batch.c)
@@ -211,27 +227,24 @@ add_test(NAME sim/consensus_sabotage COMMAND sim_consensus sabotage)
 set_tests_properties(sim/consensus sim/consensus_sabotage PROPERTIES TIMEOUT 300
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
 
-# Real Kafka clients, from the package registries; all of them: ./run test --all
-if(TARGET flotilla AND TARGET flotillad)
-  add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
-  set_tests_properties(compat/fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-endif()
+# A few real Kafka clients, which the test downloads. `./run test --all` runs all of them.
+add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
-# The same requests to Flotilla and to a real Kafka, which Maven fetches on the first run.
-if(TARGET flotillad)
-  add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
-  set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-endif()
+# Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
+add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
+set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
-# What compilers do not check.
+# Rules that the compiler cannot check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)
-if(TARGET flotilla AND TARGET flotillad)
-  add_test(NAME packaging/install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_install.sh ${CMAKE_BINARY_DIR})
-  foreach(name debian image three_hosts)
-    add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
-  endforeach()
-  set_tests_properties(packaging/install packaging/debian packaging/image packaging/three_hosts
-                       PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
-  add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
-endif()
+add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
+
+# Each tests/packaging/test_NAME.sh receives the build directory.
+foreach(name debian debian_13 dist image install libraft three_hosts)
+  add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
+  set_tests_properties(packaging/${name} PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
+endforeach()
+set_tests_properties(packaging/three_hosts PROPERTIES LABELS long)
+# These two install a system and build Flotilla in it.
+set_tests_properties(packaging/debian_13 PROPERTIES LABELS long TIMEOUT 1800)

@@ -1,24 +1,6 @@
-# Sourced by tests that install packages for real. A host is a copy-on-write view of this system, booted by systemd-nspawn, with a
-# name, a network and a systemd of its own. All of them live in namespaces that vanish with the script.
-
-fail() { echo "FAILED: $*" >&2; exit 1; }
-skip() { echo "skipped: $*"; exit 77; }
-
-# quietly COMMAND...: it must succeed; what it says is shown only if it does not.
-quietly() {
-    local said
-    said=$("$@" 2>&1) || fail "$*"$'\n'"$said"
-}
-
-# wait_until WHAT COMMAND...
-wait_until() {
-    local what=$1 deadline=$((SECONDS + 60))
-    shift
-    until "$@" >/dev/null 2>&1; do
-        [ $SECONDS -lt $deadline ] || fail "waited in vain until $what"
-        sleep 0.1
-    done
-}
+# Helpers for tests that install the Debian packages. A host is a copy-on-write view of this system that systemd-nspawn boots with
+# its own name, network and systemd. All hosts run in namespaces that are removed when the script exits.
+. "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 # make_packages BUILD_DIR: into the current directory.
 make_packages() {

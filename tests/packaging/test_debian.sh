@@ -8,6 +8,7 @@ self=$(realpath "$0") build=$(realpath "$1")
 has() { dpkg-deb -c "$1"_*.deb | grep -E " \./$2$" >/dev/null || fail "$1 has no $2"; }
 
 packages_are_complete() {
+    local depends
     has flotilla-node usr/sbin/flotillad
     has flotilla-node usr/lib/systemd/system/flotilla.service
     has flotilla-node usr/share/man/man8/flotillad.8
@@ -18,7 +19,9 @@ packages_are_complete() {
     has libflotilla0 '.*/libflotilla\.so\.0 -> .*'
     has libflotilla-dev usr/include/flotilla.h
     has libflotilla-dev '.*/flotilla\.pc'
-    dpkg-deb -f flotilla-node_*.deb Depends | grep libraft >/dev/null || fail "the node's package depends on no libraft"
+    has flotilla-node usr/share/doc/flotilla-node/NOTICE
+    depends=$(dpkg-deb -f flotilla-node_*.deb Depends)
+    [[ $depends == *libuv* && $depends != *libraft* ]] || fail "flotilla-node must depend on libuv but not on libraft: $depends"
 }
 
 unit() { on host systemctl show --value --property "$1" flotilla; }

@@ -31,7 +31,7 @@ quietly cmake -S "$outside" -B "$directory/outside" -DEXAMPLES="$examples" -DCMA
 quietly cmake --build "$directory/outside"
 quietly "$directory/outside/modern"
 
-PATH=$prefix/bin:$prefix/sbin:$PATH
+PATH=$prefix/bin:$PATH # the tool must find flotillad although sbin is not in an ordinary user's PATH
 quietly flotilla local start --nodes 3 --dir "$directory/c"
 eval "$(flotilla local env --dir "$directory/c")"
 quietly flotilla topic create hello --partitions 3

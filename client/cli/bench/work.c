@@ -4,11 +4,11 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/mount.h>
 #include <linux/perf_event.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -16,12 +16,13 @@
 static int open_events(void)
 {
     int directory = open("/sys/kernel/tracing/events", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int filesystem = directory < 0 ? fsopen("tracefs", FSOPEN_CLOEXEC) : -1;
+    /* glibc has wrappers for these system calls only since version 2.36. */
+    int filesystem = directory < 0 ? (int)syscall(SYS_fsopen, "tracefs", FSOPEN_CLOEXEC) : -1;
     if (filesystem < 0) {
         return directory;
     }
-    int root = fsconfig(filesystem, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
-                   ? fsmount(filesystem, FSMOUNT_CLOEXEC, 0)
+    int root = syscall(SYS_fsconfig, filesystem, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
+                   ? (int)syscall(SYS_fsmount, filesystem, FSMOUNT_CLOEXEC, 0)
                    : -1;
     close(filesystem);
     if (root >= 0) {

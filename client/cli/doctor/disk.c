@@ -119,7 +119,7 @@ static bool check_owner(struct doctor_report *r, const struct node_config *confi
     if (status == 0) {
         return true;
     }
-    const char *text = strstr(message, error_text(status));
+    char *text = strstr(message, error_text(status));
     char *colon = strstr(text != NULL ? text : message, ": ");
     if (colon != NULL) {
         *colon = 0;

@@ -59,7 +59,8 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
 bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms);
 /* Stops at once and removes the cluster's files, and the directory if nothing else is in it. */
 bool local_destroy(struct local_cluster *c);
-/* Where one of our programs is: beside the one that runs, else to be found on the PATH. */
+/* Writes the path of one of Flotilla's programs, preferring the installation that the running program belongs
+ * to. If that has none, writes only the name, for a search of the PATH. */
 void local_program(const char *name, char *out, size_t size);
 /* "127.0.0.1:9192,127.0.0.1:9202,..." */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);

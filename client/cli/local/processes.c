@@ -127,10 +127,16 @@ void local_program(const char *name, char *out, size_t size)
     ssize_t n = readlink("/proc/self/exe", self, sizeof(self) - 1);
     self[n > 0 ? n : 0] = 0;
     char *slash = strrchr(self, '/');
-    snprintf(out, size, "%.*s/%s", slash != NULL ? (int)(slash - self) : 0, self, name);
-    if (access(out, X_OK) != 0) {
-        snprintf(out, size, "%s", name); /* found on the PATH */
+    /* An installation has bin/ and sbin/. In the self-contained archive, the running file is lib/'s loader.
+     */
+    static const char *const directories[] = {"", "/../sbin", "/../bin"};
+    for (size_t i = 0; slash != NULL && i < sizeof(directories) / sizeof(directories[0]); i++) {
+        snprintf(out, size, "%.*s%s/%s", (int)(slash - self), self, directories[i], name);
+        if (access(out, X_OK) == 0) {
+            return;
+        }
     }
+    snprintf(out, size, "%s", name);
 }
 
 enum { ARGUMENTS_MAX = 64 };

@@ -1,0 +1,30 @@
+# Helpers for the packaging tests.
+
+source=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+
+fail() { echo "FAILED: $*" >&2; exit 1; }
+skip() { echo "skipped: $*" >&2; exit 77; }
+
+# quietly COMMAND...: runs a command that must succeed, and shows its output only if it fails.
+quietly() {
+    local output
+    output=$("$@" 2>&1) || fail "$*"$'\n'"$output"
+}
+
+# fails_with TEXT COMMAND...: runs a command that must fail and print TEXT. Line breaks count as spaces.
+fails_with() {
+    local text=$1 output
+    shift
+    ! output=$("$@" 2>&1) || fail "$* succeeded"
+    [[ $(tr -s ' \n' ' ' <<<"$output") == *"$text"* ]] || fail "$* did not print \"$text\":"$'\n'"$output"
+}
+
+# wait_until DESCRIPTION COMMAND...: repeats a command until it succeeds, for at most a minute.
+wait_until() {
+    local description=$1 deadline=$((SECONDS + 60))
+    shift
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || fail "timed out waiting until $description"
+        sleep 0.1
+    done
+}
