@@ -141,6 +141,35 @@ static void rot_that_nobody_reads(void **state)
 /* A node that lost a part of its log, again and again, under load. Always the same one: what nobody reads is
  * found late, and with another node harmed before that is repaired, what is written meanwhile has no
  * majority. */
+struct segment_wait {
+    struct scene *scene;
+    unsigned node;
+};
+
+static bool has_enough_segments(void *data)
+{
+    const struct segment_wait *wait = data;
+    char path[DAMAGE_PATH];
+    struct damage_files files;
+    scene_data_path(wait->scene, wait->node, "", path);
+    return damage_find(path, &files) && files.count >= HARM_SEGMENTS;
+}
+
+/* Kills the node at a moment when it has enough segments to corrupt. A node that is still repairing earlier
+ * corruption can remove segments at any time, so only the files of the dead node count. */
+static void kill_with_enough_segments(struct scene *s, unsigned node)
+{
+    struct segment_wait wait = {s, node};
+    for (;;) {
+        wait_until(has_enough_segments, &wait, 60000, "the node has its segments again");
+        scene_kill(s, node);
+        if (has_enough_segments(&wait)) {
+            return;
+        }
+        scene_bring_back(s, node);
+    }
+}
+
 static void harm_under_load(void **state)
 {
     (void)state;
@@ -151,7 +180,7 @@ static void harm_under_load(void **state)
     for (unsigned round = 0; round < 5; round++) {
         const struct harm *harm = &harms[scene_random(s, HARM_COUNT)];
         print_message("node %u: %s\n", node, harm->name);
-        scene_kill(s, node);
+        kill_with_enough_segments(s, node);
         scene_find_files(s, node, &files);
         assert_true(harm->apply(&files));
         scene_bring_back(s, node);
