@@ -1,4 +1,5 @@
 #include "node/app/coordinator_wiring.h"
+#include "node/app/listeners.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
@@ -101,12 +102,14 @@ static void on_cluster_started(void *data, int status, const char *message)
 static int check_file_limit(struct start *s)
 {
     uint64_t limit = s->node->config.file_limit;
-    if (limit == 0 || limit >= FILE_LIMIT_MIN)
+    uint64_t minimum = file_budget_minimum(&s->node->config);
+    if (limit == 0 || limit >= minimum)
         return 0;
     snprintf(s->message, s->message_size,
-             "too few open files are allowed: %" PRIu64 ", a node needs at least %d, and more with every "
+             "too few open files are allowed: %" PRIu64 ", a node needs at least %" PRIu64
+             ", and more with every "
              "partition and client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
-             limit, FILE_LIMIT_MIN);
+             limit, minimum);
     return ERR_TOO_MANY_FILES;
 }
 
@@ -145,18 +148,6 @@ static int divide_files(struct start *s)
     return 0;
 }
 
-static int report_listen(struct start *s, const char *setting, uint16_t port, int status)
-{
-    const struct node_config *c = &s->node->config;
-    const char *hint = status == ERR_ADDRESS_IN_USE
-                           ? "another program listens there; stop it or choose another port"
-                       : status == ERR_PERMISSION ? "ports below 1024 need privileges; choose another"
-                                                  : "listen-host must be an address of this machine";
-    snprintf(s->message, s->message_size, "can't listen on %s:%u (%s): %s: %s", c->listen_host, port, setting,
-             error_text(status), hint);
-    return status;
-}
-
 static int listen_clients(struct start *s)
 {
     struct node *n = s->node;
@@ -173,31 +164,7 @@ static int listen_clients(struct start *s)
                                 .cluster = NULL};
     server_init(&n->server);
     n->server_open = true;
-    int rv = server_listen(&n->server, n->config.listen_host, n->config.client_port);
-    return rv == 0 ? 0 : report_listen(s, "client-port", n->config.client_port, rv);
-}
-
-static int listen_kafka(struct start *s)
-{
-    struct node *n = s->node;
-    int rv = server_listen_kafka(&n->server, n->config.listen_host, n->config.kafka_port);
-    return rv == 0 ? 0 : report_listen(s, "kafka-port", n->config.kafka_port, rv);
-}
-
-static int listen_http(struct start *s)
-{
-    struct node *n = s->node;
-    if (n->config.http_off)
-        return 0;
-    n->endpoints.metrics = &n->metrics;
-    const struct http_options options = {.env = n->env,
-                                         .host = n->config.listen_host,
-                                         .port = n->config.http_port,
-                                         .answer = endpoints_answer,
-                                         .data = &n->endpoints,
-                                         .connections_max = n->files.http_connections};
-    int rv = http_start(&options, &n->http);
-    return rv == 0 ? 0 : report_listen(s, "http-port", n->config.http_port, rv);
+    return listeners_open(n, s->message, s->message_size);
 }
 
 static int open_journal(struct start *s)
@@ -246,7 +213,9 @@ static int start_consensus(struct start *s)
     n->service.consensus = n->consensus;
     n->server.consensus = n->consensus;
     int rv = consensus_listen(n->consensus, c->listen_host, c->peer_port);
-    return rv == 0 ? 0 : report_listen(s, "peer-port", c->peer_port, rv);
+    return rv == 0 ? 0
+                   : listeners_report_failure("peer-port", c->listen_host, c->peer_port, rv, s->message,
+                                              s->message_size);
 }
 
 static int create_broker(struct start *s)
@@ -278,16 +247,17 @@ static int create_broker(struct start *s)
 /* What the others are told of this node; its ports are known by now, also where the setting was 0. */
 static void describe_self(struct node *n)
 {
-    snprintf(n->peer_address, sizeof(n->peer_address), "%s:%u", n->config.advertise_host, node_peer_port(n));
+    const struct config_peer *own = config_own_peer(&n->config);
+    if (own != NULL)
+        address_format(own->host, own->port, n->peer_address);
+    else
+        address_format(n->config.advertise_host, node_peer_port(n), n->peer_address);
     n->self = (struct node_meta){.id = n->config.node_id,
                                  .peer_address = n->peer_address,
-                                 .client_host = n->config.advertise_host,
-                                 .client_port = node_client_port(n),
-                                 .kafka_port = node_kafka_port(n),
-                                 .http_port = node_http_port(n),
                                  .rack = n->config.rack,
                                  .replica_capacity = n->files.replica_capacity,
                                  .software = (char *)(uintptr_t)SOFTWARE};
+    listeners_describe(n, &n->self);
 }
 
 static unsigned list_peers(const struct node *n, struct cluster_peer *peers)
@@ -380,21 +350,12 @@ static void log_started(struct node *n)
         n->config.advertise_host, n->config.peer_count > 0 ? n->config.peer_count : 1);
 }
 
-/* Reachable from elsewhere, but telling everybody to connect to themselves. */
-static void warn_of_loopback(struct node *n)
-{
-    const struct node_config *c = &n->config;
-    if (c->advertises_local_address)
-        LOG(n->logger, LOG_WARN, "clients on other machines can't use this address: set advertise-host",
-            "advertise=%s", c->advertise_host);
-}
-
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {
-        check_file_limit, open_data_dir, divide_files,    listen_clients, listen_kafka,
-        listen_http,      open_journal,  start_consensus, create_broker,  start_cluster};
+    static int (*const steps[])(struct start * s) = {check_file_limit, open_data_dir, divide_files,
+                                                     listen_clients,   open_journal,  start_consensus,
+                                                     create_broker,    start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
@@ -407,7 +368,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     consumer_lag_start(&s.node->consumer_lag, &s.node->server);
     s.node->started = true;
     log_started(s.node);
-    warn_of_loopback(s.node);
+    listeners_log(s.node);
     *node = s.node;
     return 0;
 }
@@ -420,24 +381,9 @@ void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message
     n->fatal_data = data;
 }
 
-uint16_t node_client_port(const struct node *n)
-{
-    return server_port(&n->server);
-}
-
-uint16_t node_kafka_port(const struct node *n)
-{
-    return server_kafka_port(&n->server);
-}
-
 uint16_t node_peer_port(const struct node *n)
 {
     return consensus_port(n->consensus);
-}
-
-uint16_t node_http_port(const struct node *n)
-{
-    return n->http != NULL ? http_port(n->http) : 0;
 }
 
 struct logger *node_logger(struct node *n)

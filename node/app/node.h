@@ -20,8 +20,9 @@ void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *
 /* Called when the node can't go on by itself (journal failure): the owner exits. */
 void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data);
 
-uint16_t node_client_port(const struct node *n);
 uint16_t node_peer_port(const struct node *n);
+/* Return the bound port of the first listener of each protocol, or 0 if there is none. */
+uint16_t node_client_port(const struct node *n);
 uint16_t node_kafka_port(const struct node *n);
 uint16_t node_http_port(const struct node *n);
 struct logger *node_logger(struct node *n);

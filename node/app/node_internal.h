@@ -33,10 +33,13 @@ struct node {
     struct server server;
     bool server_open;
     struct consumer_lag consumer_lag;
-    struct http *http;
+    struct listener_list listeners; /* resolved, with the ports in use */
+    struct endpoint advertised[LISTENERS_MAX];
+    struct http *http[LISTENERS_MAX];
+    unsigned http_count;
     struct endpoints endpoints;
     struct node_meta self;
-    char peer_address[300];
+    char peer_address[ADDRESS_TEXT_SIZE];
 
     bool started;
     bool stopping;

@@ -60,7 +60,6 @@ static void close_consensus(void *data)
 static void close_cluster(void *data)
 {
     struct node *n = data;
-    n->http = NULL;
     n->endpoints.cluster = NULL;
     consumer_lag_stop(&n->consumer_lag);
     if (n->cluster != NULL)
@@ -72,8 +71,8 @@ static void close_cluster(void *data)
 static void stop_http(void *data)
 {
     struct node *n = data;
-    if (n->http != NULL)
-        http_stop(n->http, close_cluster, n);
+    if (n->http_count > 0)
+        http_stop(n->http[--n->http_count], stop_http, n);
     else
         close_cluster(n);
 }

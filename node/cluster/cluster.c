@@ -103,6 +103,10 @@ static void copy_self(struct cluster *c, const struct node_meta *self)
 {
     c->self = *self;
     c->self.peer_address = copy_text(self->peer_address);
+    c->self.listeners = memory_alloc((self->listener_count + 1) * sizeof *self->listeners);
+    for (unsigned i = 0; i < self->listener_count; i++) {
+        c->self.listeners[i] = self->listeners[i];
+    }
     c->self.client_host = copy_text(self->client_host);
     c->self.rack = copy_text(self->rack);
     c->self.software = copy_text(self->software);
@@ -135,6 +139,7 @@ static void destroy(struct cluster *c)
         free(c->peers[i].host);
     }
     free(c->self.peer_address);
+    free(c->self.listeners);
     free(c->self.client_host);
     free(c->self.rack);
     free(c->self.software);
@@ -335,6 +340,11 @@ const struct metadata *cluster_metadata(const struct cluster *c)
 const char *cluster_id(const struct cluster *c)
 {
     return c->id;
+}
+
+const struct node_meta *cluster_self_node(const struct cluster *c)
+{
+    return &c->self;
 }
 
 uint32_t cluster_self(const struct cluster *c)

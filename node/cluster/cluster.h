@@ -81,6 +81,8 @@ void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms);
 const struct metadata *cluster_metadata(const struct cluster *c);
 const char *cluster_id(const struct cluster *c);
 uint32_t cluster_self(const struct cluster *c);
+/* Returns this node as it is configured, which its record in the metadata may not reflect yet. */
+const struct node_meta *cluster_self_node(const struct cluster *c);
 /* The node that leads group 0; 0: nobody at the moment. */
 uint32_t cluster_controller(const struct cluster *c);
 /* The leader of a partition and its epoch, as far as this node knows; 0: nobody. */

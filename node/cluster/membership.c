@@ -1,12 +1,18 @@
 /* Keeps this node's record in the tables as it is: addresses, ports, rack, software. Also decides when the
  * metadata is complete enough to be shown to clients. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
 #include <string.h>
 
 static const uint64_t refused_pause_ns = 5000 * NS_PER_MS;
 /* How long a connected peer that has never registered may delay this node's service. */
 static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
+
+static bool publishes_listeners(const struct cluster *c)
+{
+    return metadata_feature_level(c->group0.metadata) >= FEATURE_LISTENER_LISTS;
+}
 
 static bool is_registered(const struct cluster *c)
 {
@@ -16,6 +22,7 @@ static bool is_registered(const struct cluster *c)
            strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
+           (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
            node->replica_capacity == self->replica_capacity;
 }
 
@@ -97,6 +104,10 @@ void membership_step(struct cluster *c)
     node.rack = c->self.rack;
     node.software = c->self.software;
     node.replica_capacity = c->self.replica_capacity;
+    struct listener_records listeners;
+    if (publishes_listeners(c)) {
+        node_listeners_encode(&c->self, &listeners, &node);
+    }
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;

@@ -242,8 +242,6 @@ static void complete_hosts(struct node_config *config)
                                                                : config->listen_host;
     snprintf(config->advertise_host, sizeof(config->advertise_host), "%s", host);
     config->advertise_host_is_derived = true;
-    config->advertises_local_address =
-        host_is_wildcard(config->listen_host) && (host_is_loopback(host) || host_is_wildcard(host));
 }
 
 /* ---- listeners ---- */

@@ -35,7 +35,6 @@ struct node_config {
     struct listener_list listeners;              /* as configured, possibly empty; use config_listeners */
     uint16_t client_port, kafka_port, http_port; /* used only if `listeners` is empty; 0: any free port */
     uint16_t peer_port;
-    bool advertises_local_address; /* of the default listeners: see struct listener_config */
     char rack[64];
     enum log_level log_level;
     uint32_t default_partitions;

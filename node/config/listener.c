@@ -34,6 +34,14 @@ const struct listener_config *listener_list_first(const struct listener_list *li
     return NULL;
 }
 
+unsigned listener_list_count(const struct listener_list *list, enum listener_protocol protocol)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < list->count; i++)
+        count += list->items[i].advertised.protocol == protocol;
+    return count;
+}
+
 /* ---- keys ---- */
 
 /* Returns the index of `text` in `choices`, or ERR_INVALID_CONFIG and a message that lists them. */

@@ -48,6 +48,8 @@ const char *listener_security_name(enum listener_security security);
 const struct listener_config *listener_list_first(const struct listener_list *list,
                                                   enum listener_protocol protocol);
 
+unsigned listener_list_count(const struct listener_list *list, enum listener_protocol protocol);
+
 /* The functions below return 0, or ERR_INVALID_CONFIG and a message. */
 
 /* Appends the listeners of a comma-separated list in the compact form

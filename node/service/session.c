@@ -8,6 +8,11 @@ void session_init(struct session *session, struct service *service, const char *
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 
+void session_set_local_host(struct session *session, const char *host)
+{
+    snprintf(session->local_host, sizeof(session->local_host), "%s", host);
+}
+
 void session_set_client_id(struct session *session, const char *id, size_t size)
 {
     if (size >= sizeof(session->client_id))

@@ -20,15 +20,20 @@ struct service;
 /* All fields are read-only. */
 struct session {
     struct service *service;
-    const char *principal;                  /* the authenticated user; always SESSION_ANONYMOUS */
-    const char *listener;                   /* name of the listener that accepted the connection */
-    char peer[SESSION_PEER_SIZE];           /* the client's address, as host:port */
+    const char *principal;        /* the authenticated user; always SESSION_ANONYMOUS */
+    const char *listener;         /* name of the listener that accepted the connection */
+    char peer[SESSION_PEER_SIZE]; /* the client's address, as host:port */
+    /* If not empty, the host to report for this node instead of the advertised one: session_set_local_host.
+     */
+    char local_host[SESSION_PEER_SIZE];
     char client_id[SESSION_CLIENT_ID_SIZE]; /* chosen by the client, not verified; may be empty */
 };
 
 /* Starts an anonymous session with an empty client id. `listener` must outlive the service; `peer` is copied.
  */
 void session_init(struct session *session, struct service *service, const char *listener, const char *peer);
+/* Reports this node to the client under `host`, the address that the client connected to. */
+void session_set_local_host(struct session *session, const char *host);
 /* Copies `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
 void session_set_client_id(struct session *session, const char *id, size_t size);
 

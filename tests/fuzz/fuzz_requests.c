@@ -75,7 +75,7 @@ static void hear_kafka(struct caller *c)
 
 static void send_native(struct caller *c, uint8_t choice)
 {
-    uint16_t type = choice % SERVER_REQUEST_TYPES;
+    uint16_t type = choice % NATIVE_REQUEST_TYPES;
     const ProtobufCMessageDescriptor *descriptor = dispatch_request_descriptor(type);
     if (descriptor == NULL)
         return;

@@ -23,10 +23,10 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
                                  "replica and each client needs one";
     struct node_config limited = *config;
     limited.file_limit = limit.rlim_max;
-    if (limited.file_limit < FILE_LIMIT_MIN) {
+    if (limited.file_limit < file_budget_minimum(config)) {
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "files",
-                                 "%" PRIu64 " open files are allowed here, a node needs %d",
-                                 limited.file_limit, FILE_LIMIT_MIN),
+                                 "%" PRIu64 " open files are allowed here, a node needs %" PRIu64,
+                                 limited.file_limit, file_budget_minimum(config)),
                       "%s", advice);
         return;
     }

@@ -44,11 +44,11 @@ static void propose(struct cluster *c, const Flotilla__MetadataCommand *command,
 
 static void register_peer(struct cluster *c, const struct peer_state *peer)
 {
-    char address[300];
+    char address[ADDRESS_TEXT_SIZE];
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    (void)snprintf(address, sizeof address, "%s:%u", peer->host, peer->port);
+    address_format(peer->host, peer->port, address);
     node.id = peer->id;
     node.peer_address = address;
     body.node = &node;

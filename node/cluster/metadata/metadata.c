@@ -1,6 +1,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -43,6 +44,7 @@ struct node_meta *tables_node(const struct metadata *m, uint32_t id)
 static void node_clear(struct node_meta *node)
 {
     free(node->peer_address);
+    free(node->listeners);
     free(node->client_host);
     free(node->rack);
     free(node->software);
@@ -68,7 +70,8 @@ static struct node_meta *node_insert(struct metadata *m, uint32_t id)
 
 int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool keep_draining)
 {
-    if (!node_record_ok(record)) {
+    bool has_listeners = m->feature_level >= FEATURE_LISTENER_LISTS;
+    if (!node_record_ok(record) || (has_listeners && !node_listeners_are_valid(record))) {
         return ERR_INVALID_ARGUMENT;
     }
     struct node_meta *node = tables_node(m, record->id);
@@ -96,6 +99,9 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
     if (m->feature_level >= FEATURE_NODE_LEVEL_RANGES) {
         node->feature_levels.min = feature_level_decode(record->min_feature_level);
         node->feature_levels.max = feature_level_decode(record->max_feature_level);
+    }
+    if (has_listeners) {
+        node_listeners_decode(record, node);
     }
     return 0;
 }

@@ -6,6 +6,7 @@
 
 #include "node/base/feature_level.h"
 #include "node/cluster/metadata/topic_config.h"
+#include "node/config/listener.h"
 #include "proto/bytes.h"
 #include "proto/metadata.pb-c.h"
 #include <stdbool.h>
@@ -50,6 +51,11 @@ struct topic_meta {
 struct node_meta {
     uint32_t id;
     char *peer_address;
+    /* All listeners. None below FEATURE_LISTENER_LISTS, and until the node has registered at that level. */
+    struct endpoint *listeners;
+    unsigned listener_count;
+    /* The primary listeners, which every feature level can store: the first native listener, and those with
+     * the same name and advertised host. A port is 0 if there is no such listener. */
     char *client_host;
     uint16_t client_port;
     uint16_t kafka_port;

@@ -1,6 +1,7 @@
 /* The tables as one MetadataSnapshot message, in a fixed order, so that equal tables give equal bytes. */
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -111,10 +112,12 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
 {
     Flotilla__NodeRecord *nodes = memory_alloc((m->node_count + 1) * sizeof *nodes);
     Flotilla__NodeRecord **node_list = memory_alloc((m->node_count + 1) * sizeof *node_list);
+    struct listener_records *listeners = memory_alloc((m->node_count + 1) * sizeof *listeners);
     struct topic_pack *topics = memory_alloc((m->topic_count + 1) * sizeof *topics);
     Flotilla__TopicRecord **topic_list = memory_alloc((m->topic_count + 1) * sizeof *topic_list);
     for (size_t i = 0; i < m->node_count; i++) {
         fill_node(&nodes[i], m->nodes[i]);
+        node_listeners_encode(m->nodes[i], &listeners[i], &nodes[i]);
         node_list[i] = &nodes[i];
     }
     for (size_t i = 0; i < m->topic_count; i++) {
@@ -139,6 +142,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     }
     free(topic_list);
     free(topics);
+    free(listeners);
     free(node_list);
     free(nodes);
 }

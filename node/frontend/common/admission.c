@@ -1,12 +1,11 @@
 #include "node/frontend/common/admission.h"
 #include "node/base/memory.h"
-#include "node/frontend/native/native_connection.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { OVERFLOW_HELLO_TIMEOUT_MS = 1000 };
+enum { OVERFLOW_HANDSHAKE_TIMEOUT_MS = 1000 };
 
 static bool has_client_slot(const struct server *s)
 {
@@ -54,26 +53,28 @@ static void close_oldest_overflow(struct server *s)
     connection_close(c);
 }
 
-static void accept_overflow(struct server *s, struct env_stream *stream)
+static void accept_overflow(struct listener *listener, struct env_stream *stream)
 {
+    struct server *s = listener->server;
     if (s->admitted[ADMISSION_OVERFLOW] >= s->overflow_max)
         close_oldest_overflow(s);
     s->connection_count++;
-    struct connection *c = connection_create(s, &native_protocol, stream);
+    struct connection *c = connection_create(listener, stream);
     set_admission(c, ADMISSION_OVERFLOW);
-    env_timer_start(s->env, &c->timer, OVERFLOW_HELLO_TIMEOUT_MS * NS_PER_MS, on_overflow_timeout);
+    env_timer_start(s->env, &c->timer, OVERFLOW_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_overflow_timeout);
 }
 
-void admission_accept(struct server *s, const struct connection_protocol *protocol, struct env_stream *stream)
+void admission_accept(struct listener *listener, struct env_stream *stream)
 {
+    struct server *s = listener->server;
     if (s->draining) {
         env_stream_close(stream, NULL, NULL);
     } else if (has_client_slot(s)) {
         s->counters.accepted++;
         s->connection_count++;
-        connection_create(s, protocol, stream);
-    } else if (protocol == &native_protocol) {
-        accept_overflow(s, stream);
+        connection_create(listener, stream);
+    } else if (listener->protocol->has_admin_clients) {
+        accept_overflow(listener, stream);
     } else {
         count_rejection(s, stream);
         env_stream_close(stream, NULL, NULL);

@@ -1,18 +1,17 @@
 /* Limits the number of client connections, and keeps the node administrable when that limit is reached.
  *
- * Beyond max-connections, a Kafka connection is closed. A native one is kept briefly as an overflow
- * connection: if its HELLO identifies an administrative client it gets one of a few reserved slots, otherwise
- * an error. When there are too many overflow connections the oldest is closed, so idle ones cannot block a
- * new one. */
+ * Beyond max-connections, a new connection is closed, unless its protocol has administrative clients. It is
+ * then kept briefly as an overflow connection: if its handshake identifies an administrative client it gets
+ * one of a few reserved slots, otherwise an error. When there are too many overflow connections the oldest is
+ * closed, so idle ones cannot block a new one. */
 #ifndef FRONTEND_COMMON_ADMISSION_H
 #define FRONTEND_COMMON_ADMISSION_H
 
 #include "node/frontend/common/connection.h"
 
 /* Takes ownership of a newly accepted stream. */
-void admission_accept(struct server *s, const struct connection_protocol *protocol,
-                      struct env_stream *stream);
-/* Call when a HELLO arrives. Returns false if the connection was rejected; it is then finishing. */
+void admission_accept(struct listener *listener, struct env_stream *stream);
+/* Call when the handshake arrives. Returns false if the connection was rejected; it is then finishing. */
 bool admission_confirm(struct connection *c, bool is_admin);
 
 #endif

@@ -28,19 +28,22 @@ static const struct env_stream_callbacks stream_callbacks = {on_alloc, on_read};
 
 /* ---- open and close ---- */
 
-struct connection *connection_create(struct server *s, const struct connection_protocol *protocol,
-                                     struct env_stream *stream)
+struct connection *connection_create(struct listener *listener, struct env_stream *stream)
 {
+    struct server *s = listener->server;
+    const struct connection_protocol *protocol = listener->protocol;
     struct connection *c = memory_zalloc(protocol->size);
     c->protocol = protocol;
     c->server = s;
+    c->listener = listener;
     c->stream = stream;
-    session_init(&c->session, s->service, protocol->door, env_stream_peer(stream));
+    session_init(&c->session, s->service, listener->config->advertised.name, env_stream_peer(stream));
     queue_init(&c->writes);
     queue_init(&c->input_turn);
     queue_init(&c->overflow_node);
     queue_push(&s->connections, &c->node);
     s->admitted[c->admission]++;
+    listener->connection_count++;
     protocol->open(c);
     env_stream_read_start(stream, &stream_callbacks, c);
     return c;
@@ -73,6 +76,7 @@ void connection_close(struct connection *c)
     queue_remove(&c->node);
     queue_remove(&c->overflow_node);
     s->admitted[c->admission]--;
+    c->listener->connection_count--;
     env_stream_close(c->stream, on_stream_closed, c);
 }
 
@@ -132,7 +136,7 @@ static void report_input_error(struct connection *c)
         snprintf(message, sizeof(message), "the frame is longer than this node accepts");
     else
         snprintf(message, sizeof(message), "these bytes are not a frame of the %s protocol",
-                 c->protocol->language);
+                 c->protocol->name);
     connection_fail(c, c->input_error, message);
 }
 
@@ -231,8 +235,9 @@ static void pause_reading(struct connection *c)
 
 static void refuse_foreign(struct connection *c, const char *protocol)
 {
-    LOG_REFUSAL(c, "closed a connection that speaks another protocol", "peer=%s port=%s protocol=%s",
-                env_stream_peer(c->stream), c->protocol->door, protocol);
+    LOG_REFUSAL(c, "closed a connection that speaks another protocol",
+                "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream), c->session.listener,
+                c->listener->config->bind.port, protocol);
     c->server->counters.protocol_errors++;
     connection_close(c);
 }
@@ -247,8 +252,9 @@ static void stop_parsing(struct connection *c, int error)
 
 static void refuse_bytes(struct connection *c, int error)
 {
-    LOG_REFUSAL(c, "closed a connection that sent a bad frame", "peer=%s port=%s error=%s",
-                env_stream_peer(c->stream), c->protocol->door, error_name(error));
+    LOG_REFUSAL(c, "closed a connection that sent a bad frame", "peer=%s listener=%s port=%u error=%s",
+                env_stream_peer(c->stream), c->session.listener, c->listener->config->bind.port,
+                error_name(error));
     stop_parsing(c, error);
 }
 

@@ -37,9 +37,15 @@ enum connection_state {
 struct connection;
 
 struct connection_protocol {
-    const char *door;     /* "client": names the port in log lines */
-    const char *language; /* "native": what is spoken there */
-    size_t size;          /* of the struct that embeds struct connection */
+    const char *name; /* for messages: "native", "Kafka" */
+    size_t size;      /* of the struct that embeds struct connection */
+    /* The handshake identifies administrative clients, and the frontend calls admission_confirm. */
+    bool has_admin_clients;
+    /* Creates the state that the protocol's connections share (struct frontend), before the first connection.
+     */
+    void *(*start)(struct server *s);
+    /* Frees that state. No connection and no request is left. */
+    void (*stop)(struct server *s, void *state);
     /* The struct is zeroed and the stream set: initialises the rest, `input` included. */
     void (*open)(struct connection *c);
     /* Takes the next whole frame out of `input` and deals with it. 1: done; 0: more bytes are needed;
@@ -63,6 +69,7 @@ struct connection_protocol {
 struct connection {
     const struct connection_protocol *protocol;
     struct server *server;
+    struct listener *listener;
     struct env_stream *stream;
     struct session session;
     struct queue node;
@@ -97,8 +104,7 @@ struct connection {
 };
 
 /* Takes over the stream. */
-struct connection *connection_create(struct server *s, const struct connection_protocol *protocol,
-                                     struct env_stream *stream);
+struct connection *connection_create(struct listener *listener, struct env_stream *stream);
 /* At once. Requests under way lose their connection; the memory goes when the stream has closed. */
 void connection_close(struct connection *c);
 /* Sends what is gathered, then closes: when the client does, or after a moment. Until then what still comes

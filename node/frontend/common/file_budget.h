@@ -5,12 +5,12 @@
 
 #include "node/config/config.h"
 
-/* A node does not start with a lower limit. */
+/* The lowest limit with which a node with the default listeners starts. */
 enum { FILE_LIMIT_MIN = 128 };
 
 /* All fields count descriptors; a connection and an open replica need one each. */
 struct file_budget {
-    uint32_t http_connections;
+    uint32_t http_connections;     /* of all HTTP listeners together; at least two for each */
     uint32_t peer_handshakes;      /* connections to the peer port before their HELLO */
     uint32_t client_connections;   /* at most max-connections */
     uint32_t overflow_connections; /* beyond those, until their HELLO shows whether they are administrative */
@@ -19,7 +19,9 @@ struct file_budget {
     uint32_t open_replicas;        /* replicas that may be open; at least replica_capacity */
 };
 
-/* Returns the budget for config->file_limit, which is 0 (unlimited) or at least FILE_LIMIT_MIN. If the node
+/* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners. */
+uint64_t file_budget_minimum(const struct node_config *config);
+/* Returns the budget for config->file_limit, which is 0 (unlimited) or at least that minimum. If the node
  * already stores more replicas than their share, they get most of the clients' share as well. */
 struct file_budget file_budget_divide(const struct node_config *config, uint64_t stored_replicas);
 

@@ -2,10 +2,6 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/frontend/common/admission.h"
-#include "node/frontend/kafka/kafka_connection.h"
-#include "node/frontend/kafka/kafka_frontend.h"
-#include "node/frontend/native/native_connection.h"
-#include "node/frontend/native/request.h"
 #include "node/service/leader_wait_queue.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -24,49 +20,40 @@ void server_init(struct server *s)
     queue_init(&s->trickle_line);
     queue_init(&s->spare_requests);
     queue_init(&s->parking_news);
-    kafka_front_create(s);
     s->started_ns = env_now_ns(s->env);
     server_metrics_add(s);
 }
 
 static void on_accept(void *data, struct env_stream *stream)
 {
-    admission_accept(data, &native_protocol, stream);
+    admission_accept(data, stream);
 }
 
-static void on_accept_kafka(void *data, struct env_stream *stream)
+int server_listen(struct server *s, const struct connection_protocol *protocol,
+                  const struct listener_config *config, uint16_t *port)
 {
-    admission_accept(data, &kafka_protocol, stream);
-}
-
-int server_listen(struct server *s, const char *host, uint16_t port)
-{
-    return env_listen(s->env, host, port, &s->listener, on_accept, s);
-}
-
-int server_listen_kafka(struct server *s, const char *host, uint16_t port)
-{
-    return env_listen(s->env, host, port, &s->kafka_listener, on_accept_kafka, s);
-}
-
-uint16_t server_kafka_port(const struct server *s)
-{
-    return s->kafka_listener != NULL ? env_listener_port(s->kafka_listener) : 0;
-}
-
-uint16_t server_port(const struct server *s)
-{
-    return s->listener != NULL ? env_listener_port(s->listener) : 0;
+    ASSERT(s->listener_count < LISTENERS_MAX);
+    struct listener *l = &s->listeners[s->listener_count];
+    *l = (struct listener){.server = s, .protocol = protocol, .config = config};
+    int rv = env_listen(s->env, config->bind.host, config->bind.port, &l->socket, on_accept, l);
+    if (rv != 0)
+        return rv;
+    s->listener_count++;
+    server_metrics_add_listener(l);
+    struct frontend *frontend = &s->frontends[config->advertised.protocol];
+    if (frontend->protocol == NULL)
+        *frontend = (struct frontend){protocol, protocol->start(s)};
+    *port = env_listener_port(l->socket);
+    return 0;
 }
 
 void server_stop_listening(struct server *s)
 {
-    if (s->listener != NULL)
-        env_listener_close(s->listener);
-    s->listener = NULL;
-    if (s->kafka_listener != NULL)
-        env_listener_close(s->kafka_listener);
-    s->kafka_listener = NULL;
+    for (unsigned i = 0; i < s->listener_count; i++) {
+        if (s->listeners[i].socket != NULL)
+            env_listener_close(s->listeners[i].socket);
+        s->listeners[i].socket = NULL;
+    }
 }
 
 /* ---- memory ---- */
@@ -163,7 +150,8 @@ void server_close(struct server *s)
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->trickle_timer);
     server_metrics_remove(s);
-    request_free_spare(s);
-    kafka_front_destroy(s);
+    for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
+        if (s->frontends[i].protocol != NULL)
+            s->frontends[i].protocol->stop(s, s->frontends[i].state);
     read_pool_close(&s->pool);
 }

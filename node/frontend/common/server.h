@@ -1,6 +1,9 @@
-/* The front doors, native and Kafka: their listeners, their connections under common bounds, and what
- * requests need of the rooms below. Internal to this room; native/ and kafka/ have one file per kind of
- * request. */
+/* The protocol-independent part of the frontends: listeners, connections and the limits that they share.
+ *
+ * `struct server` owns one `struct listener` per open port and one `struct frontend` per protocol that has a
+ * listener. A frontend plugs in through `struct connection_protocol` (connection.h); this folder includes
+ * none of them. The limits on connections and memory apply to all listeners together. All functions run on
+ * the node's event loop. */
 #ifndef FRONTEND_COMMON_SERVER_H
 #define FRONTEND_COMMON_SERVER_H
 
@@ -9,10 +12,8 @@
 #include "node/net/frame_input.h"
 #include "node/partition/partition.h"
 #include "node/service/service.h"
-#include "proto/frame.h"
 
 enum {
-    SERVER_REQUEST_TYPES = FRAME_DELETE_GROUP + 1,
     /* Finished requests whose memory is kept for the next ones. */
     SERVER_SPARE_REQUESTS = 256,
     /* Bounds of what a connection may always use, however much the others do. */
@@ -28,19 +29,30 @@ struct server_counters {
     uint64_t parked; /* requests that waited out a change of leader */
     uint64_t received_bytes;
     uint64_t sent_bytes;
-    uint64_t pushed_bytes;
-    uint64_t requests[SERVER_REQUEST_TYPES];
-    uint64_t failed[SERVER_REQUEST_TYPES];
-    struct histogram produce_ns; /* request read to answer queued */
-    struct histogram fetch_ns;
 };
 
 /* The limit that a connection counts against: admission.h. */
 enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIONS };
 
 struct server_metrics;
-struct kafka_front;
 struct parking_line;
+
+struct connection_protocol;
+
+/* A protocol and the state that its connections share. Both are NULL while the protocol has no listener. */
+struct frontend {
+    const struct connection_protocol *protocol;
+    void *state;
+};
+
+struct listener {
+    struct server *server;
+    const struct connection_protocol *protocol;
+    const struct listener_config *config;
+    struct env_listener *socket; /* NULL after server_stop_listening */
+    unsigned connection_count;   /* accepted here and not closed */
+    struct metric connections_metric;
+};
 
 struct server {
     struct env *env;
@@ -55,8 +67,9 @@ struct server {
     unsigned admin_max;
     uint64_t started_ns;
 
-    struct env_listener *listener; /* private from here */
-    struct env_listener *kafka_listener;
+    struct frontend frontends[LISTENER_PROTOCOLS]; /* private from here */
+    struct listener listeners[LISTENERS_MAX];
+    unsigned listener_count;
     struct read_pool pool;
     struct queue connections;
     unsigned connection_count;
@@ -79,7 +92,6 @@ struct server {
     struct env_timer parking_timer;
     struct env_task parking_task;
     struct server_counters counters;
-    struct kafka_front *kafka;  /* frontend/kafka/kafka_frontend.h */
     struct group_front *groups; /* coordinator_wiring.h */
     struct log_limit refusals;  /* what strangers can make this node say */
     struct server_metrics *registered;
@@ -91,10 +103,10 @@ struct server {
 
 /* The public fields have been filled; cluster and broker may follow until the first loop turn. */
 void server_init(struct server *s);
-int server_listen(struct server *s, const char *host, uint16_t port);
-int server_listen_kafka(struct server *s, const char *host, uint16_t port);
-uint16_t server_port(const struct server *s);
-uint16_t server_kafka_port(const struct server *s);
+/* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
+ * outlive the server. Returns 0 and the bound port, or the error of env_listen. */
+int server_listen(struct server *s, const struct connection_protocol *protocol,
+                  const struct listener_config *config, uint16_t *port);
 void server_stop_listening(struct server *s);
 /* No request is accepted any more; calls back when every connection has got its answers and is closed, at the
  * latest after `timeout_ms`. 0: at once. */
@@ -134,6 +146,7 @@ void server_connection_closed(struct server *s);
 
 /* metrics.c */
 void server_metrics_add(struct server *s);
+void server_metrics_add_listener(struct listener *listener);
 void server_metrics_remove(struct server *s);
 
 #endif

@@ -1,4 +1,5 @@
 #include "node/frontend/kafka/cluster_view.h"
+#include "node/frontend/kafka/lookup.h"
 
 static bool fill_replicas(struct kafka_request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *view)
@@ -49,12 +50,18 @@ bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *
         view->leader_id = -1;
         view->error = KAFKA_ERR_LEADER_NOT_AVAILABLE;
     }
+    /* The leader has no listener for this client. All clients retry after this error. */
+    if (view->leader_id > 0 && kafka_node_address(r, (uint32_t)view->leader_id).port == 0) {
+        view->leader_id = -1;
+        view->error = KAFKA_ERR_LEADER_NOT_AVAILABLE;
+    }
     return true;
 }
 
-int32_t kafka_controller_id(const struct server *s)
+int32_t kafka_controller_id(const struct kafka_request *r)
 {
+    const struct server *s = r->server;
     uint32_t controller = cluster_controller(s->cluster);
-    bool alive = controller != 0 && cluster_node_alive(s->cluster, controller);
-    return (int32_t)(alive ? controller : cluster_self(s->cluster));
+    bool usable = cluster_node_alive(s->cluster, controller) && kafka_node_address(r, controller).port != 0;
+    return (int32_t)(usable ? controller : cluster_self(s->cluster));
 }

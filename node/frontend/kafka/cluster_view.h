@@ -36,6 +36,6 @@ bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *
                           struct kafka_partition_view *view);
 /* A live node that clients may take for the controller: any of them passes on what the controller has to do.
  */
-int32_t kafka_controller_id(const struct server *s);
+int32_t kafka_controller_id(const struct kafka_request *r);
 
 #endif

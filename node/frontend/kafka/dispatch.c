@@ -80,7 +80,7 @@ void kafka_dispatch(struct kafka_request *r)
         refuse_unknown(r);
         return;
     }
-    r->server->kafka->requests[key]++;
+    kafka_frontend(r->server)->requests[key]++;
     struct kafka_string id = r->header.client_id;
     session_set_client_id(&r->connection->base.session, id.data, id.size > 0 ? (size_t)id.size : 0);
     int rv = known ? decode(r, header_size) : 0;

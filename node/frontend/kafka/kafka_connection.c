@@ -34,9 +34,12 @@ static void open(struct connection *base)
     struct kafka_connection *c = kafka_of(base);
     base->state = CONNECTION_OPEN;
     frame_input_init_format(&base->input, &base->server->pool, &format, KAFKA_FRAME_MAX_SIZE);
+    /* A Kafka client reconnects to the advertised address even if there is only one node. */
+    if (base->listener->config->advertises_local_address)
+        session_set_local_host(&base->session, env_stream_local_host(base->stream));
     queue_init(&c->waiting);
     queue_init(&c->running);
-    unacked_table_init(&c->unacked, &base->server->kafka->unacked);
+    unacked_table_init(&c->unacked, &kafka_frontend(base->server)->unacked);
 }
 
 static int next_frame(struct connection *base)
@@ -193,9 +196,10 @@ static void detach(struct connection *base)
 }
 
 const struct connection_protocol kafka_protocol = {
-    .door = "kafka",
-    .language = "Kafka",
+    .name = "Kafka",
     .size = sizeof(struct kafka_connection),
+    .start = kafka_frontend_start,
+    .stop = kafka_frontend_stop,
     .open = open,
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign_to_kafka,

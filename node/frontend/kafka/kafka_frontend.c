@@ -12,9 +12,8 @@ struct kafka_front_metrics {
     struct metric produce_waits, fetch_waits;
 };
 
-static void add_metrics(struct server *s)
+static void add_metrics(struct server *s, struct kafka_front *k)
 {
-    struct kafka_front *k = s->kafka;
     struct kafka_front_metrics *m = k->registered = memory_zalloc(sizeof(*m));
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
@@ -53,24 +52,26 @@ static void remove_metrics(struct kafka_front_metrics *m)
     free(m);
 }
 
-void kafka_front_create(struct server *s)
+void *kafka_frontend_start(struct server *s)
 {
-    s->kafka = memory_zalloc(sizeof(*s->kafka));
-    queue_init(&s->kafka->spare_requests);
-    bytes_init(&s->kafka->scratch);
-    unacked_pool_init(&s->kafka->unacked);
-    quota_init(&s->kafka->produce_quota.table, s->config->kafka_produce_bytes_per_s);
-    quota_init(&s->kafka->fetch_quota.table, s->config->kafka_fetch_bytes_per_s);
-    add_metrics(s);
+    struct kafka_front *k = memory_zalloc(sizeof(*k));
+    queue_init(&k->spare_requests);
+    bytes_init(&k->scratch);
+    unacked_pool_init(&k->unacked);
+    quota_init(&k->produce_quota.table, s->config->kafka_produce_bytes_per_s);
+    quota_init(&k->fetch_quota.table, s->config->kafka_fetch_bytes_per_s);
+    add_metrics(s, k);
+    return k;
 }
 
-void kafka_front_destroy(struct server *s)
+void kafka_frontend_stop(struct server *s, void *state)
 {
-    remove_metrics(s->kafka->registered);
-    kafka_request_free_spare(s->kafka);
-    bytes_close(&s->kafka->scratch);
-    quota_close(&s->kafka->produce_quota.table);
-    quota_close(&s->kafka->fetch_quota.table);
-    free(s->kafka);
-    s->kafka = NULL;
+    struct kafka_front *k = state;
+    (void)s;
+    remove_metrics(k->registered);
+    kafka_request_free_spare(k);
+    bytes_close(&k->scratch);
+    quota_close(&k->produce_quota.table);
+    quota_close(&k->fetch_quota.table);
+    free(k);
 }

@@ -35,8 +35,13 @@ struct kafka_front {
     struct kafka_front_metrics *registered;
 };
 
-void kafka_front_create(struct server *s);
-/* No connection and no request is left. */
-void kafka_front_destroy(struct server *s);
+/* The `start` and `stop` functions of kafka_protocol. */
+void *kafka_frontend_start(struct server *s);
+void kafka_frontend_stop(struct server *s, void *state);
+
+static inline struct kafka_front *kafka_frontend(const struct server *s)
+{
+    return s->frontends[LISTENER_KAFKA].state;
+}
 
 #endif

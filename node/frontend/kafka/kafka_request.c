@@ -35,7 +35,7 @@ static struct kafka_request *take_spare(struct kafka_front *k)
 void kafka_request_create(struct kafka_connection *c, struct slice frame)
 {
     struct server *s = c->base.server;
-    struct kafka_request *r = take_spare(s->kafka);
+    struct kafka_request *r = take_spare(kafka_frontend(s));
     if (r == NULL) {
         r = memory_zalloc(sizeof(*r));
         arena_init(&r->arena, ARENA_LIMIT_BYTES);
@@ -52,7 +52,7 @@ void kafka_request_create(struct kafka_connection *c, struct slice frame)
 
 static void recycle(struct kafka_request *r)
 {
-    struct kafka_front *k = r->server->kafka;
+    struct kafka_front *k = kafka_frontend(r->server);
     if (k->spare_count == KAFKA_SPARE_REQUESTS || r->arena.allocated_bytes > ARENA_SPARE_BYTES) {
         arena_close(&r->arena);
         free(r);
@@ -241,7 +241,7 @@ static void on_gap(void *data, size_t position, struct kafka_bytes records)
 /* Header and body. */
 static int encode(struct kafka_request *r, const void *response, struct gaps *g, struct slice *encoded)
 {
-    struct bytes *out = &r->server->kafka->scratch;
+    struct bytes *out = &kafka_frontend(r->server)->scratch;
     const struct kafka_request_header *h = &r->header;
     bytes_clear(out);
     kafka_response_header_encode(h->api_key, h->api_version, h->correlation_id, out);
@@ -310,7 +310,7 @@ void kafka_respond(struct kafka_request *r, const void *response)
 void kafka_refuse(struct kafka_request *r, const char *reason)
 {
     struct kafka_connection *c = r->connection;
-    r->server->kafka->malformed++;
+    kafka_frontend(r->server)->malformed++;
     if (c != NULL) {
         const struct kafka_api *api = kafka_api_find(r->header.api_key);
         LOG_REFUSAL(&c->base, "closed a Kafka connection because of its request",

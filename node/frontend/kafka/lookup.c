@@ -124,11 +124,9 @@ int16_t kafka_local_coordinator(const struct server *s, const char *group, struc
     return kafka_group_error(rv);
 }
 
-struct kafka_string kafka_node_host(const struct kafka_request *r, const struct node_meta *node)
+struct node_address kafka_node_address(const struct kafka_request *r, uint32_t node_id)
 {
-    bool own = node->id == cluster_self(r->server->cluster);
-    if (!own || r->connection == NULL || !r->server->config->advertises_local_address)
-        return kafka_string_of(node->client_host);
-    const char *local = env_stream_local_host(r->connection->base.stream);
-    return kafka_string_of(local[0] != '\0' ? local : node->client_host);
+    if (r->connection == NULL) /* the response will be discarded */
+        return (struct node_address){"", 0};
+    return service_node_address(&r->connection->base.session, node_id, LISTENER_KAFKA);
 }

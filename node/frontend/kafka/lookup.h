@@ -3,6 +3,7 @@
 #define FRONTEND_KAFKA_LOOKUP_H
 
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/service/addresses.h"
 
 /* NULL: no such topic (also when the name can't be one). */
 const struct topic_meta *kafka_topic_by_name(const struct server *s, struct kafka_string name);
@@ -24,9 +25,8 @@ int16_t kafka_missing_topic(struct kafka_request *r, struct kafka_string name);
 /* Kafka's code for an error of ours (proto/error.h) from a group's coordinator: there it is the group that
  * has moved, not a partition. */
 int16_t kafka_group_error(int error);
-/* Returns the host at which this client is to reach the node: the advertised one, or for this node, when
- * `advertises_local_address` is set, the address that the client connected to. */
-struct kafka_string kafka_node_host(const struct kafka_request *r, const struct node_meta *node);
+/* Returns the address at which this client reaches the node; the port is 0 if there is none. */
+struct node_address kafka_node_address(const struct kafka_request *r, uint32_t node_id);
 
 /* The partition in which the group is kept, by its Raft group; 0: there is none yet. */
 uint64_t kafka_coordinator_partition(const struct server *s, const char *group);

@@ -47,21 +47,17 @@ struct brokers {
     struct kafka_metadata_response *response;
 };
 
-static bool is_named(struct cluster *cluster, const struct node_meta *node)
-{
-    return node->kafka_port != 0 && !cluster_node_down_for(cluster, node->id, LOST_NODE_S * NS_PER_S);
-}
-
 static void add_broker(void *data, const struct node_meta *node)
 {
     struct brokers *b = data;
     struct kafka_request *r = b->call->request;
-    if (!is_named(r->server->cluster, node))
+    struct node_address address = kafka_node_address(r, node->id);
+    if (address.port == 0 || cluster_node_down_for(r->server->cluster, node->id, LOST_NODE_S * NS_PER_S))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;
-    broker->host = kafka_node_host(r, node);
-    broker->port = node->kafka_port;
+    broker->host = kafka_string_of(address.host);
+    broker->port = address.port;
     if (node->rack != NULL && node->rack[0] != '\0')
         broker->rack = kafka_string_of(node->rack);
 }
@@ -76,7 +72,7 @@ static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_respo
     if (response->brokers.items == NULL)
         return false;
     metadata_each_node(tables, add_broker, &b);
-    response->controller_id = kafka_controller_id(r->server);
+    response->controller_id = kafka_controller_id(r);
     response->cluster_id = kafka_string_of(cluster_id(cluster));
     return true;
 }

@@ -7,7 +7,7 @@ struct handler {
     void (*handle)(struct request *r, const ProtobufCMessage *message);
 };
 
-static const struct handler handlers[SERVER_REQUEST_TYPES] = {
+static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_HELLO] = {&flotilla__hello_request__descriptor, native_hello},
     [FRAME_METADATA] = {&flotilla__metadata_request__descriptor, native_metadata},
     [FRAME_PRODUCE] = {&flotilla__produce_request__descriptor, native_produce},
@@ -37,7 +37,7 @@ static const struct handler handlers[SERVER_REQUEST_TYPES] = {
 
 static const struct handler *find_handler(uint16_t type)
 {
-    return type < SERVER_REQUEST_TYPES && handlers[type].handle != NULL ? &handlers[type] : NULL;
+    return type < NATIVE_REQUEST_TYPES && handlers[type].handle != NULL ? &handlers[type] : NULL;
 }
 
 const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type)
@@ -58,7 +58,7 @@ static void run_handler(struct request *r, const struct handler *handler, const 
 {
     const ProtobufCMessage *message = protobuf_c_message_unpack(handler->request, arena_allocator(&r->arena),
                                                                 frame->head.header_length, frame->header);
-    r->server->counters.requests[r->type]++;
+    native_frontend(r->server)->requests[r->type]++;
     if (message != NULL) {
         request_hold_message(r);
         r->handle = handler->handle;

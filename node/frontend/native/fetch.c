@@ -26,7 +26,7 @@ static void respond_fetched(struct request *r, struct fetch_req *req)
     response.high_watermark = req->high_watermark;
     response.log_start_offset = req->start_offset;
     response.next_offset = req->read.next_offset;
-    histogram_record(&r->server->counters.fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
+    histogram_record(&native_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
     request_respond_payload(r, &response.base, req->read.slices, req->read.n);
 }
 

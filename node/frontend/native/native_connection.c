@@ -69,9 +69,11 @@ static void detach(struct connection *base)
 }
 
 const struct connection_protocol native_protocol = {
-    .door = "client",
-    .language = "native",
+    .name = "native",
     .size = sizeof(struct native_connection),
+    .has_admin_clients = true,
+    .start = native_frontend_start,
+    .stop = native_frontend_stop,
     .open = open,
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign,

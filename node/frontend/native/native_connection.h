@@ -5,6 +5,7 @@
 
 #include "node/coordinator/native/engine.h"
 #include "node/frontend/common/connection.h"
+#include "node/frontend/native/native_frontend.h"
 #include <protobuf-c/protobuf-c.h>
 
 enum {

@@ -1,5 +1,7 @@
 #include "node/frontend/native/node_info.h"
+#include "node/service/addresses.h"
 #include <stdlib.h>
+#include <string.h>
 
 struct node_list {
     struct request *request;
@@ -20,15 +22,26 @@ static Flotilla__NodeInfo *add_node(struct node_list *list, uint32_t id)
     return info;
 }
 
+/* NodeInfo has one host for all protocols, so a listener on another host is reported as absent. */
+static uint16_t port_on_host(const struct session *session, uint32_t node_id, enum listener_protocol protocol,
+                             const char *host)
+{
+    struct node_address address = service_node_address(session, node_id, protocol);
+    return strcmp(address.host, host) == 0 ? address.port : 0;
+}
+
 static void add_registered(void *data, const struct node_meta *node)
 {
-    Flotilla__NodeInfo *info = add_node(data, node->id);
+    struct node_list *list = data;
+    const struct session *session = &list->request->connection->base.session;
+    Flotilla__NodeInfo *info = add_node(list, node->id);
     if (info == NULL)
         return;
-    info->host = node->client_host;
-    info->port = node->client_port;
-    info->http_port = node->http_port;
-    info->kafka_port = node->kafka_port;
+    struct node_address address = service_node_address(session, node->id, LISTENER_NATIVE);
+    info->host = (char *)(uintptr_t)address.host;
+    info->port = address.port;
+    info->http_port = port_on_host(session, node->id, LISTENER_HTTP, address.host);
+    info->kafka_port = port_on_host(session, node->id, LISTENER_KAFKA, address.host);
     info->rack = node->rack;
     info->draining = node->draining;
 }
@@ -57,7 +70,7 @@ Flotilla__NodeInfo **node_info_all(struct request *r, size_t *count)
     struct node_list list = {.request = r, .capacity = metadata_node_count(tables) + config->peer_count};
     list.nodes = request_array(r, list.capacity, sizeof(list.nodes[0]));
     *count = 0;
-    if (list.nodes == NULL)
+    if (list.nodes == NULL || r->connection == NULL)
         return NULL;
     metadata_each_node(tables, add_registered, &list);
     for (unsigned i = 0; i < config->peer_count; i++)

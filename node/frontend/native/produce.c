@@ -41,7 +41,7 @@ static void on_produced(struct produce_req *req, int status)
     if (r->answered) {
         request_finish(r);
     } else if (status == 0) {
-        histogram_record(&s->counters.produce_ns, env_clock_ns(s->env) - r->started_ns);
+        histogram_record(&native_frontend(s)->produce_ns, env_clock_ns(s->env) - r->started_ns);
         respond_produced(r, call);
     } else if (lookup_may_wait(r, status, call->group_id)) {
         try_again(r, call->group_id);

@@ -226,7 +226,7 @@ static void answer_status(struct request *r, const Flotilla__Status *status)
 {
     Flotilla__PingResponse response = status_alone(status);
     if (status->error != 0)
-        r->server->counters.failed[r->type]++;
+        native_frontend(r->server)->failed[r->type]++;
     answer(r, &response.base, NULL, 0);
 }
 

@@ -17,7 +17,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     if (rv == 0)
         rv = subscription_start(c, m->subscription, partition, m->offset, m->credit_bytes);
     if (rv != 0)
-        r->server->counters.failed[FRAME_SUBSCRIBE]++;
+        native_frontend(r->server)->failed[FRAME_SUBSCRIBE]++;
     Flotilla__Status status =
         lookup_status(r->server, rv, rv == ERR_EXISTS ? "this subscription number is in use already" : NULL,
                       partition_group_id(partition));

@@ -61,7 +61,7 @@ static void push_batches(struct subscription *s)
     Flotilla__Status status = status_make(0, NULL);
     s->offset = read->next_offset;
     s->credit_bytes -= (int64_t)read->size;
-    s->server->counters.pushed_bytes += read->size;
+    native_frontend(s->server)->pushed_bytes += read->size;
     send_push(s, &status, read->slices, read->n);
 }
 

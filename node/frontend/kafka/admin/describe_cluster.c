@@ -16,13 +16,14 @@ static void add_node(void *data, const struct node_meta *node)
 {
     struct listing *l = data;
     bool alive = !cluster_node_down_for(l->request->server->cluster, node->id, 0);
-    if (node->kafka_port == 0 || (!alive && !l->with_fenced))
+    struct node_address address = kafka_node_address(l->request, node->id);
+    if (address.port == 0 || (!alive && !l->with_fenced))
         return;
     struct kafka_describe_cluster_response_broker *broker =
         &l->response->brokers.items[l->response->brokers.count++];
     broker->broker_id = (int32_t)node->id;
-    broker->host = kafka_node_host(l->request, node);
-    broker->port = node->kafka_port;
+    broker->host = kafka_string_of(address.host);
+    broker->port = address.port;
     broker->is_fenced = !alive;
     if (node->rack != NULL && node->rack[0] != '\0')
         broker->rack = kafka_string_of(node->rack);
@@ -39,7 +40,7 @@ static bool fill(struct kafka_request *r, struct kafka_describe_cluster_response
         return false;
     metadata_each_node(tables, add_node, &listing);
     response->cluster_id = kafka_string_of(cluster_id(r->server->cluster));
-    response->controller_id = kafka_controller_id(r->server);
+    response->controller_id = kafka_controller_id(r);
     if (m->include_cluster_authorized_operations)
         response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;
     return true;

@@ -133,8 +133,10 @@ static void describe_node(struct description *d)
     add_setting(d, "node.id", CONFIG_TYPE_INT, "%" PRIu32, cluster_self(s->cluster));
     if (config->rack[0] != '\0')
         add_setting(d, "broker.rack", CONFIG_TYPE_STRING, "%s", config->rack);
-    add_setting(d, "advertised.listeners", CONFIG_TYPE_STRING, "PLAINTEXT://%s:%" PRIu16,
-                config->advertise_host, server_kafka_port(s));
+    char text[ADDRESS_TEXT_SIZE];
+    struct node_address address = kafka_node_address(d->request, config->node_id);
+    add_setting(d, "advertised.listeners", CONFIG_TYPE_STRING, "PLAINTEXT://%s",
+                address_format(address.host, address.port, text));
     add_setting(d, "log.dirs", CONFIG_TYPE_STRING, "%s", config->data_dir);
     add_setting(d, "num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->default_partitions);
     add_setting(d, "default.replication.factor", CONFIG_TYPE_INT, "%" PRIu32, config->default_replicas);

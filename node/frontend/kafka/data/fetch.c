@@ -55,13 +55,13 @@ static void answer(struct fetch_call *call)
 {
     struct kafka_request *r = call->request;
     unsigned count = call->piece_count;
-    call->response.throttle_time_ms = kafka_throttle(r, &r->server->kafka->fetch_quota, call->size);
+    call->response.throttle_time_ms = kafka_throttle(r, &kafka_frontend(r->server)->fetch_quota, call->size);
     struct slice *pieces = kafka_fetch_take_pieces(call);
     stop_waiting(call);
     env_timer_stop(r->server->env, &call->deadline);
     if (call->failed && r->header.api_version >= OLDEST_WITH_HINTS)
         add_hints(call);
-    histogram_record(&r->server->kafka->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
+    histogram_record(&kafka_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
     kafka_respond_with_records(r, &call->response, pieces, count); /* the call is gone */
     free(pieces);
 }
@@ -217,7 +217,7 @@ static void set_limits(struct fetch_call *call, const struct kafka_fetch_request
 {
     size_t max_bytes = m->max_bytes > 0 ? (size_t)m->max_bytes : 1;
     size_t min_bytes = m->min_bytes > 0 ? (size_t)m->min_bytes : 0;
-    size_t portion = quota_portion(&call->request->server->kafka->fetch_quota.table);
+    size_t portion = quota_portion(&kafka_frontend(call->request->server)->fetch_quota.table);
     call->request_max_bytes = max_bytes;
     call->max_bytes = min_size(min_size(max_bytes, ANSWER_MAX_BYTES), portion);
     call->min_bytes = min_size(min_bytes, call->max_bytes);

@@ -32,7 +32,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, uint64_t group_id,
                                        ? metadata_node(cluster_metadata(cluster), leader)
                                        : NULL;
     bool stale_self = leader == cluster_self(cluster) && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
-    if (node == NULL || node->kafka_port == 0 || stale_self || !name_node(h, node))
+    if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !name_node(h, node))
         return false;
     hint->leader_id = (int32_t)leader;
     return true;

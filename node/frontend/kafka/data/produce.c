@@ -130,8 +130,8 @@ static void answer(struct produce_call *call)
     struct server *s = call->server;
     struct kafka_produce_response response = kafka_produce_response_default;
     env_timer_stop(s->env, &call->timeout);
-    histogram_record(&s->kafka->produce_ns, env_clock_ns(s->env) - r->started_ns);
-    response.throttle_time_ms = kafka_throttle(r, &s->kafka->produce_quota, r->frame.size);
+    histogram_record(&kafka_frontend(s)->produce_ns, env_clock_ns(s->env) - r->started_ns);
+    response.throttle_time_ms = kafka_throttle(r, &kafka_frontend(s)->produce_quota, r->frame.size);
     if (call->acks == ACKS_NONE)
         end_silently(call);
     else if (fill(call, &response))

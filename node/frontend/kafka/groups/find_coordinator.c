@@ -13,7 +13,6 @@ enum {
 static void find(struct kafka_request *r, struct kafka_string key, int8_t key_type,
                  struct kafka_find_coordinator_response_coordinator *c)
 {
-    const struct metadata *tables = cluster_metadata(r->server->cluster);
     const char *group = kafka_request_text(r, key);
     c->key = key;
     c->node_id = c->port = -1;
@@ -32,14 +31,15 @@ static void find(struct kafka_request *r, struct kafka_string key, int8_t key_ty
         c->error_code = KAFKA_ERR_INVALID_GROUP_ID;
         return;
     }
-    const struct node_meta *node = metadata_node(tables, kafka_coordinator_of(r->server, group));
-    if (node == NULL || node->kafka_port == 0 || !cluster_node_alive(r->server->cluster, node->id)) {
+    uint32_t node_id = kafka_coordinator_of(r->server, group);
+    struct node_address address = kafka_node_address(r, node_id);
+    if (address.port == 0 || !cluster_node_alive(r->server->cluster, node_id)) {
         c->error_code = KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
         return;
     }
-    c->node_id = (int32_t)node->id;
-    c->host = kafka_node_host(r, node);
-    c->port = node->kafka_port;
+    c->node_id = (int32_t)node_id;
+    c->host = kafka_string_of(address.host);
+    c->port = address.port;
 }
 
 static void answer_one(struct kafka_request *r, const struct kafka_find_coordinator_request *m)

@@ -96,8 +96,7 @@ static void detach(struct connection *c)
     (void)c;
 }
 
-static const struct connection_protocol protocol = {.door = "test",
-                                                    .language = "test",
+static const struct connection_protocol protocol = {.name = "test",
                                                     .size = sizeof(struct client),
                                                     .open = open_client,
                                                     .next_frame = next_frame,
@@ -111,8 +110,10 @@ static const struct connection_protocol protocol = {.door = "test",
 static struct client *connect_client(void)
 {
     static struct env_stream stream = {&stream_ops};
+    static const struct listener_config listener_config = {.advertised.name = "test"};
+    static struct listener listener = {.server = &server, .protocol = &protocol, .config = &listener_config};
     server.connection_count++;
-    return clients[client_count++] = (struct client *)connection_create(&server, &protocol, &stream);
+    return clients[client_count++] = (struct client *)connection_create(&listener, &stream);
 }
 
 static void receive(struct client *c, const void *data, size_t size)

@@ -208,7 +208,7 @@ static void send_kafka(enum ending ending)
 
 static void send_native(enum ending ending)
 {
-    send_and_end(server_port(&fleet.nodes[0]->server), ending);
+    send_and_end(node_client_port(fleet.nodes[0]), ending);
 }
 
 static unsigned count_kafka_responses(void)

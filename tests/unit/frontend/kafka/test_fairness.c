@@ -142,7 +142,7 @@ static const struct env_ops *simulated_ops;
 
 static uint64_t listings(void)
 {
-    return server->kafka->requests[KAFKA_API_LIST_GROUPS];
+    return kafka_frontend(server)->requests[KAFKA_API_LIST_GROUPS];
 }
 
 /* Each ListGroups takes a millisecond. */

@@ -1,0 +1,136 @@
+#include "node/app/listeners.h"
+#include "node/app/node_internal.h"
+#include "node/frontend/kafka/kafka_connection.h"
+#include "node/frontend/native/native_connection.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+/* The frontends that run on frontend/common. HTTP has its own server library. */
+static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
+    [LISTENER_NATIVE] = &native_protocol,
+    [LISTENER_KAFKA] = &kafka_protocol,
+};
+
+/* ---- opening ---- */
+
+int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
+                             size_t message_size)
+{
+    char address[ADDRESS_TEXT_SIZE];
+    const char *hint = status == ERR_ADDRESS_IN_USE
+                           ? "another program listens there; stop it or choose another port"
+                       : status == ERR_PERMISSION
+                           ? "ports below 1024 need privileges; choose another"
+                           : "listen-host, or the listener's own host, must be an address of this machine";
+    snprintf(message, message_size, "can't listen on %s (%s): %s: %s", address_format(host, port, address),
+             label, error_text(status), hint);
+    return status;
+}
+
+static int listen_http(struct node *n, const struct address *bind, uint16_t *port)
+{
+    if (n->config.http_off)
+        return 0;
+    n->endpoints.metrics = &n->metrics;
+    /* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
+    const struct http_options options = {
+        .env = n->env,
+        .host = bind->host,
+        .port = bind->port,
+        .answer = endpoints_answer,
+        .data = &n->endpoints,
+        .connections_max = n->files.http_connections / listener_list_count(&n->listeners, LISTENER_HTTP)};
+    int rv = http_start(&options, &n->http[n->http_count]);
+    if (rv == 0)
+        *port = http_port(n->http[n->http_count++]);
+    return rv;
+}
+
+int listeners_open(struct node *n, char *message, size_t message_size)
+{
+    config_listeners(&n->config, &n->listeners);
+    for (unsigned i = 0; i < n->listeners.count; i++) {
+        struct listener_config *l = &n->listeners.items[i];
+        char label[LISTENER_LABEL_SIZE];
+        uint16_t port = l->bind.port;
+        int rv = l->advertised.protocol == LISTENER_HTTP
+                     ? listen_http(n, &l->bind, &port)
+                     : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
+        if (rv != 0)
+            return listeners_report_failure(config_listener_label(&n->config, &l->advertised, label),
+                                            l->bind.host, l->bind.port, rv, message, message_size);
+        l->bind.port = port;
+        if (l->advertised.address.port == 0)
+            l->advertised.address.port = port;
+    }
+    return 0;
+}
+
+/* ---- describing ---- */
+
+/* Returns the port of the primary listener of a protocol (see struct node_meta), or 0. */
+static uint16_t primary_port(const struct listener_list *list, enum listener_protocol protocol)
+{
+    const struct endpoint *native = &listener_list_first(list, LISTENER_NATIVE)->advertised;
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct endpoint *e = &list->items[i].advertised;
+        if (e->protocol == protocol && strcmp(e->name, native->name) == 0 &&
+            strcmp(e->address.host, native->address.host) == 0)
+            return e->address.port;
+    }
+    return 0;
+}
+
+void listeners_describe(struct node *n, struct node_meta *self)
+{
+    const struct listener_list *list = &n->listeners;
+    for (unsigned i = 0; i < list->count; i++)
+        n->advertised[i] = list->items[i].advertised;
+    self->listeners = n->advertised;
+    self->listener_count = list->count;
+    self->client_host = n->advertised[listener_list_first(list, LISTENER_NATIVE) - list->items].address.host;
+    self->client_port = primary_port(list, LISTENER_NATIVE);
+    self->kafka_port = primary_port(list, LISTENER_KAFKA);
+    self->http_port = primary_port(list, LISTENER_HTTP);
+}
+
+void listeners_log(const struct node *n)
+{
+    const char *local_host = NULL;
+    for (unsigned i = 0; i < n->listeners.count; i++) {
+        const struct listener_config *l = &n->listeners.items[i];
+        const struct endpoint *e = &l->advertised;
+        char bind[ADDRESS_TEXT_SIZE], advertised[ADDRESS_TEXT_SIZE];
+        LOG(n->logger, LOG_INFO, "listening", "listener=%s protocol=%s security=%s bind=%s advertise=%s",
+            e->name, listener_protocol_name(e->protocol), listener_security_name(e->security),
+            address_format(l->bind.host, l->bind.port, bind),
+            address_format(e->address.host, e->address.port, advertised));
+        if (l->advertises_local_address && e->protocol != LISTENER_HTTP)
+            local_host = e->address.host;
+    }
+    if (local_host != NULL)
+        LOG(n->logger, LOG_WARN, "clients on other machines can't use this address: set advertise-host",
+            "advertise=%s", local_host);
+}
+
+static uint16_t first_port(const struct node *n, enum listener_protocol protocol)
+{
+    const struct listener_config *l = listener_list_first(&n->listeners, protocol);
+    return l != NULL ? l->bind.port : 0;
+}
+
+uint16_t node_client_port(const struct node *n)
+{
+    return first_port(n, LISTENER_NATIVE);
+}
+
+uint16_t node_kafka_port(const struct node *n)
+{
+    return first_port(n, LISTENER_KAFKA);
+}
+
+uint16_t node_http_port(const struct node *n)
+{
+    return first_port(n, LISTENER_HTTP);
+}

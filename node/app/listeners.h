@@ -1,0 +1,22 @@
+/* Opens the node's listeners with the frontend of each protocol, and describes them to the cluster. This is
+ * the only module that knows all frontends. */
+#ifndef APP_LISTENERS_H
+#define APP_LISTENERS_H
+
+#include "node/config/listener.h"
+
+struct node;
+struct node_meta;
+
+/* Opens every configured listener and fills n->listeners with the ports in use. Returns 0, or an error and a
+ * message; node_stop then closes the listeners that were opened. */
+int listeners_open(struct node *n, char *message, size_t message_size);
+/* Sets the client addresses in `self`, which then points into `n`. */
+void listeners_describe(struct node *n, struct node_meta *self);
+/* Logs one line per listener. */
+void listeners_log(const struct node *n);
+/* Writes the message for a port that cannot be bound, and returns `status`. `label` names the setting. */
+int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
+                             size_t message_size);
+
+#endif

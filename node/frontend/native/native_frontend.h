@@ -1,0 +1,30 @@
+/* The state that all connections of the native protocol share on a node: counters and their metrics. */
+#ifndef FRONTEND_NATIVE_NATIVE_FRONTEND_H
+#define FRONTEND_NATIVE_NATIVE_FRONTEND_H
+
+#include "node/frontend/common/server.h"
+#include "proto/frame.h"
+
+enum { NATIVE_REQUEST_TYPES = FRAME_DELETE_GROUP + 1 };
+
+struct native_metrics;
+
+struct native_frontend {
+    uint64_t requests[NATIVE_REQUEST_TYPES];
+    uint64_t failed[NATIVE_REQUEST_TYPES];
+    uint64_t pushed_bytes;
+    struct histogram produce_ns; /* from reading the request to queueing the response */
+    struct histogram fetch_ns;
+    struct native_metrics *registered; /* private */
+};
+
+/* The `start` and `stop` functions of native_protocol. */
+void *native_frontend_start(struct server *s);
+void native_frontend_stop(struct server *s, void *state);
+
+static inline struct native_frontend *native_frontend(const struct server *s)
+{
+    return s->frontends[LISTENER_NATIVE].state;
+}
+
+#endif

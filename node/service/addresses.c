@@ -1,0 +1,57 @@
+#include "node/service/addresses.h"
+#include "node/cluster/cluster.h"
+#include "node/service/service.h"
+#include <string.h>
+
+static const struct node_address no_address = {"", 0};
+
+/* This node's record in the metadata can be out of date or lack the list, so its own description is used. */
+static const struct node_meta *find_node(const struct cluster *cluster, uint32_t node_id)
+{
+    return node_id == cluster_self(cluster) ? cluster_self_node(cluster)
+                                            : metadata_node(cluster_metadata(cluster), node_id);
+}
+
+/* A record without a list describes the node's primary listeners but does not name them. They are assumed to
+ * have the same name as the primary listeners of this node. */
+static struct node_address primary_address(const struct session *session, const struct node_meta *node,
+                                           enum listener_protocol protocol)
+{
+    const struct node_meta *self = cluster_self_node(session->service->cluster);
+    const struct endpoint *primary = self->listeners;
+    while (primary->protocol != LISTENER_NATIVE)
+        primary++;
+    uint16_t port = protocol == LISTENER_NATIVE  ? node->client_port
+                    : protocol == LISTENER_KAFKA ? node->kafka_port
+                                                 : node->http_port;
+    if (port == 0 || strcmp(session->listener, primary->name) != 0)
+        return no_address;
+    return (struct node_address){node->client_host, port};
+}
+
+struct node_address service_node_address(const struct session *session, uint32_t node_id,
+                                         enum listener_protocol protocol)
+{
+    const struct cluster *cluster = session->service->cluster;
+    const struct node_meta *node = find_node(cluster, node_id);
+    if (node == NULL)
+        return no_address;
+    if (node->listener_count == 0)
+        return primary_address(session, node, protocol);
+    bool use_local_host = node_id == cluster_self(cluster) && session->local_host[0] != '\0';
+    for (unsigned i = 0; i < node->listener_count; i++) {
+        const struct endpoint *e = &node->listeners[i];
+        if (e->protocol == protocol && strcmp(e->name, session->listener) == 0)
+            return (struct node_address){use_local_host ? session->local_host : e->address.host,
+                                         e->address.port};
+    }
+    return no_address;
+}
+
+const struct endpoint *service_node_listeners(const struct session *session, uint32_t node_id,
+                                              unsigned *count)
+{
+    const struct node_meta *node = find_node(session->service->cluster, node_id);
+    *count = node != NULL ? node->listener_count : 0;
+    return node != NULL ? node->listeners : NULL;
+}

@@ -1,0 +1,24 @@
+/* The addresses at which a client reaches the nodes. They depend on the listener that accepted the client's
+ * connection (config/listener.h), so every address in a response must come from here. */
+#ifndef SERVICE_ADDRESSES_H
+#define SERVICE_ADDRESSES_H
+
+#include "node/config/listener.h"
+#include "node/service/session.h"
+
+struct node_address {
+    const char *host; /* valid until control returns to the event loop */
+    uint16_t port;
+};
+
+/* Returns the address of the node's listener that has `protocol` and the same name as the session's listener.
+ * If the node has no such listener, or has not published it, the host is "" and the port is 0; the caller
+ * must then treat the node as unavailable to this client. */
+struct node_address service_node_address(const struct session *session, uint32_t node_id,
+                                         enum listener_protocol protocol);
+/* Returns all listeners of a node, for administration; none if the node has not published a list. The array
+ * is valid until control returns to the event loop. */
+const struct endpoint *service_node_listeners(const struct session *session, uint32_t node_id,
+                                              unsigned *count);
+
+#endif
