@@ -112,7 +112,6 @@ layer(frontend node/frontend service PkgConfig::MICROHTTPD)
 layer(app node/app frontend)
 
 # These dependencies point upwards and are to be removed.
-target_link_libraries(rpc PUBLIC consensus)
 
 target_link_libraries(service PUBLIC frontend)
 target_link_libraries(frontend PUBLIC app)

@@ -94,7 +94,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "something that is no Flotilla client speaks to {{ $labels.instance }}"}
       - alert: FlotillaCorruptMessages
-        expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0
+        expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}
         annotations: {summary: "bytes were changed on their way to {{ $labels.instance }}"}
       - alert: FlotillaRestarted

@@ -27,7 +27,7 @@ function(unit_tests layer)
     set_tests_properties(${name} PROPERTIES TIMEOUT 300) # allows for a slow disk and parallel tests
     # A simulated process that is killed does not free its memory, so leak detection must be off.
     file(STRINGS ${directory}/${program} simulated
-         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|_kill_node|sim_host_(kill|crash)")
+         REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|_kill_node|sim_host_(kill|crash)")
     if(simulated)
       set_tests_properties(${name} PROPERTIES ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
     endif()
@@ -72,6 +72,7 @@ foreach(name votes scenario pair planned_stop) # these run complete nodes in the
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
 unit_tests(storage storage sim_env)
+unit_tests(rpc rpc sim_env)
 unit_tests(consensus consensus sim_env)
 unit_tests(cluster cluster sim_env)
 # These programs replace the consensus layer with an in-memory fake.

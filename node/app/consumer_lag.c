@@ -65,19 +65,14 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag, uint
     return w;
 }
 
-static void pack(const ProtobufCMessage *message, struct bytes *out)
-{
-    bytes_init(out);
-    protobuf_c_message_pack(message, bytes_extend(out, protobuf_c_message_get_packed_size(message)));
-}
-
-static void on_response(struct forward_req *req, int status, const void *header, size_t size)
+static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct consumer_lag *lag = req->data;
-    container_of(req, struct lag_query, forward)->is_pending = false;
-    Flotilla__WatermarksResponse *m = status == 0 && size <= 2 * REQUEST_BYTES_MAX
-                                          ? flotilla__watermarks_response__unpack(NULL, size, header)
-                                          : NULL;
+    container_of(req, struct lag_query, request)->is_pending = false;
+    Flotilla__WatermarksResponse *m =
+        status == 0 && response->header_size <= 2 * REQUEST_BYTES_MAX
+            ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
+            : NULL;
     if (m == NULL)
         return;
     for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks; i++) {
@@ -98,27 +93,24 @@ static void query(struct consumer_lag *lag, struct lag_query *q, uint32_t node_i
         if (w->source == node_id)
             m.group_ids[m.n_group_ids++] = w->raft_group_id;
     if (m.n_group_ids > 0) {
-        struct bytes packed;
-        pack(&m.base, &packed);
-        q->forward.data = lag;
+        q->request.data = lag;
         q->is_pending =
-            consensus_forward(lag->server->consensus, node_id, &q->forward, FORWARD_WATERMARKS_REQUEST,
-                              packed.data, packed.size, QUERY_TIMEOUT_MS, on_response) == 0;
-        bytes_close(&packed);
+            rpc_request_send(lag->rpc, &q->request, node_id, RPC_REQUEST_WATERMARKS,
+                             &(struct rpc_body){.header = &m.base}, QUERY_TIMEOUT_MS, on_response) == 0;
     }
     free(m.group_ids);
 }
 
-void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, uint64_t ticket,
-                        const void *header, size_t size)
+static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
+    const struct consumer_lag *lag = data;
     Flotilla__WatermarksResponse response = FLOTILLA__WATERMARKS_RESPONSE__INIT;
-    Flotilla__WatermarksRequest *m = lag->server != NULL && size <= REQUEST_BYTES_MAX
-                                         ? flotilla__watermarks_request__unpack(NULL, size, header)
-                                         : NULL;
+    Flotilla__WatermarksRequest *m =
+        request->header_size <= REQUEST_BYTES_MAX
+            ? flotilla__watermarks_request__unpack(NULL, request->header_size, request->header)
+            : NULL;
     if (m == NULL) {
-        consensus_forward_answer(consensus, ticket, lag->server != NULL ? ERR_PROTOCOL : ERR_SHUTTING_DOWN,
-                                 NULL, 0);
+        rpc_respond(call, ERR_PROTOCOL, NULL);
         return;
     }
     response.group_ids = m->group_ids; /* filtered in place */
@@ -130,10 +122,7 @@ void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, u
         response.group_ids[response.n_group_ids++] = m->group_ids[i];
         response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
     }
-    struct bytes packed;
-    pack(&response.base, &packed);
-    consensus_forward_answer(consensus, ticket, 0, packed.data, packed.size);
-    bytes_close(&packed);
+    rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
     flotilla__watermarks_request__free_unpacked(m, NULL);
 }
@@ -262,9 +251,11 @@ static void on_refresh(struct env_timer *timer)
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void consumer_lag_start(struct consumer_lag *lag, struct server *s)
+void consumer_lag_start(struct consumer_lag *lag, struct server *s, struct rpc *rpc)
 {
     lag->server = s;
+    lag->rpc = rpc;
+    rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
                       "Consumer groups whose lag is not fully exported because this node has 10,000 series.",
                       "", read_omitted, lag);
@@ -276,6 +267,7 @@ void consumer_lag_stop(struct consumer_lag *lag)
     if (lag->server == NULL)
         return;
     env_timer_stop(lag->server->env, &lag->timer);
+    rpc_set_request_handler(lag->rpc, RPC_REQUEST_WATERMARKS, NULL, NULL);
     metrics_remove(&lag->omitted_metric);
     lag->round++;
     sweep(lag);

@@ -8,6 +8,7 @@
 #define APP_CONSUMER_LAG_H
 
 #include "node/frontend/common/server.h"
+#include "node/rpc/rpc.h"
 
 enum {
     CONSUMER_LAG_REFRESH_MS = 2000,
@@ -16,12 +17,13 @@ enum {
 
 /* A request for high watermarks; at most one is in flight to each peer. */
 struct lag_query {
-    struct forward_req forward;
+    struct rpc_request request;
     bool is_pending;
 };
 
 struct consumer_lag {
     struct server *server; /* private; NULL while stopped */
+    struct rpc *rpc;
     struct env_timer timer;
     uint64_t round;                   /* counts refreshes */
     struct lag_series *series;        /* by labels */
@@ -31,12 +33,9 @@ struct consumer_lag {
     struct lag_query queries[CONFIG_PEERS_MAX]; /* in the order of the configured peers */
 };
 
-/* `lag` must be zeroed, and must stay in place until consensus is closed, which completes its requests. */
-void consumer_lag_start(struct consumer_lag *lag, struct server *s);
+/* `lag` must be zeroed, and must stay in place until `rpc` is closed, which completes its requests. */
+void consumer_lag_start(struct consumer_lag *lag, struct server *s, struct rpc *rpc);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);
-/* Responds to a peer's FORWARD_WATERMARKS_REQUEST. */
-void consumer_lag_serve(struct consumer_lag *lag, struct consensus *consensus, uint64_t ticket,
-                        const void *header, size_t size);
 
 #endif

@@ -12,8 +12,6 @@
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
 
-enum { LINK_QUEUE_BYTES = 64 * 1024 * 1024 };
-
 struct start {
     struct node *node;
     char *message;
@@ -65,27 +63,9 @@ static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, u
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
 {
     struct node *n = data;
-    if (n->cluster != NULL)
-        cluster_peer_changed(n->cluster, node_id, up);
+    (void)node_id;
+    (void)up;
     server_peer_changed(&n->server);
-}
-
-static void on_peer_clock(void *data, uint32_t node_id, int64_t wall_ms)
-{
-    struct node *n = data;
-    if (n->cluster != NULL)
-        cluster_peer_clock(n->cluster, node_id, wall_ms);
-}
-
-static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
-{
-    struct node *n = data;
-    if (type == FORWARD_WATERMARKS_REQUEST)
-        consumer_lag_serve(&n->consumer_lag, n->consensus, ticket, header, size);
-    else if (n->cluster != NULL)
-        cluster_forwarded(n->cluster, ticket, type, header, size);
-    else
-        consensus_forward_answer(n->consensus, ticket, ERR_LEADER_NOT_AVAILABLE, NULL, 0);
 }
 
 static void on_cluster_started(void *data, int status, const char *message)
@@ -180,6 +160,24 @@ static int open_journal(struct start *s)
     return journal_open(&options, &n->journal, s->message, s->message_size);
 }
 
+static int start_rpc(struct start *s)
+{
+    struct node *n = s->node;
+    const struct node_config *c = &n->config;
+    const struct rpc_options options = {.env = n->env,
+                                        .logger = n->logger,
+                                        .metrics = &n->metrics,
+                                        .cluster_id = c->cluster_id,
+                                        .node_id = c->node_id,
+                                        .handshakes_max = n->files.peer_handshakes};
+    n->rpc = rpc_create(&options);
+    n->service.rpc = n->rpc;
+    int rv = rpc_listen(n->rpc, c->listen_host, c->peer_port);
+    return rv == 0 ? 0
+                   : listeners_report_failure("peer-port", c->listen_host, c->peer_port, rv, s->message,
+                                              s->message_size);
+}
+
 static int start_consensus(struct start *s)
 {
     struct node *n = s->node;
@@ -193,29 +191,21 @@ static int start_consensus(struct start *s)
                                               .flusher = n->flusher,
                                               .throttle = &n->throttle,
                                               .journal = n->journal,
-                                              .cluster_id = c->cluster_id,
+                                              .rpc = n->rpc,
                                               .node_id = c->node_id,
                                               .heartbeat_ms = c->heartbeat_ms,
                                               .election_timeout_ms = c->election_timeout_ms,
                                               .entry_memory_bytes = c->entry_memory_bytes,
                                               .entry_memory_total_bytes = c->entry_memory_total_bytes,
                                               .inflight_bytes = c->inflight_bytes,
-                                              .link_queue_bytes = LINK_QUEUE_BYTES,
                                               .max_batch_bytes = BATCH_MAX_SIZE,
-                                              .handshakes_max = n->files.peer_handshakes,
                                               .guards = GUARD_ALL & ~c->guards_off,
                                               .leader_changed = on_leader_changed,
-                                              .peer_changed = on_peer_changed,
-                                              .peer_clock = on_peer_clock,
-                                              .forwarded = on_forwarded,
                                               .data = n};
     n->consensus = consensus_create(&options);
     n->service.consensus = n->consensus;
     n->server.consensus = n->consensus;
-    int rv = consensus_listen(n->consensus, c->listen_host, c->peer_port);
-    return rv == 0 ? 0
-                   : listeners_report_failure("peer-port", c->listen_host, c->peer_port, rv, s->message,
-                                              s->message_size);
+    return 0;
 }
 
 static int create_broker(struct start *s)
@@ -280,6 +270,7 @@ static int start_cluster(struct start *s)
     const struct cluster_options options = {.env = n->env,
                                             .logger = n->logger,
                                             .metrics = &n->metrics,
+                                            .rpc = n->rpc,
                                             .consensus = n->consensus,
                                             .data_dir = n->data_dir,
                                             .journal = n->journal,
@@ -300,6 +291,9 @@ static int start_cluster(struct start *s)
         return rv;
     }
     n->service.cluster = n->cluster;
+    /* Added last, so that the layers below have handled an event before clients are notified. */
+    n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = on_peer_changed};
+    rpc_add_observer(n->rpc, &n->peer_observer);
     n->server.cluster = n->cluster;
     n->endpoints.cluster = n->cluster;
     broker_set_cluster(n->broker, n->cluster);
@@ -354,8 +348,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {check_file_limit, open_data_dir, divide_files,
-                                                     listen_clients,   open_journal,  start_consensus,
-                                                     create_broker,    start_cluster};
+                                                     listen_clients,   open_journal,  start_rpc,
+                                                     start_consensus,  create_broker, start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
@@ -365,7 +359,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
         return rv;
     }
     node_metrics_add(s.node);
-    consumer_lag_start(&s.node->consumer_lag, &s.node->server);
+    consumer_lag_start(&s.node->consumer_lag, &s.node->server, s.node->rpc);
     s.node->started = true;
     log_started(s.node);
     listeners_log(s.node);
@@ -383,7 +377,7 @@ void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message
 
 uint16_t node_peer_port(const struct node *n)
 {
-    return consensus_port(n->consensus);
+    return rpc_port(n->rpc);
 }
 
 struct logger *node_logger(struct node *n)

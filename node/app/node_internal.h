@@ -26,6 +26,8 @@ struct node {
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;
+    struct rpc *rpc;
+    struct rpc_observer peer_observer;
     struct consensus *consensus;
     struct broker *broker;
     struct cluster *cluster;

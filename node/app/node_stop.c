@@ -35,11 +35,21 @@ static void on_journal_closed(void *data)
 static void close_journal(void *data)
 {
     struct node *n = data;
-    n->consensus = NULL;
+    n->rpc = NULL;
     if (n->journal != NULL)
         journal_close(n->journal, on_journal_closed, n);
     else
         on_journal_closed(n);
+}
+
+static void close_rpc(void *data)
+{
+    struct node *n = data;
+    n->consensus = NULL;
+    if (n->rpc != NULL)
+        rpc_close(n->rpc, close_journal, n);
+    else
+        close_journal(n);
 }
 
 static void close_consensus(void *data)
@@ -52,9 +62,9 @@ static void close_consensus(void *data)
     group_front_destroy(n->server.groups);
     n->server.groups = NULL;
     if (n->consensus != NULL)
-        consensus_close(n->consensus, close_journal, n);
+        consensus_close(n->consensus, close_rpc, n);
     else
-        close_journal(n);
+        close_rpc(n);
 }
 
 static void close_cluster(void *data)

@@ -64,8 +64,9 @@ void clock_stop(struct cluster *c)
     env_timer_stop(c->env, &c->clock.timer);
 }
 
-void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms)
+void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms)
 {
+    struct cluster *c = data;
     const struct peer_state *peer = cluster_peer_state(c, node_id);
     if (peer != NULL) {
         clock_check_sample(&c->clock.check, (unsigned)(peer - c->peers), wall_ms, env_uptime_ms(c->env));

@@ -124,6 +124,7 @@ static struct cluster *create(const struct cluster_options *options,
     c->started = started;
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
+    queue_init(&c->peer_observer.node); /* it is removed even if the start fails */
     queue_init(&c->requests);
     queue_init(&c->operations);
     queue_init(&c->controller.placing);
@@ -219,12 +220,31 @@ static int open_group0(struct cluster *c)
     return group0_open(&c->group0, &options, on_group0_opened);
 }
 
+static void on_peer_changed(void *data, uint32_t node_id, bool up)
+{
+    struct cluster *c = data;
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer != NULL) {
+        peer->up_since_ns = up ? env_now_ns(c->env) : 0;
+        peer->lost_ns = up ? 0 : env_now_ns(c->env);
+    }
+    cluster_wake(c);
+}
+
+static void register_with_rpc(struct cluster *c)
+{
+    c->peer_observer =
+        (struct rpc_observer){.data = c, .peer_changed = on_peer_changed, .clock_sample = clock_on_sample};
+    rpc_add_observer(c->options.rpc, &c->peer_observer);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
+}
+
 static void connect_peers(struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
         struct peer_state *peer = &c->peers[i];
         if (peer->id != c->self.id) {
-            consensus_set_peer(c->options.consensus, peer->id, peer->host, peer->port);
+            rpc_set_peer(c->options.rpc, peer->id, peer->host, peer->port);
         }
     }
 }
@@ -248,6 +268,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
         return rc;
     }
     c->is_opening = true;
+    register_with_rpc(c);
     clock_start(c);
     cluster_metrics_add(c);
     *cluster = c;
@@ -261,6 +282,8 @@ static void on_closed(struct env_task *task)
     struct cluster *c = container_of(task, struct cluster, turn);
     void (*closed)(void *data) = c->closed;
     void *data = c->closed_data;
+    rpc_remove_observer(&c->peer_observer);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     destroy(c);
     closed(data);
 }
@@ -320,16 +343,6 @@ struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
     return NULL;
 }
 
-void cluster_peer_changed(struct cluster *c, uint32_t node_id, bool up)
-{
-    struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (peer != NULL) {
-        peer->up_since_ns = up ? env_now_ns(c->env) : 0;
-        peer->lost_ns = up ? 0 : env_now_ns(c->env);
-    }
-    cluster_wake(c);
-}
-
 /* ---- queries ---- */
 
 const struct metadata *cluster_metadata(const struct cluster *c)
@@ -369,7 +382,7 @@ uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t
 
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
 {
-    return node_id == c->self.id || (node_id != 0 && consensus_peer_up(c->options.consensus, node_id));
+    return node_id == c->self.id || (node_id != 0 && rpc_peer_is_up(c->options.rpc, node_id));
 }
 
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
@@ -397,11 +410,6 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
         }
     }
     return count;
-}
-
-void cluster_roll_call(struct cluster *c, struct roll_call_req *req, void (*cb)(struct roll_call_req *req))
-{
-    consensus_roll_call(c->options.consensus, req, cb);
 }
 
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id)

@@ -9,6 +9,7 @@
 
 #include "node/cluster/metadata/metadata.h"
 #include "node/consensus/raft_group.h"
+#include "node/rpc/rpc.h"
 
 struct cluster;
 
@@ -41,6 +42,7 @@ struct cluster_options {
     struct env *env;
     struct logger *logger;
     struct metrics *metrics;
+    struct rpc *rpc;
     struct consensus *consensus;
     struct data_dir *data_dir;
     struct journal *journal;
@@ -75,8 +77,6 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);
 /* Forwarded by the owner of the consensus options. */
 void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
-void cluster_peer_changed(struct cluster *c, uint32_t node_id, bool up);
-void cluster_peer_clock(struct cluster *c, uint32_t node_id, int64_t wall_ms);
 
 const struct metadata *cluster_metadata(const struct cluster *c);
 const char *cluster_id(const struct cluster *c);
@@ -95,9 +95,6 @@ bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
  * replicas that the leader reports as caught up and that this node reaches. 0 while there is no leader. */
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
                          uint32_t ids[PARTITION_REPLICAS_MAX]);
-/* Afterwards what is said of leaders and nodes takes into account every node that had died before
- * (consensus_roll_call). */
-void cluster_roll_call(struct cluster *c, struct roll_call_req *req, void (*cb)(struct roll_call_req *req));
 /* All replicas that the tables place here run and have caught up; for /readyz. `reason` says what is
  * missing. Leaders that move don't change it. */
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
@@ -179,12 +176,5 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 /* A producer id that no other producer has; taken from a range reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
-/* The types of the requests that nodes send each other with consensus_forward. */
-enum forward_type {
-    FORWARD_CONTROLLER_REQUEST = 1, /* ControllerRequest, ControllerAnswer */
-    FORWARD_WATERMARKS_REQUEST = 2, /* WatermarksRequest, WatermarksResponse; served by the server module */
-};
-/* A request that a peer forwarded to this node as the controller. */
-void cluster_forwarded(struct cluster *c, uint64_t ticket, uint16_t type, const void *header, size_t size);
 
 #endif

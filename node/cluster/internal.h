@@ -156,6 +156,7 @@ struct cluster {
     char *id;
     struct peer_state peers[STATIC_NODES_MAX]; /* in id order, this node included */
     unsigned peer_count;
+    struct rpc_observer peer_observer;
     struct group0 group0;
     struct reconciler reconciler;
     struct leadership leadership;
@@ -206,6 +207,8 @@ bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 
 void clock_start(struct cluster *c);
 void clock_stop(struct cluster *c);
+/* The clock_sample callback of the RPC observer. `data` is the cluster. */
+void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms);
 
 /* ---- reconciler.c ---- */
 
@@ -241,6 +244,8 @@ typedef void (*controller_answer_cb)(void *data, int status, const Flotilla__Con
  * without. */
 void controller_serve(struct cluster *c, const void *request, size_t size, controller_answer_cb answer,
                       void *data);
+/* The handler of RPC_REQUEST_CONTROLLER. `data` is the cluster. */
+void controller_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);
 /* Whether the request must wait for its turn: those are served one commit at a time. */
 bool controller_needs_placement(const Flotilla__ControllerRequest *request);
 /* Goes on with requests that wait for their turn to place partitions. */

@@ -1,5 +1,4 @@
-/* What the files of this room share about the consensus object. Groups: raft_group_internal.h; links: peer.h.
- */
+/* The state that the files of the consensus layer share. For one Raft group, see raft_group_internal.h. */
 #ifndef CONSENSUS_CONSENSUS_INTERNAL_H
 #define CONSENSUS_CONSENSUS_INTERNAL_H
 
@@ -12,7 +11,6 @@
 #include "node/consensus/raft_group_map.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
-#include "node/rpc/peer.h"
 #include "node/storage/throttle.h"
 #include "proto/arena.h"
 
@@ -30,37 +28,11 @@ struct leadership {
     uint64_t confirmed_ms;         /* when this term was last announced */
 };
 
-/* A request of a peer that awaits its answer from above (forward.c). */
-struct ticket {
-    struct queue node;
-    uint64_t id;
-    uint32_t node_id;
-    uint64_t correlation;
-};
-
-/* Who of the peers is there (liveness.c). */
-struct roll_call {
-    struct consensus *consensus;
-    struct queue waiting; /* struct roll_call_req, for the end of this one */
-    struct queue next;    /* likewise, for the next one */
-    bool is_running;
-    uint64_t round;  /* the correlation of its pings */
-    unsigned silent; /* have not answered yet */
-    struct env_task call;
-    struct env_task over;
-    struct env_timer timer;
-};
-
 struct consensus {
     struct consensus_options options;
-    char *cluster_id;
-    uint64_t session;
-    struct env_listener *listener;
-    struct queue peers;
-    struct queue inbounds;
-    unsigned strangers;        /* among them: they have not said HELLO */
-    struct log_limit refusals; /* what would otherwise be said again and again */
-    unsigned open_streams;
+    struct rpc *rpc;
+    struct rpc_observer observer;
+    struct log_limit refusals; /* rate-limits the log lines about rejected messages */
 
     struct queue groups;
     struct raft_group_map groups_by_id;
@@ -79,15 +51,11 @@ struct consensus {
     uint64_t announced_all_ms; /* when this node last repeated its announcements */
     struct env_task close_task;
 
-    struct roll_call roll_call;
-    struct queue forwards;         /* struct forward_req: sent and not answered */
     struct queue catchups;         /* struct catchup with a request in flight */
     struct queue catchups_waiting; /* for their next chunk, the most endangered first */
     struct env_timer catchup_timer;
     struct catchup *catchup_active; /* fetches and stores a chunk; or NULL */
-    struct queue tickets;
     uint64_t next_correlation;
-    uint64_t next_ticket;
 
     struct message_encoder encoder;
     struct arena arena; /* of the frame being handled */
@@ -104,21 +72,14 @@ struct consensus {
 };
 
 struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_group_id);
-/* One of the groups has no room. */
-bool consensus_disk_is_full(const struct consensus *c);
-/* A stream's close callback ran; when closing, the last one finishes it. */
-void consensus_stream_closed(struct consensus *c);
+/* Returns true if the link to the peer is up and the peer has not reported a full disk. */
+bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id);
 
-/* ---- events from the links ---- */
+/* ---- dispatch.c ---- */
 
-/* The outgoing link is up; `restarted`: the other process is not the one that was there before. */
-void consensus_peer_connected(struct peer *p, bool restarted);
-void consensus_peer_disconnected(struct peer *p);
-/* Nobody listens at the address of a peer whose link was there a moment ago: the process is dead. */
-void consensus_peer_dead(struct peer *p);
-/* A frame came in from a node that has said HELLO. */
-void consensus_frame(struct consensus *c, uint32_t from, const struct frame *frame);
-
+/* Adds and removes the handlers and the observer in the RPC layer. */
+void dispatch_register(struct consensus *c);
+void dispatch_unregister(struct consensus *c);
 /* Counts a peer's message that failed a check and logs it, rate-limited. `raft_group_name` may be NULL. */
 void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group_name, const char *reason);
 
@@ -131,34 +92,16 @@ void leaders_announce(struct consensus *c, uint64_t raft_group_id, uint64_t term
 void leaders_resign(struct consensus *c, uint64_t raft_group_id, uint64_t term);
 /* Returns true if the most recent announcement, by any leader, lists the node as in sync. */
 bool leaders_lists_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
-/* Repeats all announcements to the peers whose full link has dropped one. */
-void leaders_resend_dropped(struct consensus *c);
 /* Repeats this node's announcements when that is due. */
 void leaders_tick(struct consensus *c);
-void leaders_send_all(struct consensus *c, struct peer *p);
+/* Announces all of this node's leaderships to one peer. */
+void leaders_send_all(struct consensus *c, uint32_t node_id);
 /* Peers may know of groups that this node has not heard of yet. More than LEADERS_MAX do not exist. */
 enum { LEADERS_MAX = 1 << 18 };
 void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLeaders *leaders);
 /* A dead node leads nothing. */
 void leaders_forget_node(struct consensus *c, uint32_t node_id);
 void leaders_close(struct consensus *c);
-
-/* ---- forward.c ---- */
-
-void forward_receive(struct consensus *c, uint32_t from, const struct frame *frame);
-void forward_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame);
-/* Requests to this node fail: their outcome is unknown. 0: to all. */
-void forward_fail(struct consensus *c, uint32_t node_id, int status);
-void forward_close(struct consensus *c);
-
-/* ---- liveness.c ---- */
-
-void roll_call_init(struct consensus *c);
-/* Nobody may be waiting. */
-void roll_call_close(struct consensus *c);
-/* A ping's answer, to a roll call or not. */
-void roll_call_answered(struct peer *p, uint64_t correlation);
-void roll_call_lost(struct peer *p);
 
 /* ---- election.c ---- */
 

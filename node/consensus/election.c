@@ -29,7 +29,7 @@ static unsigned rank(const struct raft_group *g, uint32_t dead)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < g->replica_count && g->replicas[i] != g->consensus->options.node_id; i++)
-        n += g->replicas[i] != dead && consensus_peer_up(g->consensus, g->replicas[i]);
+        n += g->replicas[i] != dead && rpc_peer_is_up(g->consensus->rpc, g->replicas[i]);
     return n;
 }
 
@@ -52,13 +52,14 @@ static void hand_timeout_now(struct raft_group *g, uint32_t leader)
 static bool has_voted_for_the_living(const struct raft_group *g)
 {
     uint64_t candidate = g->raft.voted_for;
-    return candidate != 0 && candidate != g->raft.id && consensus_peer_up(g->consensus, (uint32_t)candidate);
+    return candidate != 0 && candidate != g->raft.id &&
+           rpc_peer_is_up(g->consensus->rpc, (uint32_t)candidate);
 }
 
 static void nudge(struct raft_group *g)
 {
     if (!g->running || g->damaged || g->raft.state != RAFT_FOLLOWER ||
-        consensus_peer_up(g->consensus, g->nudge_dead) || has_voted_for_the_living(g))
+        rpc_peer_is_up(g->consensus->rpc, g->nudge_dead) || has_voted_for_the_living(g))
         return;
     uint64_t leader = g->raft.follower_state.current_leader.id;
     if (leader == g->nudge_dead) {
@@ -75,7 +76,7 @@ static void nudge(struct raft_group *g)
 static void retry_soon(struct raft_group *g)
 {
     struct raft *r = &g->raft;
-    if (consensus_peer_up(g->consensus, g->nudge_dead)) {
+    if (rpc_peer_is_up(g->consensus->rpc, g->nudge_dead)) {
         g->retry_term = 0;
         return;
     }

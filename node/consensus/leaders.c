@@ -93,31 +93,35 @@ static void add_info(Flotilla__LeaderInfo *info, struct leadership *l)
     info->n_in_sync = l->node_id != 0 ? l->in_sync_count : 0;
 }
 
+enum { ALL_PEERS = 0 };
+
 struct leaders_frame {
     Flotilla__PeerLeaders message;
     Flotilla__LeaderInfo infos[LEADERS_PER_FRAME];
     Flotilla__LeaderInfo *pointers[LEADERS_PER_FRAME];
 };
 
-static void frame_send(struct consensus *c, struct leaders_frame *f, struct peer *only)
+/* Sends the announcements to node `to`, or to ALL_PEERS. They are repeated only every REPEAT_MS, so a full
+ * queue must not drop them. A peer whose link is down receives all of them when it comes up. */
+static void frame_send(struct consensus *c, struct leaders_frame *f, uint32_t to)
 {
+    const struct rpc_message message = {
+        .type = FRAME_PEER_LEADERS, .ignores_queue_limit = true, .body.header = &f->message.base};
     f->message.leaders = f->pointers;
-    QUEUE_FOREACH (node, &c->peers) {
-        struct peer *p = QUEUE_ENTRY(node, struct peer, node);
-        if ((!only || only == p) && peer_is_up(p) &&
-            peer_send(p, FRAME_PEER_LEADERS, 0, 0, &f->message.base, NULL, 0) != 0)
-            p->missed_leaders = true;
-    }
+    if (to == ALL_PEERS)
+        rpc_broadcast(c->rpc, &message);
+    else
+        rpc_send(c->rpc, to, &message);
     f->message.n_leaders = 0;
 }
 
-static void frame_add(struct consensus *c, struct leaders_frame *f, struct leadership *l, struct peer *only)
+static void frame_add(struct consensus *c, struct leaders_frame *f, struct leadership *l, uint32_t to)
 {
     size_t i = f->message.n_leaders++;
     add_info(&f->infos[i], l);
     f->pointers[i] = &f->infos[i];
     if (f->message.n_leaders == LEADERS_PER_FRAME)
-        frame_send(c, f, only);
+        frame_send(c, f, to);
 }
 
 static void on_announce(struct env_task *task)
@@ -129,10 +133,10 @@ static void on_announce(struct env_task *task)
         struct leadership *l = QUEUE_ENTRY(queue_first(&c->changed), struct leadership, changed);
         queue_remove(&l->changed);
         if (l->node_id == 0 || l->node_id == c->options.node_id) /* a successor announces itself */
-            frame_add(c, f, l, NULL);
+            frame_add(c, f, l, ALL_PEERS);
     }
     if (f->message.n_leaders > 0)
-        frame_send(c, f, NULL);
+        frame_send(c, f, ALL_PEERS);
     free(f);
 }
 
@@ -169,28 +173,18 @@ void leaders_tick(struct consensus *c)
     }
 }
 
-void leaders_send_all(struct consensus *c, struct peer *p)
+void leaders_send_all(struct consensus *c, uint32_t node_id)
 {
     struct leaders_frame *f = memory_alloc(sizeof *f);
     flotilla__peer_leaders__init(&f->message);
     struct leadership *l, *next;
-    p->missed_leaders = false;
     HASH_ITER (hh, c->leaders, l, next) {
         if (l->node_id == c->options.node_id)
-            frame_add(c, f, l, p);
+            frame_add(c, f, l, node_id);
     }
     if (f->message.n_leaders > 0)
-        frame_send(c, f, p);
+        frame_send(c, f, node_id);
     free(f);
-}
-
-void leaders_resend_dropped(struct consensus *c)
-{
-    QUEUE_FOREACH (node, &c->peers) {
-        struct peer *p = QUEUE_ENTRY(node, struct peer, node);
-        if (p->missed_leaders && peer_is_up(p) && p->queued_bytes < c->options.link_queue_bytes / 2)
-            leaders_send_all(c, p);
-    }
 }
 
 static const char *check_info(const struct consensus *c, uint32_t from, const Flotilla__LeaderInfo *info)

@@ -41,10 +41,22 @@ static void drop_payload(struct slice *payload, unsigned n)
         slice_unref(&payload[i]);
 }
 
-static int send_beat(struct peer *p, const struct message *message)
+static int count_dropped(struct consensus *c, int status)
+{
+    c->counts.messages_dropped += status != 0;
+    return status;
+}
+
+static int send_beat(struct consensus *c, uint32_t to, const struct message *message)
 {
     unsigned char beat[BEAT_MAX_SIZE];
-    return peer_send_beat(p, beat, beat_encode(message, beat));
+    return count_dropped(c, rpc_send_batched(c->rpc, to, FRAME_PEER_BEATS, beat, beat_encode(message, beat)));
+}
+
+static int send_frame(struct consensus *c, uint32_t to, struct rpc_body body)
+{
+    const struct rpc_message message = {.type = FRAME_PEER_RAFT, .body = body};
+    return count_dropped(c, rpc_send(c->rpc, to, &message));
 }
 
 /* Hands the message to the link, or holds it until the hard state is durable. */
@@ -52,32 +64,33 @@ static int send_or_hold(struct raft_group *g, const struct message *message)
 {
     struct message_encoder *e = &g->consensus->encoder;
     uint32_t to = (uint32_t)message->m.server_id;
-    struct peer *p = peer_find(g->consensus, to);
     bool hold = !queue_empty(&g->outbox) || guard_hold_until_durable(g);
-    if (!peer_is_up(p) || (hold && g->outbox_count >= MAX_HELD_FRAMES)) {
+    if (!rpc_peer_is_up(g->consensus->rpc, to) || (hold && g->outbox_count >= MAX_HELD_FRAMES)) {
         g->consensus->counts.messages_dropped++;
         return ERR_CLOSED;
     }
     g->consensus->counts.messages_sent++;
     if (!hold && beat_is(message))
-        return send_beat(p, message);
+        return send_beat(g->consensus, to, message);
     message_encode(e, message);
     if (hold)
         return hold_frame(g, to, e);
-    return peer_send(p, FRAME_PEER_RAFT, 0, 0, &e->header.base, e->payload, e->n_payload);
+    const struct rpc_body body = {
+        .header = &e->header.base, .payload = e->payload, .payload_count = e->n_payload};
+    return send_frame(g->consensus, to, body);
 }
 
 void outbox_flush(struct raft_group *g)
 {
     while (!queue_empty(&g->outbox) && !guard_hold_until_durable(g)) {
         struct held_frame *f = QUEUE_ENTRY(queue_first(&g->outbox), struct held_frame, node);
-        struct peer *p = peer_find(g->consensus, f->to);
+        const struct rpc_body body = {.packed_header = f->header,
+                                      .packed_header_size = f->header_size,
+                                      .payload = f->payload,
+                                      .payload_count = f->n_payload};
         queue_remove(&f->node);
         g->outbox_count--;
-        if (p)
-            peer_send_packed(p, FRAME_PEER_RAFT, f->header, f->header_size, f->payload, f->n_payload);
-        else
-            drop_payload(f->payload, f->n_payload);
+        send_frame(g->consensus, f->to, body);
         free(f->header);
         free(f);
     }
@@ -153,7 +166,7 @@ static bool is_probe_due(struct raft_group *g, uint64_t node_id, uint64_t first)
     if (position < 0)
         return true;
     struct probe *p = &g->probes[position];
-    if (p->first != first || !peer_is_up(peer_find(g->consensus, (uint32_t)node_id)))
+    if (p->first != first || !rpc_peer_is_up(g->consensus->rpc, (uint32_t)node_id))
         *p = (struct probe){first, now_ms, now_ms};
     uint64_t pause_ms = p->sent_ms - p->since_ms;
     if (g->heard_ms[position] >= p->sent_ms &&

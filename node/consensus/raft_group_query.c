@@ -80,8 +80,7 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
         return false;
     if (node_id == g->consensus->options.node_id)
         return true;
-    const struct peer *peer = peer_find(g->consensus, node_id);
-    if (!peer_is_up(peer) || peer->disk_is_full)
+    if (!consensus_peer_can_store(g->consensus, node_id))
         return false; /* its last answer is young still, its process is gone; or it stores nothing more */
     const struct raft_progress *progress = raft_group_progress((struct raft_group *)g, node_id);
     uint64_t age_ms = env_now_ms(raft_group_env(g)) - g->heard_ms[position];

@@ -1,92 +1,121 @@
-#include "node/consensus/consensus_internal.h"
+/* Accepted connections. The first frame must be a HELLO that identifies a configured peer of this cluster.
+ * Until then, the number of such connections, their lifetime and their frame size are limited. */
+#include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum {
-    HANDSHAKES_MAX_DEFAULT = 64,
-    STRANGER_TIMEOUT_MS = 5000,
-    STRANGER_FRAME_MAX = 16 * 1024,
-    /* On their way to one peer; who asks for more reads none. */
-    REPLIES_MAX = 64,
+    HANDSHAKE_TIMEOUT_MS = 5000,
+    HANDSHAKE_FRAME_SIZE_MAX = 16 * 1024,
+    /* A peer that keeps sending pings without reading the responses is disconnected. */
+    UNWRITTEN_RESPONSES_MAX = 64,
 };
 
-struct reply {
+struct inbound {
+    struct queue node; /* in rpc.inbounds */
+    struct rpc *rpc;
+    struct rpc_peer *peer; /* NULL before the handshake */
+    uint64_t session;
+    struct env_timer handshake_timer;
+    struct env_stream *stream;
+    struct frame_reader reader;
+    unsigned unwritten_responses;
+};
+
+static uint32_t peer_id(const struct inbound *in)
+{
+    return in->peer != NULL ? in->peer->id : 0;
+}
+
+/* ---- responses to HELLO and PING ---- */
+
+struct response {
     struct env_write req;
     struct inbound *inbound;
     struct slice slice;
 };
 
-static void on_reply_written(struct env_write *req, int status)
+static void on_response_written(struct env_write *req, int status)
 {
-    struct reply *r = container_of(req, struct reply, req);
-    (void)status; /* a broken stream is seen by its reader */
-    r->inbound->replies--;
+    struct response *r = container_of(req, struct response, req);
+    (void)status; /* the read callback handles a broken stream */
+    r->inbound->unwritten_responses--;
     free(r);
 }
 
-/* The few frames that are answered on the connection that asked. */
-static void reply(struct inbound *in, uint16_t type, uint64_t correlation, const ProtobufCMessage *header)
+static void respond(struct inbound *in, const struct frame *request, const ProtobufCMessage *header)
 {
-    size_t header_size = header ? protobuf_c_message_get_packed_size(header) : 0;
+    size_t header_size = protobuf_c_message_get_packed_size(header);
     struct buf *b = buf_create(FRAME_HEAD_SIZE + header_size);
-    frame_head_encode(b->data, type, FRAME_RESPONSE, correlation, header_size, 0);
-    if (header)
-        protobuf_c_message_pack(header, b->data + FRAME_HEAD_SIZE);
-    struct reply *r = memory_zalloc(sizeof *r);
+    frame_head_encode(b->data, request->head.type, FRAME_RESPONSE, request->head.correlation, header_size, 0);
+    protobuf_c_message_pack(header, b->data + FRAME_HEAD_SIZE);
+    struct response *r = memory_zalloc(sizeof *r);
     r->inbound = in;
     r->slice = (struct slice){b, b->data, b->capacity};
-    if (env_stream_write(in->stream, &r->req, &r->slice, 1, on_reply_written) == 0) {
-        in->replies++;
+    if (env_stream_write(in->stream, &r->req, &r->slice, 1, on_response_written) == 0) {
+        in->unwritten_responses++;
     } else {
         buf_unref(b);
         free(r);
     }
 }
 
+/* ---- closing ---- */
+
 static void on_stream_closed(void *data)
 {
     struct inbound *in = data;
-    struct consensus *c = in->consensus;
+    struct rpc *rpc = in->rpc;
     free(in);
-    consensus_stream_closed(c);
+    rpc_stream_closed(rpc);
 }
 
-static bool is_stranger(const struct inbound *in)
+static void end_handshake(struct inbound *in)
 {
-    return in->node_id == 0;
+    in->rpc->handshakes--;
+    env_timer_stop(in->rpc->options.env, &in->handshake_timer);
 }
 
-static void no_longer_stranger(struct inbound *in)
+static void inbound_close(struct inbound *in)
 {
-    in->consensus->strangers--;
-    env_timer_stop(in->consensus->options.env, &in->timer);
-}
-
-void inbound_close(struct inbound *in)
-{
-    if (is_stranger(in))
-        no_longer_stranger(in);
+    if (in->peer == NULL)
+        end_handshake(in);
     queue_remove(&in->node);
     frame_reader_close(&in->reader);
     env_stream_close(in->stream, on_stream_closed, in);
 }
 
-/* The other end is gone: our own link to it will be as well, and its refusal says whether the process is
- * dead. */
-static void inbound_broke(struct inbound *in, int status)
+/* Returns the oldest connection of `p`, or with NULL the oldest one before its handshake; NULL if there is
+ * none. */
+static struct inbound *inbound_find(const struct rpc *rpc, const struct rpc_peer *p)
 {
-    struct peer *p = in->node_id ? peer_find(in->consensus, in->node_id) : NULL;
-    LOG(in->consensus->options.logger, LOG_DEBUG, "peer closed its link", "peer=%u cause=%s", in->node_id,
-        error_name(status));
-    inbound_close(in);
-    if (p)
-        peer_probe(p);
+    QUEUE_FOREACH (node, &rpc->inbounds) {
+        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
+        if (in->peer == p)
+            return in;
+    }
+    return NULL;
 }
 
-static int check_hello(const struct consensus *c, const Flotilla__PeerHello *hello, char *message,
-                       size_t size)
+void inbound_close_other_session(const struct rpc_peer *p)
+{
+    struct inbound *in = inbound_find(p->rpc, p);
+    if (in != NULL && in->session != p->session)
+        inbound_close(in);
+}
+
+void inbound_close_all(struct rpc *rpc)
+{
+    while (!queue_empty(&rpc->inbounds))
+        inbound_close(QUEUE_ENTRY(queue_first(&rpc->inbounds), struct inbound, node));
+}
+
+/* ---- handshake ---- */
+
+/* Returns 0, or an error code and an explanation in `message`. */
+static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, char *message, size_t size)
 {
     if (hello->min_version > FRAME_PROTOCOL_MAX || hello->max_version < FRAME_PROTOCOL_MIN) {
         snprintf(
@@ -94,25 +123,25 @@ static int check_hello(const struct consensus *c, const Flotilla__PeerHello *hel
             hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
         return ERR_UNSUPPORTED_VERSION;
     }
-    if (strcmp(hello->cluster_id, c->cluster_id) != 0) {
+    if (strcmp(hello->cluster_id, rpc->cluster_id) != 0) {
         snprintf(message, size,
                  "node %u belongs to cluster %.60s, this node to %.60s: check the addresses in --peers",
-                 hello->node_id, hello->cluster_id, c->cluster_id);
+                 hello->node_id, hello->cluster_id, rpc->cluster_id);
         return ERR_CLUSTER_MISMATCH;
     }
-    if (hello->to_node_id != c->options.node_id) {
+    if (hello->to_node_id != rpc->options.node_id) {
         snprintf(message, size, "node %u looks for node %u at this address, but this is node %u",
-                 hello->node_id, hello->to_node_id, c->options.node_id);
+                 hello->node_id, hello->to_node_id, rpc->options.node_id);
         return ERR_NODE_MISMATCH;
     }
-    if (hello->node_id == 0 || hello->node_id == c->options.node_id) {
+    if (hello->node_id == 0 || hello->node_id == rpc->options.node_id) {
         snprintf(message, size, "two nodes use id %u", hello->node_id);
         return ERR_NODE_MISMATCH;
     }
-    const struct peer *p = peer_find(c, hello->node_id);
-    if (!p) {
+    const struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    if (p == NULL) {
         snprintf(message, size, "node %u is not in node %u's peers: they must be the same on every node",
-                 hello->node_id, c->options.node_id);
+                 hello->node_id, rpc->options.node_id);
         return ERR_NODE_MISMATCH;
     }
     if (p->state == PEER_UP && p->session != hello->session) {
@@ -124,91 +153,82 @@ static int check_hello(const struct consensus *c, const Flotilla__PeerHello *hel
     return 0;
 }
 
-/* A node has one incoming link; a new one means that the old one is dead or will be. */
-static void replace_older(struct inbound *in)
+/* A peer has one inbound connection. It opens a new one only after it has given up the previous one. */
+static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t session)
 {
-    struct consensus *c = in->consensus;
-    struct queue *next;
-    for (struct queue *node = queue_first(&c->inbounds); node != &c->inbounds; node = next) {
-        next = node->next;
-        struct inbound *other = QUEUE_ENTRY(node, struct inbound, node);
-        if (other != in && other->node_id == in->node_id)
-            inbound_close(other);
-    }
-}
-
-void inbound_close_others(struct consensus *c, uint32_t node_id, uint64_t session)
-{
-    struct queue *next;
-    for (struct queue *node = queue_first(&c->inbounds); node != &c->inbounds; node = next) {
-        next = node->next;
-        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
-        if (in->node_id == node_id && in->session != session)
-            inbound_close(in);
-    }
+    struct inbound *previous = inbound_find(in->rpc, p);
+    if (previous != NULL)
+        inbound_close(previous);
+    end_handshake(in);
+    in->peer = p;
+    in->session = session;
+    in->reader.max_size = FRAME_MAX_SIZE;
 }
 
 static int on_hello(struct inbound *in, const struct frame *frame)
 {
-    struct consensus *c = in->consensus;
+    struct rpc *rpc = in->rpc;
     char message[256] = "";
-    arena_reset(&c->arena);
-    Flotilla__PeerHello *hello =
-        flotilla__peer_hello__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
-    if (!hello)
+    const Flotilla__PeerHello *hello = rpc_unpack(rpc, &flotilla__peer_hello__descriptor, frame);
+    if (hello == NULL)
         return ERR_PROTOCOL;
     Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
-    response.error = check_hello(c, hello, message, sizeof message);
+    response.error = check_hello(rpc, hello, message, sizeof message);
     response.message = message;
     response.version = FRAME_PROTOCOL_MAX;
-    response.node_id = c->options.node_id;
-    response.session = c->session;
-    response.wall_ms = env_wall_ms(c->options.env);
-    reply(in, FRAME_PEER_HELLO, frame->head.correlation, &response.base);
+    response.node_id = rpc->options.node_id;
+    response.session = rpc->session;
+    response.wall_ms = env_wall_ms(rpc->options.env);
+    respond(in, frame, &response.base);
     if (response.error != 0) {
         char quoted[300];
-        LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), env_stream_peer(in->stream), c->options.logger,
-                    LOG_ERROR, "refused a peer", "from=%s reason=%s", env_stream_peer(in->stream),
-                    logger_quote(quoted, sizeof quoted, message));
-        return 0; /* it closes when it has read why */
+        LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
+                    rpc->options.logger, LOG_ERROR, "refused a peer", "from=%s reason=%s",
+                    env_stream_peer(in->stream), logger_quote(quoted, sizeof quoted, message));
+        return 0; /* the other node closes the connection after it has read the reason */
     }
-    no_longer_stranger(in);
-    in->reader.max_size = FRAME_MAX_SIZE;
-    in->node_id = hello->node_id;
-    in->session = hello->session;
-    replace_older(in);
+    attach_to_peer(in, peer_find(rpc, hello->node_id), hello->session);
     return 0;
 }
 
-static bool is_blocked(const struct inbound *in)
-{
-    const struct peer *p = peer_find(in->consensus, in->node_id);
-    return p && p->blocked;
-}
+/* ---- reading ---- */
 
-static void on_ping(struct inbound *in, uint64_t correlation)
+static void on_ping(struct inbound *in, const struct frame *frame)
 {
+    const struct rpc *rpc = in->rpc;
     Flotilla__PeerPingResponse response = FLOTILLA__PEER_PING_RESPONSE__INIT;
-    /* A roll call is in a hurry. */
-    response.disk_is_full = correlation == PEER_PING_OF_LINK && consensus_disk_is_full(in->consensus);
-    response.wall_ms = env_wall_ms(in->consensus->options.env);
-    reply(in, FRAME_PEER_PING, correlation, &response.base);
+    /* Computing the status can take time, and a client is waiting for the result of a liveness probe. */
+    if (frame->head.correlation == KEEPALIVE_CORRELATION && rpc->status_source != NULL)
+        response.disk_is_full = rpc->status_source(rpc->status_data).disk_is_full;
+    response.wall_ms = env_wall_ms(rpc->options.env);
+    respond(in, frame, &response.base);
 }
 
+/* Returns 0, or the error for which the connection must be closed. */
 static int on_frame(void *data, const struct frame *frame)
 {
     struct inbound *in = data;
-    if (in->replies == REPLIES_MAX)
+    if (in->unwritten_responses == UNWRITTEN_RESPONSES_MAX)
         return ERR_OVERLOADED;
-    if (in->node_id == 0)
+    if (in->peer == NULL)
         return frame->head.type == FRAME_PEER_HELLO ? on_hello(in, frame) : ERR_PROTOCOL;
-    if (is_blocked(in))
+    if (in->peer->blocked)
         return 0;
     if (frame->head.type == FRAME_PEER_PING)
-        on_ping(in, frame->head.correlation);
+        on_ping(in, frame);
     else
-        consensus_frame(in->consensus, in->node_id, frame);
+        rpc_dispatch(in->peer, in->session, frame);
     return 0;
+}
+
+static void on_disconnected(struct inbound *in, int status)
+{
+    struct rpc_peer *p = in->peer;
+    LOG(in->rpc->options.logger, LOG_DEBUG, "peer closed its link", "peer=%u cause=%s", peer_id(in),
+        error_name(status));
+    inbound_close(in);
+    if (p != NULL)
+        peer_suspect(p);
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
@@ -221,51 +241,41 @@ static void on_read(void *data, ssize_t n)
 {
     struct inbound *in = data;
     if (n < 0) {
-        inbound_broke(in, (int)n);
+        on_disconnected(in, (int)n);
         return;
     }
     int rv = frame_reader_feed(&in->reader, (size_t)n, on_frame, in);
     if (rv >= 0)
         return;
-    struct consensus *c = in->consensus;
-    LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), env_stream_peer(in->stream), c->options.logger,
-                LOG_WARN, "closing a peer connection that sent no valid frame", "from=%s peer=%u cause=%s",
-                env_stream_peer(in->stream), in->node_id, error_name(rv));
+    struct rpc *rpc = in->rpc;
+    LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
+                rpc->options.logger, LOG_WARN, "closing a peer connection that sent no valid frame",
+                "from=%s peer=%u cause=%s", env_stream_peer(in->stream), peer_id(in), error_name(rv));
     inbound_close(in);
 }
 
 static const struct env_stream_callbacks stream_callbacks = {.alloc = on_alloc, .read = on_read};
 
-static void on_stranger_timeout(struct env_timer *timer)
+/* ---- accepting ---- */
+
+static void on_handshake_timeout(struct env_timer *timer)
 {
-    inbound_close(container_of(timer, struct inbound, timer));
+    inbound_close(container_of(timer, struct inbound, handshake_timer));
 }
 
-/* A peer says HELLO at once: who has been silent for longest is none. */
-static void make_room(struct consensus *c)
+void inbound_accept(struct rpc *rpc, struct env_stream *stream)
 {
-    unsigned limit = c->options.handshakes_max != 0 ? c->options.handshakes_max : HANDSHAKES_MAX_DEFAULT;
-    if (c->strangers < limit)
-        return;
-    QUEUE_FOREACH (node, &c->inbounds) {
-        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
-        if (is_stranger(in)) {
-            inbound_close(in);
-            return;
-        }
-    }
-}
-
-void inbound_accept(struct consensus *c, struct env_stream *stream)
-{
-    make_room(c);
+    /* A real peer sends its HELLO immediately, so the oldest connection is the least likely to be one. */
+    if (rpc->handshakes >= rpc->options.handshakes_max)
+        inbound_close(inbound_find(rpc, NULL));
     struct inbound *in = memory_zalloc(sizeof *in);
-    in->consensus = c;
+    in->rpc = rpc;
     in->stream = stream;
-    frame_reader_init(&in->reader, STRANGER_FRAME_MAX);
-    queue_push(&c->inbounds, &in->node);
-    c->open_streams++;
-    c->strangers++;
-    env_timer_start(c->options.env, &in->timer, STRANGER_TIMEOUT_MS * NS_PER_MS, on_stranger_timeout);
+    frame_reader_init(&in->reader, HANDSHAKE_FRAME_SIZE_MAX);
+    queue_push(&rpc->inbounds, &in->node);
+    rpc->open_streams++;
+    rpc->handshakes++;
+    env_timer_start(rpc->options.env, &in->handshake_timer, HANDSHAKE_TIMEOUT_MS * NS_PER_MS,
+                    on_handshake_timeout);
     env_stream_read_start(stream, &stream_callbacks, in);
 }

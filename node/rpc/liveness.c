@@ -1,119 +1,114 @@
-/* Roll calls: one at a time; who asks while one is under way waits for the next, as a peer may have answered
- * this one and died since. */
-#include "node/consensus/consensus_internal.h"
+/* Liveness probes. One round of pings runs at a time. A probe that starts during a round waits for the next
+ * one, because a peer may have responded in this round and exited since. */
+#include "node/rpc/internal.h"
 #include "proto/util/units.h"
 
-/* A peer that is there answers as soon as its loop turns; one that is frozen must not hold everybody up. */
-enum { PATIENCE_MS = 50 };
+/* A running peer responds within one loop iteration. A frozen one must not delay the callers for long. */
+enum { ROUND_TIMEOUT_MS = 50 };
 
-static void call_names(struct consensus *c);
+static void schedule_round(struct rpc *rpc);
 
-static void on_over(struct env_task *task)
+static void on_finish(struct env_task *task)
 {
-    struct roll_call *r = container_of(task, struct roll_call, over);
-    struct queue present;
-    env_timer_stop(r->consensus->options.env, &r->timer);
-    r->silent = 0;
-    queue_move(&r->waiting, &present);
-    while (!queue_empty(&present)) {
-        struct roll_call_req *req = QUEUE_ENTRY(queue_first(&present), struct roll_call_req, node);
-        queue_remove(&req->node);
-        req->cb(req);
+    struct rpc *rpc = container_of(task, struct rpc, liveness.finish);
+    struct liveness *l = &rpc->liveness;
+    struct queue finished;
+    env_timer_stop(rpc->options.env, &l->timeout);
+    l->awaited_peers = 0;
+    queue_move(&l->current, &finished);
+    while (!queue_empty(&finished)) {
+        struct rpc_probe *probe = QUEUE_ENTRY(queue_first(&finished), struct rpc_probe, node);
+        queue_remove(&probe->node);
+        probe->cb(probe);
     }
-    r->is_running = false;
-    call_names(r->consensus);
+    l->is_running = false;
+    schedule_round(rpc);
 }
 
-/* At the end of the turn: what has happened in it comes first. */
-static void end(struct roll_call *r)
+/* The callbacks are deferred so that they see the effects of all events of this loop iteration. */
+static void finish_round(struct rpc *rpc)
 {
-    env_defer(r->consensus->options.env, &r->over, on_over);
+    env_defer(rpc->options.env, &rpc->liveness.finish, on_finish);
 }
 
 static void on_timeout(struct env_timer *timer)
 {
-    end(container_of(timer, struct roll_call, timer));
+    finish_round(container_of(timer, struct rpc, liveness.timeout));
 }
 
-/* Whether there is an answer to wait for. */
-static bool call_name(struct peer *p, uint64_t round)
+static void on_start(struct env_task *task)
 {
-    bool called = peer_is_up(p) && peer_send(p, FRAME_PEER_PING, 0, round, NULL, NULL, 0) == 0;
-    p->roll_call = called ? round : 0;
-    return called;
-}
-
-static void on_call(struct env_task *task)
-{
-    struct roll_call *r = container_of(task, struct roll_call, call);
-    struct consensus *c = r->consensus;
-    queue_move(&r->next, &r->waiting);
-    r->round++;
-    r->silent = 0;
-    QUEUE_FOREACH (node, &c->peers)
-        r->silent += call_name(QUEUE_ENTRY(node, struct peer, node), r->round);
-    if (r->silent == 0)
-        end(r);
+    struct rpc *rpc = container_of(task, struct rpc, liveness.start);
+    struct liveness *l = &rpc->liveness;
+    const struct rpc_message ping = {.type = FRAME_PEER_PING, .correlation = ++l->round};
+    queue_move(&l->next, &l->current);
+    l->awaited_peers = 0;
+    QUEUE_FOREACH (node, &rpc->peers) {
+        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+        bool is_sent = peer_send(p, &ping) == 0;
+        p->probe_round = is_sent ? l->round : 0;
+        l->awaited_peers += is_sent;
+    }
+    if (l->awaited_peers == 0)
+        finish_round(rpc);
     else
-        env_timer_start(c->options.env, &r->timer, PATIENCE_MS * NS_PER_MS, on_timeout);
+        env_timer_start(rpc->options.env, &l->timeout, ROUND_TIMEOUT_MS * NS_PER_MS, on_timeout);
 }
 
-static void call_names(struct consensus *c)
+static void schedule_round(struct rpc *rpc)
 {
-    struct roll_call *r = &c->roll_call;
-    if (r->is_running || queue_empty(&r->next))
+    struct liveness *l = &rpc->liveness;
+    if (l->is_running || queue_empty(&l->next))
         return;
-    r->is_running = true;
-    env_defer(c->options.env, &r->call, on_call);
+    l->is_running = true;
+    env_defer(rpc->options.env, &l->start, on_start);
 }
 
-void consensus_roll_call(struct consensus *c, struct roll_call_req *req,
-                         void (*cb)(struct roll_call_req *req))
+void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct rpc_probe *probe))
 {
-    req->cb = cb;
-    queue_push(&c->roll_call.next, &req->node);
-    call_names(c);
+    probe->cb = cb;
+    queue_push(&rpc->liveness.next, &probe->node);
+    schedule_round(rpc);
 }
 
-void consensus_roll_call_cancel(struct roll_call_req *req)
+void rpc_probe_cancel(struct rpc_probe *probe)
 {
-    queue_remove(&req->node);
+    queue_remove(&probe->node);
 }
 
-static void no_longer_silent(struct peer *p)
+static void stop_awaiting(struct rpc_peer *p)
 {
-    struct roll_call *r = &p->consensus->roll_call;
-    p->roll_call = 0;
-    if (r->silent > 0 && --r->silent == 0)
-        end(r);
+    struct liveness *l = &p->rpc->liveness;
+    p->probe_round = 0;
+    if (l->awaited_peers > 0 && --l->awaited_peers == 0)
+        finish_round(p->rpc);
 }
 
-void roll_call_answered(struct peer *p, uint64_t correlation)
+void liveness_peer_responded(struct rpc_peer *p, uint64_t correlation)
 {
-    if (p->roll_call == correlation)
-        no_longer_silent(p);
+    if (p->probe_round != 0 && p->probe_round == correlation)
+        stop_awaiting(p);
 }
 
-void roll_call_lost(struct peer *p)
+void liveness_peer_lost(struct rpc_peer *p)
 {
-    if (p->roll_call != 0)
-        no_longer_silent(p);
+    if (p->probe_round != 0)
+        stop_awaiting(p);
 }
 
-void roll_call_init(struct consensus *c)
+void liveness_init(struct rpc *rpc)
 {
-    c->roll_call.consensus = c;
-    c->roll_call.round = PEER_PING_OF_LINK;
-    queue_init(&c->roll_call.next);
-    queue_init(&c->roll_call.waiting);
+    rpc->liveness.round = KEEPALIVE_CORRELATION;
+    queue_init(&rpc->liveness.current);
+    queue_init(&rpc->liveness.next);
 }
 
-void roll_call_close(struct consensus *c)
+void liveness_close(struct rpc *rpc)
 {
-    struct roll_call *r = &c->roll_call;
-    ASSERT(queue_empty(&r->next) && queue_empty(&r->waiting));
-    r->silent = 0; /* peers that are lost from here on end nothing */
-    env_timer_stop(c->options.env, &r->timer);
-    env_task_cancel(c->options.env, &r->call);
-    env_task_cancel(c->options.env, &r->over);
+    struct liveness *l = &rpc->liveness;
+    ASSERT(queue_empty(&l->next) && queue_empty(&l->current));
+    l->awaited_peers = 0; /* closing the links must not finish a round */
+    env_timer_stop(rpc->options.env, &l->timeout);
+    env_task_cancel(rpc->options.env, &l->start);
+    env_task_cancel(rpc->options.env, &l->finish);
 }

@@ -6,7 +6,7 @@
 
 /* Allocated separately, so that leader_wait.h does not include the headers of lower layers. */
 struct leader_probe {
-    struct roll_call_req req;
+    struct rpc_probe req;
     struct leader_wait *wait;
 };
 
@@ -39,7 +39,7 @@ static void free_probe(struct leader_wait *w)
     w->probe = NULL;
 }
 
-static void on_probed(struct roll_call_req *req)
+static void on_probed(struct rpc_probe *req)
 {
     struct leader_wait *w = container_of(req, struct leader_probe, req)->wait;
     free_probe(w);
@@ -56,13 +56,13 @@ void leader_wait_start(struct service *s, struct leader_wait *w,
     waiter_init(&s->waits, &w->waiter, false, on_retry);
     w->probe = memory_zalloc(sizeof(*w->probe));
     w->probe->wait = w;
-    cluster_roll_call(s->cluster, &w->probe->req, on_probed);
+    rpc_probe_start(s->rpc, &w->probe->req, on_probed);
 }
 
 void leader_wait_stop(struct leader_wait *w)
 {
     if (w->probe != NULL)
-        consensus_roll_call_cancel(&w->probe->req);
+        rpc_probe_cancel(&w->probe->req);
     free_probe(w);
     wait_queue_remove(&w->waiter);
 }

@@ -19,6 +19,7 @@ struct env;
 struct logger;
 struct metrics;
 struct node_config;
+struct rpc;
 
 struct service {
     /* Set by the owner before service_init. */
@@ -28,6 +29,7 @@ struct service {
     const struct node_config *config;
 
     /* The lower layers, which frontends must not use. The owner sets them before the first loop iteration. */
+    struct rpc *rpc;
     struct consensus *consensus;
     struct cluster *cluster;
     struct broker *broker;

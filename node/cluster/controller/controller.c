@@ -312,33 +312,12 @@ void controller_close(struct cluster *c)
 
 /* ---- requests of other nodes ---- */
 
-struct ticket {
-    struct consensus *consensus;
-    uint64_t number;
-};
-
-static void answer_ticket(void *data, int status, const Flotilla__ControllerAnswer *answer)
+static void respond(void *data, int status, const Flotilla__ControllerAnswer *answer)
 {
-    struct ticket *ticket = data;
-    struct bytes packed;
-    bytes_init(&packed);
-    if (status == 0) {
-        size_t size = flotilla__controller_answer__get_packed_size(answer);
-        flotilla__controller_answer__pack(answer, bytes_extend(&packed, size));
-    }
-    consensus_forward_answer(ticket->consensus, ticket->number, status, packed.data, packed.size);
-    bytes_close(&packed);
-    free(ticket);
+    rpc_respond(data, status, &(struct rpc_body){.header = status == 0 ? &answer->base : NULL});
 }
 
-void cluster_forwarded(struct cluster *c, uint64_t ticket_number, uint16_t type, const void *header,
-                       size_t size)
+void controller_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
-    if (type != FORWARD_CONTROLLER_REQUEST) {
-        consensus_forward_answer(c->options.consensus, ticket_number, ERR_UNSUPPORTED, NULL, 0);
-        return;
-    }
-    struct ticket *ticket = memory_alloc(sizeof *ticket);
-    *ticket = (struct ticket){.consensus = c->options.consensus, .number = ticket_number};
-    controller_serve(c, header, size, answer_ticket, ticket);
+    controller_serve(data, request->header, request->header_size, respond, call);
 }

@@ -17,7 +17,7 @@ struct request {
     struct bytes packed;
     uint64_t deadline_ns;
     struct env_timer timer; /* the next attempt, or the deadline */
-    struct forward_req forward;
+    struct rpc_request forward;
     bool needs_placement;
     bool is_attempting;
     bool is_pausing; /* after an attempt that failed */
@@ -130,12 +130,12 @@ static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *
     complete(r, 0, answer);
 }
 
-static void on_forwarded(struct forward_req *forward, int status, const void *header, size_t size)
+static void on_forwarded(struct rpc_request *forward, int status, const struct rpc_received *response)
 {
     struct request *r = forward->data;
     Flotilla__ControllerAnswer *answer = NULL;
     if (status == 0) {
-        answer = flotilla__controller_answer__unpack(NULL, size, header);
+        answer = flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
         status = answer == NULL ? ERR_PROTOCOL : 0;
     }
     on_answer(r, status, answer);
@@ -153,8 +153,9 @@ static void attempt(struct request *r, uint32_t controller)
         return;
     }
     r->forward.data = r;
-    int rc = consensus_forward(c->options.consensus, controller, &r->forward, FORWARD_CONTROLLER_REQUEST,
-                               r->packed.data, r->packed.size, ATTEMPT_TIMEOUT_MS, on_forwarded);
+    const struct rpc_body body = {.packed_header = r->packed.data, .packed_header_size = r->packed.size};
+    int rc = rpc_request_send(c->options.rpc, &r->forward, controller, RPC_REQUEST_CONTROLLER, &body,
+                              ATTEMPT_TIMEOUT_MS, on_forwarded);
     if (rc != 0) {
         on_answer(r, rc, NULL);
     }

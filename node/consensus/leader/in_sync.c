@@ -27,8 +27,7 @@ void in_sync_reset(struct raft_group *g)
 /* Returns true while an inherited member may still confirm its membership. */
 static bool awaits_first_response(const struct raft_group *g, unsigned position, uint64_t now_ms)
 {
-    const struct peer *peer = peer_find(g->consensus, g->replicas[position]);
-    return g->lags[position].is_inherited && peer_is_up(peer) && !peer->disk_is_full &&
+    return g->lags[position].is_inherited && consensus_peer_can_store(g->consensus, g->replicas[position]) &&
            now_ms - g->leads_since_ms < FIRST_RESPONSE_MS;
 }
 

@@ -86,7 +86,7 @@ static uint32_t most_caught_up(struct raft_group *g)
     for (unsigned i = 0; i < g->replica_count; i++) {
         const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
         if (g->replicas[i] == g->consensus->options.node_id || !progress ||
-            !consensus_peer_up(g->consensus, g->replicas[i]) ||
+            !rpc_peer_is_up(g->consensus->rpc, g->replicas[i]) ||
             !raft_group_replica_in_sync(g, g->replicas[i]))
             continue;
         if (progress->match_index > best_match) {
@@ -111,7 +111,7 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
         (node_id != 0 && raft_group_replica_position(g, node_id) < 0))
         return ERR_INVALID_ARGUMENT;
     uint32_t target = node_id != 0 ? node_id : most_caught_up(g);
-    if (target == 0 || !consensus_peer_up(g->consensus, target))
+    if (target == 0 || !rpc_peer_is_up(g->consensus->rpc, target))
         return ERR_UNREACHABLE;
     g->transfer = TRANSFER_DRAINING;
     g->transfer_target = target;

@@ -1,7 +1,7 @@
 /* Snapshots. One is a record in the journal: the state machine's state, and where in the log it stands. The
  * records that it covers stay in the log's files. */
-#include "node/consensus/raft_group_internal.h"
 #include "node/consensus/libraft/configuration.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 
@@ -157,7 +157,7 @@ static bool somebody_takes_snapshot(struct raft_group *g)
     for (unsigned i = 0; i < g->replica_count; i++) {
         const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
         if (progress && progress->state == PROGRESS_SNAPSHOT &&
-            consensus_peer_up(g->consensus, g->replicas[i]))
+            rpc_peer_is_up(g->consensus->rpc, g->replicas[i]))
             return true;
     }
     return false;

@@ -189,14 +189,15 @@ static void request(struct catchup *u)
 {
     struct raft_group *g = u->group;
     struct consensus *c = g->consensus;
-    struct peer *p = peer_find(c, u->from);
     Flotilla__CatchupRequest message = FLOTILLA__CATCHUP_REQUEST__INIT;
     message.raft_group_id = g->id;
     message.from_index = u->next;
     message.to_index = target_index(u);
     message.max_bytes = (uint32_t)chunk_bytes(c);
     u->correlation = ++c->next_correlation;
-    if (!p || peer_send(p, FRAME_PEER_CATCHUP, 0, u->correlation, &message.base, NULL, 0) != 0) {
+    const struct rpc_message frame = {
+        .type = FRAME_PEER_CATCHUP, .correlation = u->correlation, .body.header = &message.base};
+    if (rpc_send(c->rpc, u->from, &frame) != 0) {
         catchup_abort(g, "leader not reachable");
         return;
     }

@@ -15,12 +15,13 @@ struct serving {
 static void answer(struct consensus *c, uint32_t to, uint64_t correlation,
                    Flotilla__CatchupResponse *response, struct slice *payload)
 {
-    struct peer *p = peer_find(c, to);
-    unsigned n = payload && payload->size > 0 ? 1 : 0;
-    if (p)
-        peer_send(p, FRAME_PEER_CATCHUP, FRAME_RESPONSE, correlation, &response->base, payload, n);
-    else if (n > 0)
-        slice_unref(payload);
+    const struct rpc_message message = {
+        .type = FRAME_PEER_CATCHUP,
+        .flags = FRAME_RESPONSE,
+        .correlation = correlation,
+        .body = {.header = &response->base, .payload = payload, .payload_count = payload != NULL},
+    };
+    rpc_send(c->rpc, to, &message);
 }
 
 static void on_range(struct log_range_req *req, int status)

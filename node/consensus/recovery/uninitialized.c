@@ -76,7 +76,7 @@ static bool needs_proof(const struct raft_group *g)
 
 bool newcomer_is_told(const struct raft_group *g, const struct message *message)
 {
-    return !g->emptied || !needs_proof(g) || message->incarnation == g->consensus->session;
+    return !g->emptied || !needs_proof(g) || message->incarnation == rpc_session(g->consensus->rpc);
 }
 
 static bool brings_entries(const struct message *message)
@@ -173,7 +173,7 @@ uint64_t newcomer_incarnation(const struct raft_group *g, const struct raft_mess
 {
     int position = raft_group_replica_position(g, (uint32_t)m->server_id);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT)
-        return g->emptied ? g->consensus->session : 0;
+        return g->emptied ? rpc_session(g->consensus->rpc) : 0;
     if (m->type != RAFT_IO_APPEND_ENTRIES || g->lead_term != g->raft.current_term || !raft_group_leads(g) ||
         position < 0 || !is_proven(g, position))
         return 0;

@@ -41,7 +41,7 @@ static void on_again(struct parked *p)
     look(container_of(p, struct leader_wait, parked));
 }
 
-static void on_called(struct roll_call_req *req)
+static void on_called(struct rpc_probe *req)
 {
     look(container_of(req, struct leader_wait, roll_call));
 }
@@ -49,7 +49,7 @@ static void on_called(struct roll_call_req *req)
 static void on_gone_while_calling(struct kafka_request *r)
 {
     struct leader_wait *w = r->state;
-    consensus_roll_call_cancel(&w->roll_call);
+    rpc_probe_cancel(&w->roll_call);
     finish(w);
 }
 
@@ -64,5 +64,5 @@ void kafka_await_leaders(struct kafka_request *r,
     w->parked.out_of_turn = true;
     parking_arrive(r->server, &w->parked, on_again);
     r->cancel = on_gone_while_calling;
-    cluster_roll_call(r->server->cluster, &w->roll_call, on_called);
+    rpc_probe_start(r->server->service->rpc, &w->roll_call, on_called);
 }

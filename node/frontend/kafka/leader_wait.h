@@ -18,7 +18,7 @@
 /* The request's state begins with it. */
 struct leader_wait {
     struct kafka_request *request; /* private */
-    struct roll_call_req roll_call;
+    struct rpc_probe roll_call;
     struct parked parked;
     bool (*settled)(struct kafka_request *r, uint64_t *group_id);
     void (*answer)(struct kafka_request *r);

@@ -44,7 +44,7 @@ static int block_peers(struct server *s, const uint32_t *ids, size_t count)
 {
     if (count > BLOCKED_PEERS_MAX)
         return ERR_TOO_LARGE;
-    consensus_block_peers(s->consensus, ids, (unsigned)count);
+    rpc_block_peers(s->service->rpc, ids, (unsigned)count);
     LOG(s->logger, LOG_WARN, "traffic with peers blocked by request", "blocked=%zu", count);
     return 0;
 }

@@ -201,7 +201,7 @@ static void check_bounds(struct checks *c, const struct checked_group *k, const 
 static void check_node_bounds(struct checks *c, const struct sim_node *n)
 {
     const struct broker *b = n->node->broker;
-    size_t limit, queued = probe_queued_bytes(n->node->consensus, &limit);
+    size_t limit, queued = rpc_queued_bytes_max(n->node->rpc, &limit);
     if (b->in_flight_bytes > n->config.produce_bytes + LARGEST_BATCH)
         history_fail(c->history, "%zu bytes are in flight on node %u, the limit is %" PRIu64,
                      b->in_flight_bytes, n->id, n->config.produce_bytes);

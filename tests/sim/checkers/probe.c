@@ -93,14 +93,3 @@ bool probe_change_configuration(struct raft_group *g, uint64_t server_id)
     raft_group_after(g);
     return done;
 }
-
-size_t probe_queued_bytes(const struct consensus *c, size_t *limit)
-{
-    size_t most = 0;
-    *limit = c->options.link_queue_bytes;
-    QUEUE_FOREACH (q, &c->peers) {
-        const struct peer *p = QUEUE_ENTRY(q, struct peer, node);
-        most = p->queued_bytes > most ? p->queued_bytes : most;
-    }
-    return most;
-}

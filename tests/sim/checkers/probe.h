@@ -38,7 +38,5 @@ uint64_t probe_term(const struct raft_group *g, uint64_t index);
 /* Not a look, but a hand: nothing in a node changes who is in a group, as the core could. The leader appends
  * a configuration with one more server, who gets nothing and has no vote. False when it can't. */
 bool probe_change_configuration(struct raft_group *g, uint64_t server_id);
-/* Of the peer with the most. */
-size_t probe_queued_bytes(const struct consensus *c, size_t *limit);
 
 #endif

@@ -77,6 +77,7 @@ void fake_world_init(struct fake_world *w, unsigned nodes)
     queue_init(&w->forwards);
     for (unsigned i = 0; i < nodes; i++) {
         w->nodes[i] = (struct consensus){.world = w, .node_id = i + 1, .is_up = true};
+        queue_init(&w->nodes[i].rpc.observers);
     }
 }
 
@@ -93,9 +94,9 @@ void fake_world_close(struct fake_world *w)
 {
     while (!queue_empty(&w->forwards)) {
         struct fake_forward *f = QUEUE_ENTRY(queue_first(&w->forwards), struct fake_forward, node);
-        struct forward_req *req = f->req;
+        struct rpc_request *req = f->req;
         forward_free(f);
-        req->cb(req, ERR_CANCELED, NULL, 0);
+        req->cb(req, ERR_CANCELED, &(struct rpc_received){0});
     }
     for (uint64_t i = 0; i < w->last; i++) {
         slice_unref(&w->log[i].batch);
@@ -181,10 +182,18 @@ static void fail_forwards(struct fake_world *w, uint32_t node_id)
         queue_remove(&f->node);
         queue_push(&w->forwards, &f->node);
         if (f->to == node_id || f->from == node_id) {
-            struct forward_req *req = f->req;
+            struct rpc_request *req = f->req;
             forward_free(f);
-            req->cb(req, ERR_CONNECTION_LOST, NULL, 0);
+            req->cb(req, ERR_CONNECTION_LOST, &(struct rpc_received){0});
         }
+    }
+}
+
+static void notify_peer_changed(const struct rpc *rpc, uint32_t node_id, bool up)
+{
+    QUEUE_FOREACH (node, &rpc->observers) {
+        const struct rpc_observer *observer = QUEUE_ENTRY(node, struct rpc_observer, node);
+        observer->peer_changed(observer->data, node_id, up);
     }
 }
 
@@ -206,7 +215,7 @@ void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up)
         }
         for (unsigned k = 0; k < w->node_count; k++) {
             if (k != i && (k + 1 == node_id || i + 1 == node_id)) {
-                cluster_peer_changed(node->cluster, k + 1, node->is_up && w->nodes[k].is_up);
+                notify_peer_changed(&node->rpc, k + 1, node->is_up && w->nodes[k].is_up);
             }
         }
     }
@@ -493,22 +502,38 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
 
 /* ---- peers ---- */
 
-void consensus_set_peer(struct consensus *c, uint32_t node_id, const char *host, uint16_t port)
+static const struct consensus *node_of(const struct rpc *rpc)
+{
+    return container_of(rpc, struct consensus, rpc);
+}
+
+void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
+{
+    queue_push(&rpc->observers, &observer->node);
+}
+
+void rpc_remove_observer(struct rpc_observer *observer)
+{
+    queue_remove(&observer->node);
+}
+
+void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
 {
     (void)host;
     (void)port;
-    assert_int_not_equal(node_id, c->node_id);
+    assert_int_not_equal(node_id, node_of(rpc)->node_id);
 }
 
-bool consensus_peer_up(const struct consensus *c, uint32_t node_id)
+bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
 {
+    const struct consensus *c = node_of(rpc);
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
 bool consensus_in_sync(const struct consensus *c, uint64_t group, uint32_t node_id)
 {
     uint32_t leader = consensus_leader_of(c, group, NULL);
-    return leader != 0 && (node_id == leader || consensus_peer_up(c, node_id));
+    return leader != 0 && (node_id == leader || rpc_peer_is_up(&c->rpc, node_id));
 }
 
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t *term)
@@ -533,20 +558,26 @@ void consensus_forget_deleted(struct consensus *c,
 
 /* ---- forwarding ---- */
 
+/* Refers to its request by ticket, because the request may time out before the response. */
+struct rpc_call {
+    struct fake_world *world;
+    uint64_t ticket;
+};
+
 static void on_forward_answered(struct env_task *task)
 {
     struct fake_forward *f = container_of(task, struct fake_forward, task);
     struct fake_world *w = f->world;
-    struct forward_req *req = f->req;
+    struct rpc_request *req = f->req;
     struct bytes answer = f->bytes;
     int status = f->status;
     bytes_init(&f->bytes);
     forward_free(f);
     if (w->lose_answers > 0) {
         w->lose_answers--;
-        req->cb(req, ERR_CONNECTION_LOST, NULL, 0);
+        req->cb(req, ERR_CONNECTION_LOST, &(struct rpc_received){0});
     } else {
-        req->cb(req, status, answer.data, answer.size);
+        req->cb(req, status, &(struct rpc_received){.header = answer.data, .header_size = answer.size});
     }
     bytes_close(&answer);
 }
@@ -554,9 +585,9 @@ static void on_forward_answered(struct env_task *task)
 static void on_forward_timeout(struct env_timer *timer)
 {
     struct fake_forward *f = container_of(timer, struct fake_forward, timer);
-    struct forward_req *req = f->req;
+    struct rpc_request *req = f->req;
     forward_free(f);
-    req->cb(req, ERR_TIMED_OUT, NULL, 0);
+    req->cb(req, ERR_TIMED_OUT, &(struct rpc_received){0});
 }
 
 static void on_forward_arrived(struct env_task *task)
@@ -565,29 +596,43 @@ static void on_forward_arrived(struct env_task *task)
     struct consensus *to = fake_node(f->world, f->to);
     struct bytes request = f->bytes;
     bytes_init(&f->bytes);
-    if (f->world->lose_requests > 0 || to->cluster == NULL) {
+    if (f->world->lose_requests > 0 || to->rpc.handler == NULL) {
         f->world->lose_requests -= f->world->lose_requests > 0 ? 1 : 0;
         f->status = ERR_CONNECTION_LOST;
         env_defer(&f->world->env.env, &f->task, on_forward_answered);
     } else {
-        cluster_forwarded(to->cluster, f->ticket, f->type, request.data, request.size);
+        struct rpc_call *call = memory_alloc(sizeof *call);
+        *call = (struct rpc_call){f->world, f->ticket};
+        to->rpc.handler(to->rpc.handler_data, call,
+                        &(struct rpc_received){.header = request.data, .header_size = request.size});
     }
     bytes_close(&request);
 }
 
-/* Everybody answers at once. */
-void consensus_roll_call(struct consensus *c, struct roll_call_req *req,
-                         void (*cb)(struct roll_call_req *req))
+void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_request_handler handler,
+                             void *data)
 {
-    (void)c;
-    cb(req);
+    assert_int_equal(type, RPC_REQUEST_CONTROLLER);
+    rpc->handler = handler;
+    rpc->handler_data = data;
 }
 
-int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req *req, uint16_t type,
-                      const void *header, size_t size, uint64_t timeout_ms,
-                      void (*cb)(struct forward_req *req, int status, const void *header, size_t size))
+static void append_header(struct bytes *out, const struct rpc_body *body)
 {
-    if (!consensus_peer_up(c, node_id)) {
+    if (body->header != NULL) {
+        protobuf_c_message_pack(body->header,
+                                bytes_extend(out, protobuf_c_message_get_packed_size(body->header)));
+    } else {
+        bytes_append(out, body->packed_header, body->packed_header_size);
+    }
+}
+
+int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id, enum rpc_request_type type,
+                     const struct rpc_body *body, uint64_t timeout_ms, rpc_response_cb cb)
+{
+    const struct consensus *c = node_of(rpc);
+    assert_int_equal(type, RPC_REQUEST_CONTROLLER);
+    if (!rpc_peer_is_up(&c->rpc, node_id)) {
         return ERR_UNREACHABLE;
     }
     struct fake_forward *f = memory_zalloc(sizeof *f);
@@ -595,11 +640,10 @@ int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req 
     f->req = req;
     f->from = c->node_id;
     f->to = node_id;
-    f->type = type;
     c->world->next_ticket++;
     f->ticket = c->world->next_ticket;
     bytes_init(&f->bytes);
-    bytes_append(&f->bytes, header, size);
+    append_header(&f->bytes, body);
     req->cb = cb;
     queue_push(&c->world->forwards, &f->node);
     env_defer(&c->world->env.env, &f->task, on_forward_arrived);
@@ -607,17 +651,19 @@ int consensus_forward(struct consensus *c, uint32_t node_id, struct forward_req 
     return 0;
 }
 
-void consensus_forward_answer(struct consensus *c, uint64_t ticket, int status, const void *header,
-                              size_t size)
+void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)
 {
-    QUEUE_FOREACH (node, &c->world->forwards) {
+    struct fake_world *w = call->world;
+    uint64_t ticket = call->ticket;
+    free(call);
+    QUEUE_FOREACH (node, &w->forwards) {
         struct fake_forward *f = QUEUE_ENTRY(node, struct fake_forward, node);
         if (f->ticket == ticket) {
             assert_false(f->is_answered);
             f->is_answered = true;
             f->status = status;
-            bytes_append(&f->bytes, header, size);
-            env_defer(&c->world->env.env, &f->task, on_forward_answered);
+            append_header(&f->bytes, body);
+            env_defer(&w->env.env, &f->task, on_forward_answered);
             return;
         }
     }

@@ -1,6 +1,7 @@
-/* A whole cluster's consensus in memory, on a clock of its own: stands in for node/consensus, the journal and
- * the data directory, so that the cluster room can be driven step by step. Who leads, who lives and what gets
- * lost is the test's word; group 0 has one shared log that commits at once unless it is held. */
+/* A whole cluster's consensus in memory, on a clock of its own: stands in for node/consensus, node/rpc, the
+ * journal and the data directory, so that the cluster room can be driven step by step. Who leads, who lives
+ * and what gets lost is the test's word; group 0 has one shared log that commits at once unless it is held.
+ */
 #ifndef UNIT_CLUSTER_FAKE_CONSENSUS_H
 #define UNIT_CLUSTER_FAKE_CONSENSUS_H
 
@@ -47,7 +48,14 @@ struct fake_entry {
     struct proposal *proposal;
 };
 
+struct rpc {
+    struct queue observers;
+    rpc_request_handler handler;
+    void *handler_data;
+};
+
 struct consensus {
+    struct rpc rpc;
     struct fake_world *world;
     uint32_t node_id;
     bool is_up;
@@ -63,12 +71,11 @@ struct consensus {
 struct fake_forward {
     struct queue node;
     struct fake_world *world;
-    struct forward_req *req;
+    struct rpc_request *req;
     uint32_t from;
     uint32_t to;
     uint64_t ticket;
     struct bytes bytes;
-    uint16_t type;
     bool is_answered;
     int status;
     struct env_task task;

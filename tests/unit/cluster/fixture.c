@@ -109,6 +109,7 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
         .id = id, .peer_address = "peer", .client_host = "host", .client_port = 9192};
     const struct cluster_options options = {
         .env = &f->world.env.env,
+        .rpc = &consensus->rpc,
         .consensus = consensus,
         .data_dir = (struct data_dir *)consensus,
         .journal = (struct journal *)consensus,

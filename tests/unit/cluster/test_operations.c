@@ -207,18 +207,19 @@ static void long_texts_are_not_forwarded(void **state)
 }
 
 struct raw_forward {
-    struct forward_req req;
+    struct rpc_request req;
     bool is_done;
     int status; /* of the way, or else the controller's */
 };
 
-static void on_raw_answer(struct forward_req *req, int status, const void *header, size_t size)
+static void on_raw_answer(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct raw_forward *raw = container_of(req, struct raw_forward, req);
     raw->is_done = true;
     raw->status = status;
     if (status == 0) {
-        Flotilla__ControllerAnswer *answer = flotilla__controller_answer__unpack(NULL, size, header);
+        Flotilla__ControllerAnswer *answer =
+            flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
         raw->status = answer->error;
         flotilla__controller_answer__free_unpacked(answer, NULL);
     }
@@ -239,8 +240,10 @@ static void forward_retention(struct fixture *f, struct raw_forward *raw, char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
     request.alter_topic = &plan;
     size_t size = flotilla__controller_request__pack(&request, packed);
-    assert_int_equal(
-        consensus_forward(fake_node(&f->world, 1), 2, &raw->req, 1, packed, size, 2000, on_raw_answer), 0);
+    const struct rpc_body body = {.packed_header = packed, .packed_header_size = size};
+    assert_int_equal(rpc_request_send(&fake_node(&f->world, 1)->rpc, &raw->req, 2, RPC_REQUEST_CONTROLLER,
+                                      &body, 2000, on_raw_answer),
+                     0);
 }
 
 static void the_controller_refuses_long_values_too(void **state)

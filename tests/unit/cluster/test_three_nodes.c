@@ -37,6 +37,7 @@ struct test_node {
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;
+    struct rpc *rpc;
     struct consensus *consensus;
     struct cluster *cluster;
     struct running running[RUNNING_MAX];
@@ -241,24 +242,6 @@ static void on_leader_changed(void *data, uint64_t group, uint32_t node_id, uint
     }
 }
 
-static void on_peer_changed(void *data, uint32_t node_id, bool up)
-{
-    struct test_node *n = data;
-    if (n->cluster != NULL) {
-        cluster_peer_changed(n->cluster, node_id, up);
-    }
-}
-
-static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
-{
-    struct test_node *n = data;
-    if (n->cluster == NULL) {
-        consensus_forward_answer(n->consensus, ticket, ERR_NOT_LEADER, NULL, 0);
-        return;
-    }
-    cluster_forwarded(n->cluster, ticket, type, header, size);
-}
-
 static void open_storage(struct test_node *n)
 {
     char message[256] = "";
@@ -282,26 +265,27 @@ static void open_storage(struct test_node *n)
 
 static void open_consensus(struct test_node *n)
 {
+    const struct rpc_options rpc = {
+        .env = n->env, .logger = n->logger, .cluster_id = "test", .node_id = n->id};
+    n->rpc = rpc_create(&rpc);
     const struct consensus_options options = {
         .env = n->env,
         .logger = n->logger,
         .flusher = n->flusher,
         .throttle = &n->throttle,
         .journal = n->journal,
-        .cluster_id = "test",
+        .rpc = n->rpc,
         .node_id = n->id,
         .heartbeat_ms = 20,
         .election_timeout_ms = 150,
         .max_batch_bytes = 8 << 20,
         .guards = GUARD_ALL,
         .leader_changed = on_leader_changed,
-        .peer_changed = on_peer_changed,
-        .forwarded = on_forwarded,
         .data = n,
     };
     n->consensus = consensus_create(&options);
-    assert_int_equal(consensus_listen(n->consensus, "127.0.0.1", n->port), 0);
-    n->port = consensus_port(n->consensus);
+    assert_int_equal(rpc_listen(n->rpc, "127.0.0.1", n->port), 0);
+    n->port = rpc_port(n->rpc);
 }
 
 static void on_started(void *data, int status, const char *message)
@@ -325,6 +309,7 @@ static void open_cluster(struct fixture *f, struct test_node *n)
     const struct cluster_options options = {
         .env = n->env,
         .logger = n->logger,
+        .rpc = n->rpc,
         .consensus = n->consensus,
         .data_dir = n->data_dir,
         .journal = n->journal,
@@ -352,11 +337,17 @@ static void on_journal_closed(void *data)
     n->is_up = false;
 }
 
+static void on_rpc_closed(void *data)
+{
+    struct test_node *n = data;
+    journal_close(n->journal, on_journal_closed, n);
+}
+
 static void on_consensus_closed(void *data)
 {
     struct test_node *n = data;
     n->consensus = NULL;
-    journal_close(n->journal, on_journal_closed, n);
+    rpc_close(n->rpc, on_rpc_closed, n);
 }
 
 static void on_cluster_closed(void *data)

@@ -271,13 +271,6 @@ static void open_journal(struct test_node *node)
     ASSERT(rv == 0);
 }
 
-static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
-{
-    struct test_node *node = data;
-    if (type == FORWARD_ECHO)
-        consensus_forward_answer(node->consensus, ticket, 0, header, size);
-}
-
 void node_start(struct test_node *node)
 {
     struct test_cluster *c = node->cluster;
@@ -291,13 +284,16 @@ void node_start(struct test_node *node)
         journal_put_damaged(node->journal, i + 1, true);
     node->flusher = flusher_create(node->env, 4);
     throttle_init(&node->throttle, node->env, NULL, THROTTLE_DEFAULT_LIMITS);
+    const struct rpc_options rpc = {
+        .env = node->env, .logger = node->logger, .cluster_id = "test", .node_id = node->id};
+    node->rpc = rpc_create(&rpc);
     struct consensus_options options = {
         .env = node->env,
         .logger = node->logger,
         .flusher = node->flusher,
         .throttle = &node->throttle,
         .journal = node->journal,
-        .cluster_id = "test",
+        .rpc = node->rpc,
         .node_id = node->id,
         .heartbeat_ms = c->heartbeat_ms,
         .election_timeout_ms = c->election_timeout_ms,
@@ -305,13 +301,12 @@ void node_start(struct test_node *node)
         .entry_memory_total_bytes = c->entry_memory_total_bytes,
         .max_batch_bytes = 8 << 20,
         .guards = c->guards,
-        .forwarded = on_forwarded,
         .data = node,
     };
     node->consensus = consensus_create(&options);
-    int rv = consensus_listen(node->consensus, node->host, node->port);
+    int rv = rpc_listen(node->rpc, node->host, node->port);
     ASSERT(rv == 0);
-    node->port = consensus_port(node->consensus);
+    node->port = rpc_port(node->rpc);
     node->up = true;
     node->open_groups = 0;
     node_connect(c);
@@ -324,7 +319,7 @@ void node_connect(struct test_cluster *c)
     for (unsigned i = 0; i < c->n; i++)
         for (unsigned k = 0; k < c->n; k++)
             if (i != k && c->nodes[i].up && !c->nodes[i].closing && c->nodes[k].port != 0)
-                consensus_set_peer(c->nodes[i].consensus, c->nodes[k].id, c->nodes[k].host, c->nodes[k].port);
+                rpc_set_peer(c->nodes[i].rpc, c->nodes[k].id, c->nodes[k].host, c->nodes[k].port);
 }
 
 void node_forget(struct test_node *node)
@@ -333,6 +328,7 @@ void node_forget(struct test_node *node)
     node->closing = false;
     node->journal = NULL;
     node->flusher = NULL;
+    node->rpc = NULL;
     node->consensus = NULL;
     node->open_groups = 0;
     for (unsigned i = 0; i < node->cluster->n_groups; i++)
@@ -352,12 +348,19 @@ static void on_journal_closed(void *data)
     node->closing = false;
 }
 
+static void on_rpc_closed(void *data)
+{
+    struct test_node *node = data;
+    node->rpc = NULL;
+    flusher_destroy(node->flusher);
+    journal_close(node->journal, on_journal_closed, node);
+}
+
 static void on_consensus_closed(void *data)
 {
     struct test_node *node = data;
     node->consensus = NULL;
-    flusher_destroy(node->flusher);
-    journal_close(node->journal, on_journal_closed, node);
+    rpc_close(node->rpc, on_rpc_closed, node);
 }
 
 static void on_group_closed(void *data)

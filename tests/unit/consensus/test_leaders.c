@@ -1,6 +1,7 @@
 /* Who leads what is told once, when it changes: it must arrive. On simulated hosts. */
 #include "helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
+#include "node/rpc/internal.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +26,7 @@ static void test_a_full_link_tells_it_too(void **state)
 {
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
-    leader->options.link_queue_bytes = 0;
+    leader->rpc->options.queue_bytes_max = 0;
     leaders_announce(leader, ELSEWHERE, 5, NULL, 0);
     sim_run_for(simulated.sim, 100ull * MS);
     for (unsigned i = 1; i < NODES; i++)

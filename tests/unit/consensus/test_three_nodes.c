@@ -239,13 +239,13 @@ static void test_minority_commits_nothing(void **state)
     struct test_node *leader = cluster_leader(&cluster, 0);
     uint32_t all[] = {1, 2, 3};
     uint64_t acked = cluster.acked;
-    consensus_block_peers(leader->consensus, all, 3);
+    rpc_block_peers(leader->rpc, all, 3);
     for (int i = 0; i < 10; i++)
         cluster_propose(&cluster, leader, 0, 100);
     assert_true(run_until(&cluster, other_leads, leader, WAIT_MS));
     assert_int_equal(cluster.acked, acked);
     propose_acked(50, 100);
-    consensus_block_peers(leader->consensus, NULL, 0);
+    rpc_block_peers(leader->rpc, NULL, 0);
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
     assert_true(run_until(&cluster, nothing_in_flight, NULL, WAIT_MS));
     assert_int_equal(cluster.lost, 10);
@@ -285,23 +285,11 @@ static void test_read_index(void **state)
     assert_int_equal(second.status, 0);
     /* A leader that is cut off can't confirm. */
     uint32_t all[] = {1, 2, 3};
-    consensus_block_peers(leader->consensus, all, 3);
+    rpc_block_peers(leader->rpc, all, 3);
     struct reading cut = {.req = {.data = &cut}};
     assert_int_equal(raft_group_read_index(leader->groups[0].group, &cut.req, on_read), 0);
     assert_true(run_until(&cluster, read_done, &cut, WAIT_MS));
     assert_int_equal(cut.status, ERR_NOT_LEADER);
-}
-
-static void test_a_node_stops_during_a_roll_call(void **state)
-{
-    (void)state;
-    struct roll_call_req req;
-    start_all();
-    propose_acked(1, 100);
-    consensus_block_peers(cluster.nodes[1].consensus, (uint32_t[]){1}, 1);
-    consensus_roll_call(cluster.nodes[0].consensus, &req, NULL);
-    consensus_roll_call_cancel(&req);
-    stop(&cluster.nodes[0], true);
 }
 
 static void test_single_node(void **state)
@@ -323,56 +311,6 @@ static void test_single_node(void **state)
         stop(&cluster.nodes[0], round == 1);
     }
     assert_int_equal(cluster.lost, 0);
-}
-
-struct forwarding {
-    struct forward_req req;
-    bool done;
-    int status;
-    char answer[32];
-};
-
-static void on_answer(struct forward_req *req, int status, const void *header, size_t size)
-{
-    struct forwarding *f = req->data;
-    f->done = true;
-    f->status = status;
-    snprintf(f->answer, sizeof f->answer, "%.*s", (int)size, (const char *)header);
-}
-
-static bool forward_done(struct test_cluster *c, void *data)
-{
-    (void)c;
-    return ((struct forwarding *)data)->done;
-}
-
-static void test_forward(void **state)
-{
-    (void)state;
-    start_all();
-    struct consensus *c = cluster.nodes[0].consensus;
-    struct forwarding echoed = {.req = {.data = &echoed}}, silent = {.req = {.data = &silent}},
-                      cut = {.req = {.data = &cut}};
-    assert_int_equal(consensus_forward(c, 2, &echoed.req, FORWARD_ECHO, "hello", 5, 2000, on_answer), 0);
-    assert_int_equal(consensus_forward(c, 2, &silent.req, FORWARD_SILENCE, "hello", 5, 50, on_answer), 0);
-    assert_true(run_until(&cluster, forward_done, &echoed, WAIT_MS));
-    assert_int_equal(echoed.status, 0);
-    assert_string_equal(echoed.answer, "hello");
-    assert_true(run_until(&cluster, forward_done, &silent, WAIT_MS));
-    assert_int_equal(silent.status, ERR_TIMED_OUT);
-    /* The peer would close the link over it: with what is wrapped around it, no frame has room. */
-    void *large = calloc(1, FRAME_MAX_HEADER_SIZE);
-    int rv =
-        consensus_forward(c, 2, &cut.req, FORWARD_SILENCE, large, FRAME_MAX_HEADER_SIZE, 2000, on_answer);
-    free(large);
-    assert_int_equal(rv, ERR_TOO_LARGE);
-    /* The link breaks: the outcome is unknown, and known at once. */
-    assert_int_equal(consensus_forward(c, 3, &cut.req, FORWARD_SILENCE, "x", 1, 60000, on_answer), 0);
-    stop(&cluster.nodes[2], false);
-    assert_true(run_until(&cluster, forward_done, &cut, WAIT_MS));
-    assert_int_equal(cut.status, ERR_CONNECTION_LOST);
-    assert_int_equal(consensus_forward(c, 3, &cut.req, FORWARD_ECHO, "x", 1, 60000, on_answer),
-                     ERR_UNREACHABLE);
 }
 
 static bool all_know_leaders(struct test_cluster *c, void *data)
@@ -411,66 +349,6 @@ static void test_many_groups(void **state)
     assert_true(run_until(&cluster, all_know_leaders, NULL, WAIT_MS));
 }
 
-static void on_peer_changed(void *data, uint32_t node_id, bool up)
-{
-    unsigned *links = data;
-    (void)node_id;
-    *links += up;
-}
-
-static bool is_linked(struct test_cluster *c, void *data)
-{
-    (void)c;
-    return consensus_peer_up(data, 2);
-}
-
-static bool only_first_is_linked(struct test_cluster *c, void *data)
-{
-    return consensus_peer_up(c->nodes[0].consensus, 2) && consensus_peer_up(c->nodes[1].consensus, 1) &&
-           !consensus_peer_up(data, 2);
-}
-
-static void on_consensus_closed(void *data)
-{
-    *(bool *)data = true;
-}
-
-static bool is_set(struct test_cluster *c, void *data)
-{
-    (void)c;
-    return *(bool *)data;
-}
-
-/* Settings were copied from host to host with node 1's id in them. */
-static void test_two_processes_with_one_id(void **state)
-{
-    (void)state;
-    start_all();
-    stop(&cluster.nodes[0], true);
-    unsigned links = 0;
-    struct consensus_options options = {
-        .env = env,
-        .logger = cluster.nodes[0].logger,
-        .cluster_id = "test",
-        .node_id = 1,
-        .guards = GUARD_ALL,
-        .peer_changed = on_peer_changed,
-        .data = &links,
-    };
-    struct consensus *copy = consensus_create(&options);
-    consensus_set_peer(copy, 2, cluster.nodes[1].host, cluster.nodes[1].port);
-    assert_true(run_until(&cluster, is_linked, copy, WAIT_MS));
-    /* The process at node 1's address is node 1, and the other one disturbs it no more. */
-    node_start(&cluster.nodes[0]);
-    assert_true(run_until(&cluster, only_first_is_linked, copy, WAIT_MS));
-    links = 0;
-    propose_acked(2000, 100);
-    assert_int_equal(links, 0);
-    bool closed = false;
-    consensus_close(copy, on_consensus_closed, &closed);
-    assert_true(run_until(&cluster, is_set, &closed, WAIT_MS));
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -485,10 +363,7 @@ int main(void)
         TEST(test_minority_commits_nothing),
         TEST(test_read_index),
         TEST(test_single_node),
-        TEST(test_a_node_stops_during_a_roll_call),
-        TEST(test_forward),
         TEST(test_many_groups),
-        TEST(test_two_processes_with_one_id),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

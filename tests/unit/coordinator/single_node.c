@@ -77,22 +77,6 @@ static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, u
     (void)term;
 }
 
-static void on_peer_changed(void *data, uint32_t node_id, bool up)
-{
-    (void)data;
-    (void)node_id;
-    (void)up;
-}
-
-static void on_forwarded(void *data, uint64_t ticket, uint16_t type, const void *header, size_t size)
-{
-    (void)data;
-    (void)ticket;
-    (void)type;
-    (void)header;
-    (void)size;
-}
-
 static void on_tick(struct env_timer *timer)
 {
     (void)timer;
@@ -120,24 +104,22 @@ static void describe(struct topic_meta *topic, struct partition_meta *partition,
 
 static void create_consensus(struct node *n)
 {
+    n->rpc = rpc_create(&(struct rpc_options){.env = n->env, .cluster_id = "test", .node_id = NODE_ID});
     const struct consensus_options options = {
         .env = n->env,
         .metrics = &n->metrics,
         .flusher = n->flusher,
         .throttle = &n->throttle,
         .journal = n->journal,
-        .cluster_id = "test",
+        .rpc = n->rpc,
         .node_id = NODE_ID,
         .heartbeat_ms = 20,
         .election_timeout_ms = 100,
         .entry_memory_bytes = n->entry_memory_bytes,
         .inflight_bytes = 32 << 20,
-        .link_queue_bytes = 1 << 20,
         .max_batch_bytes = 64 << 20,
         .guards = GUARD_ALL,
         .leader_changed = on_leader_changed,
-        .peer_changed = on_peer_changed,
-        .forwarded = on_forwarded,
         .data = n,
     };
     n->consensus = consensus_create(&options);
@@ -216,6 +198,9 @@ void node_close(struct node *n, bool erase)
     WAIT_FOR(n, n->stopped == 2);
     broker_destroy(n->broker);
     consensus_close(n->consensus, on_closed, n);
+    WAIT_FOR(n, n->closed);
+    n->closed = false;
+    rpc_close(n->rpc, on_closed, n);
     WAIT_FOR(n, n->closed);
     n->closed = false;
     journal_close(n->journal, on_closed, n);

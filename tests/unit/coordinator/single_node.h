@@ -22,6 +22,7 @@ struct node {
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;
+    struct rpc *rpc;
     struct consensus *consensus;
     struct broker *broker;
     struct topic_meta orders;

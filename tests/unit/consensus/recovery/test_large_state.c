@@ -71,7 +71,7 @@ static void test_what_no_peer_takes_is_not_sent(void **state)
     simulated_start(&simulated, behind);
     sim_run_for(simulated.sim, 1500ull * MS);
     assert_false(simulated_is_settled(&simulated));
-    assert_true(consensus_peer_up(leader->consensus, behind + 1));
+    assert_true(rpc_peer_is_up(leader->rpc, behind + 1));
     assert_int_equal(cluster->nodes[behind].consensus->counts.messages_corrupt, 0);
     cluster->state_bytes = 0;
     simulated_propose(&simulated, 300, 1000); /* after a large snapshot the next one takes longer */

@@ -3,6 +3,7 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/wire/heartbeat.h"
+#include "node/rpc/internal.h"
 #include "tests/unit/consensus/helper_message.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -45,7 +46,8 @@ static bool deliver(unsigned to, struct frame frame, const struct bytes *header)
     uint64_t rejected = c->counts.messages_corrupt;
     frame.head.header_length = (uint32_t)header->size;
     frame.header = header->data;
-    consensus_frame(c, (to == leader ? follower : leader) + 1, &frame);
+    struct rpc_peer *from = peer_find(c->rpc, (to == leader ? follower : leader) + 1);
+    rpc_dispatch(from, from->session, &frame);
     return c->counts.messages_corrupt > rejected;
 }
 
@@ -339,7 +341,7 @@ static void test_catchup_response_out_of_range_is_rejected(void **state)
     simulated_settle(&simulated);
 }
 
-/* ---- leader announcements and forwarded requests ---- */
+/* ---- leader announcements ---- */
 
 static bool rejects_announcement(uint64_t raft_group_id, uint32_t node_id, uint64_t announced_term)
 {
@@ -377,19 +379,6 @@ static void test_false_announcement_in_range_expires(void **state)
     assert_true(simulated_run_until(&simulated, 16000, follower_knows_leader, NULL));
 }
 
-static void test_forwarded_field_out_of_range_is_rejected(void **state)
-{
-    Flotilla__PeerForward request = FLOTILLA__PEER_FORWARD__INIT;
-    Flotilla__PeerForwardResponse response = FLOTILLA__PEER_FORWARD_RESPONSE__INIT;
-    struct frame frame = {.head.type = FRAME_PEER_FORWARD};
-    (void)state;
-    request.type = UINT16_MAX + 1;
-    assert_true(deliver_packed(leader, frame, &request.base));
-    response.error = 1;
-    frame.head.flags = FRAME_RESPONSE;
-    assert_true(deliver_packed(leader, frame, &response.base));
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -409,7 +398,6 @@ int main(void)
         TEST(test_catchup_response_out_of_range_is_rejected),
         TEST(test_announcement_out_of_range_is_rejected),
         TEST(test_false_announcement_in_range_expires),
-        TEST(test_forwarded_field_out_of_range_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,149 @@
+/* Passes the RPC layer's messages and peer events to the Raft groups that they concern. */
+#include "node/consensus/consensus_internal.h"
+#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/wire/heartbeat.h"
+#include <stdio.h>
+
+/* ---- messages ---- */
+
+void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group_name, const char *reason)
+{
+    char peer[16];
+    snprintf(peer, sizeof peer, "%u", from);
+    c->counts.messages_corrupt++;
+    LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
+                "rejected an invalid peer message", "peer=%u group=%s cause=\"%s\"", from,
+                raft_group_name ? raft_group_name : "?", reason);
+}
+
+static void receive_raft(void *data, uint32_t from, const struct frame *frame)
+{
+    struct consensus *c = data;
+    arena_reset(&c->arena);
+    struct message message;
+    const char *reason = "malformed header";
+    Flotilla__RaftMessage *header =
+        flotilla__raft_message__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
+    c->counts.messages_received++;
+    struct raft_group *g = header ? consensus_group(c, header->raft_group_id) : NULL;
+    if (header && !g) {
+        c->counts.messages_dropped++;
+        return;
+    }
+    if (header &&
+        message_decode(header, &frame->payload, from, c->options.max_batch_bytes, &message, &reason) == 0) {
+        admission_receive(g, &message);
+        return;
+    }
+    consensus_reject(c, from, g ? g->name : NULL, reason);
+}
+
+static void receive_beats(void *data, uint32_t from, const struct frame *frame)
+{
+    struct consensus *c = data;
+    struct reader r;
+    struct message message;
+    reader_init(&r, frame->header, frame->head.header_length);
+    while (reader_left(&r) > 0) {
+        c->counts.messages_received++;
+        if (beat_decode(&r, from, &message) != 0) {
+            consensus_reject(c, from, NULL, "malformed heartbeat");
+            break;
+        }
+        struct raft_group *g = consensus_group(c, message.raft_group_id);
+        if (g)
+            admission_receive(g, &message);
+        else
+            c->counts.messages_dropped++;
+    }
+}
+
+static void receive_leaders(void *data, uint32_t from, const struct frame *frame)
+{
+    struct consensus *c = data;
+    arena_reset(&c->arena);
+    Flotilla__PeerLeaders *leaders =
+        flotilla__peer_leaders__unpack(arena_allocator(&c->arena), frame->head.header_length, frame->header);
+    if (leaders)
+        leaders_receive(c, from, leaders);
+    else
+        consensus_reject(c, from, NULL, "malformed leader announcement");
+}
+
+static void receive_catchup(void *data, uint32_t from, const struct frame *frame)
+{
+    struct consensus *c = data;
+    arena_reset(&c->arena);
+    if (frame->head.flags & FRAME_RESPONSE)
+        catchup_receive_answer(c, from, frame);
+    else
+        catchup_receive_request(c, from, frame);
+}
+
+static const struct {
+    uint16_t type;
+    rpc_message_handler receive;
+} handlers[] = {
+    {FRAME_PEER_RAFT, receive_raft},
+    {FRAME_PEER_BEATS, receive_beats},
+    {FRAME_PEER_LEADERS, receive_leaders},
+    {FRAME_PEER_CATCHUP, receive_catchup},
+};
+
+/* ---- peer events ---- */
+
+static void on_peer_restarted(void *data, uint32_t node_id)
+{
+    struct consensus *c = data;
+    QUEUE_FOREACH (node, &c->groups)
+        raft_group_peer_restarted(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+}
+
+static void on_peer_changed(void *data, uint32_t node_id, bool up)
+{
+    struct consensus *c = data;
+    if (up) {
+        leaders_send_all(c, node_id);
+        return;
+    }
+    QUEUE_FOREACH (node, &c->groups)
+        catchup_peer_lost(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+}
+
+static void on_peer_dead(void *data, uint32_t node_id)
+{
+    leaders_forget_node(data, node_id);
+    election_leader_died(data, node_id);
+}
+
+static struct rpc_node_status node_status(void *data)
+{
+    const struct consensus *c = data;
+    QUEUE_FOREACH (node, &c->groups) {
+        if (raft_group_disk_is_full(QUEUE_ENTRY(node, struct raft_group, node)))
+            return (struct rpc_node_status){.disk_is_full = true};
+    }
+    return (struct rpc_node_status){0};
+}
+
+/* ---- registration ---- */
+
+void dispatch_register(struct consensus *c)
+{
+    for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
+        rpc_set_message_handler(c->rpc, handlers[i].type, handlers[i].receive, c);
+    c->observer = (struct rpc_observer){.data = c,
+                                        .peer_restarted = on_peer_restarted,
+                                        .peer_changed = on_peer_changed,
+                                        .peer_dead = on_peer_dead};
+    rpc_add_observer(c->rpc, &c->observer);
+    rpc_set_status_source(c->rpc, node_status, c);
+}
+
+void dispatch_unregister(struct consensus *c)
+{
+    for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++)
+        rpc_set_message_handler(c->rpc, handlers[i].type, NULL, NULL);
+    rpc_remove_observer(&c->observer);
+    rpc_set_status_source(c->rpc, NULL, NULL);
+}

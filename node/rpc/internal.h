@@ -1,0 +1,196 @@
+/* The state that the files of the RPC layer share:
+ *
+ *   rpc.c        creation, shutdown, observers, dispatch by frame type
+ *   peer.c       the outbound connection: connect, handshake, pings, reconnect
+ *   send.c       its send queue
+ *   inbound.c    accepted connections and their handshake
+ *   request.c    requests, responses and flow control
+ *   liveness.c   the liveness probe */
+#ifndef RPC_INTERNAL_H
+#define RPC_INTERNAL_H
+
+#include "node/base/assert.h"
+#include "node/base/log_limit.h"
+#include "node/base/memory.h"
+#include "node/rpc/rpc.h"
+#include "proto/arena.h"
+#include "proto/error.h"
+#include "proto/peer.pb-c.h"
+
+enum {
+    /* The correlation id of the periodic pings. The pings of liveness probes use higher ones. */
+    KEEPALIVE_CORRELATION = 1,
+    /* Peer frame types are consecutive, starting at FRAME_PEER_HELLO. */
+    MESSAGE_TYPES_MAX = 32,
+};
+
+enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_HANDSHAKING, PEER_UP };
+
+/* The frames that the current loop iteration has sent to one peer. */
+struct send_queue {
+    struct env_task flush;
+    struct slice *slices;
+    unsigned count;
+    unsigned capacity;
+    struct buf *heads; /* frame heads and headers are packed here */
+    size_t heads_used;
+    uint16_t batch_type;
+    size_t batch_size;      /* header size of the last frame if it accepts more items; otherwise 0 */
+    size_t unflushed_bytes; /* in `slices` */
+    size_t queued_bytes;    /* in `slices` and in writes that have not completed */
+};
+
+/* The requests in flight in one direction between this node and one peer. */
+struct request_window {
+    struct queue requests; /* oldest first */
+    unsigned count;
+    size_t bytes;
+};
+
+struct rpc_peer {
+    struct queue node; /* in rpc.peers */
+    struct rpc *rpc;
+    uint32_t id;
+    char *host;
+    uint16_t port;
+    enum peer_state state;
+    uint64_t session; /* of the process that completed the last handshake */
+    struct rpc_node_status status;
+    bool blocked; /* by rpc_block_peers */
+    bool suspect; /* a connection broke, so a refused reconnect means that the process has exited */
+    struct env_stream *stream;
+    struct frame_reader reader; /* for the responses to HELLO and PING */
+    struct env_timer timer;     /* by state: reconnect, handshake deadline or next ping */
+    uint64_t backoff_ms;
+    uint64_t immediate_reconnect_ms; /* from this time on, a broken link reconnects without a delay */
+    uint64_t last_response_ms;
+    uint64_t last_ping_ms;       /* when the last HELLO or periodic ping was sent */
+    uint64_t down_since_ms;      /* the first failure since the link was last up */
+    uint64_t unreachable_log_ms; /* when to log next that it is still down; 0: no failure since it was up */
+    uint64_t probe_round;        /* the liveness probe that awaits this peer's response; 0: none */
+    struct send_queue output;
+    struct request_window sent;     /* struct rpc_request */
+    struct request_window received; /* struct rpc_call */
+};
+
+struct liveness {
+    struct queue current; /* struct rpc_probe that the running round completes */
+    struct queue next;    /* struct rpc_probe that wait for the next round */
+    bool is_running;
+    uint64_t round;         /* the correlation id of the round's pings */
+    unsigned awaited_peers; /* that have not responded yet */
+    struct env_task start;
+    struct env_task finish;
+    struct env_timer timeout;
+};
+
+struct rpc {
+    struct rpc_options options; /* with the defaults filled in */
+    char *cluster_id;
+    uint64_t session;
+    struct env_listener *listener;
+    struct queue peers;    /* struct rpc_peer; they exist until the last stream has closed */
+    struct queue inbounds; /* accepted connections, oldest first */
+    unsigned handshakes;   /* accepted connections that have not passed the handshake */
+    unsigned open_streams;
+    struct liveness liveness;
+    uint64_t last_correlation;
+
+    struct queue observers;
+    struct {
+        rpc_message_handler handler;
+        void *data;
+    } message_handlers[MESSAGE_TYPES_MAX];
+    struct {
+        rpc_request_handler handler;
+        void *data;
+    } request_handlers[RPC_REQUEST_TYPE_END];
+    struct rpc_node_status (*status_source)(void *data);
+    void *status_data;
+
+    struct arena arena; /* holds the header that was unpacked last */
+    struct log_limit log_limit;
+    struct {
+        uint64_t invalid_messages, outbound_rejections, inbound_rejections;
+    } counts;
+    struct metric metrics[3];
+
+    bool closing;
+    struct env_task close_task;
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+/* Calls `event` of every observer that has it. */
+#define NOTIFY_OBSERVERS(rpc, event, ...)                                                                    \
+    do {                                                                                                     \
+        QUEUE_FOREACH (node_, &(rpc)->observers) {                                                           \
+            const struct rpc_observer *observer_ = QUEUE_ENTRY(node_, struct rpc_observer, node);            \
+            if (observer_->event != NULL)                                                                    \
+                observer_->event(observer_->data, __VA_ARGS__);                                              \
+        }                                                                                                    \
+    } while (0)
+
+/* ---- rpc.c ---- */
+
+/* Unpacks a frame's header. Returns a message that is valid until the next call, or NULL if malformed. */
+void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame);
+/* Passes a frame from the peer's process `session` to its handler. */
+void rpc_dispatch(struct rpc_peer *p, uint64_t session, const struct frame *frame);
+/* Must be called from every stream's close callback. After rpc_close, the last call frees `rpc`. */
+void rpc_stream_closed(struct rpc *rpc);
+
+/* ---- peer.c ---- */
+
+/* Returns NULL for an unknown node. */
+struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id);
+static inline bool peer_is_up(const struct rpc_peer *p)
+{
+    return p != NULL && p->state == PEER_UP && !p->blocked;
+}
+/* Closes the link because of an error in `stage`, and arranges the reconnect. */
+void peer_fail(struct rpc_peer *p, int status, const char *stage);
+/* Reports that the peer's inbound connection broke. If the link is down, it reconnects immediately. */
+void peer_suspect(struct rpc_peer *p);
+/* Closes the link without a reconnect. */
+void peer_disconnect(struct rpc_peer *p);
+/* The peer's streams must have closed. */
+void peer_destroy(struct rpc_peer *p);
+
+/* ---- send.c ---- */
+
+/* Like rpc_send. `p` may be NULL. */
+int peer_send(struct rpc_peer *p, const struct rpc_message *message);
+/* Drops the frames that have not been passed to the socket. */
+void peer_drop_unflushed(struct rpc_peer *p);
+size_t body_header_size(const struct rpc_body *body);
+size_t body_payload_size(const struct rpc_body *body);
+/* Drops the references of the payload. */
+void body_release(const struct rpc_body *body);
+
+/* ---- inbound.c ---- */
+
+void inbound_accept(struct rpc *rpc, struct env_stream *stream);
+/* Closes the connections that claim the peer's id but come from another process than the one at its address:
+ * from its previous process, or from a host that is configured with the wrong id. */
+void inbound_close_other_session(const struct rpc_peer *p);
+void inbound_close_all(struct rpc *rpc);
+
+/* ---- request.c ---- */
+
+/* Handles a FRAME_PEER_FORWARD, which is a request or a response. */
+void request_receive(struct rpc_peer *p, uint64_t session, const struct frame *frame);
+/* Completes all requests that were sent to the peer with `status`. The link must be down or closing. */
+void request_fail_sent(struct rpc_peer *p, int status);
+/* Detaches the received requests, so that their handlers may still respond after `p` is freed. */
+void request_detach_received(struct rpc_peer *p);
+
+/* ---- liveness.c ---- */
+
+void liveness_init(struct rpc *rpc);
+void liveness_close(struct rpc *rpc);
+/* Reports the response to any ping. */
+void liveness_peer_responded(struct rpc_peer *p, uint64_t correlation);
+void liveness_peer_lost(struct rpc_peer *p);
+
+#endif

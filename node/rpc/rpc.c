@@ -1,0 +1,176 @@
+#include "node/rpc/internal.h"
+#include <stdlib.h>
+
+enum {
+    DEFAULT_HANDSHAKES_MAX = 64,
+    DEFAULT_QUEUE_BYTES_MAX = 64 << 20,
+    DEFAULT_REQUESTS_MAX = 4096,
+    /* Half of the queue, so that requests leave space for messages. */
+    DEFAULT_REQUEST_BYTES_MAX = DEFAULT_QUEUE_BYTES_MAX / 2,
+    ARENA_LIMIT_BYTES = 64 << 20,
+};
+
+/* ---- creation ---- */
+
+static void set_defaults(struct rpc_options *o)
+{
+    if (o->handshakes_max == 0)
+        o->handshakes_max = DEFAULT_HANDSHAKES_MAX;
+    if (o->queue_bytes_max == 0)
+        o->queue_bytes_max = DEFAULT_QUEUE_BYTES_MAX;
+    if (o->requests_max == 0)
+        o->requests_max = DEFAULT_REQUESTS_MAX;
+    if (o->request_bytes_max == 0)
+        o->request_bytes_max = DEFAULT_REQUEST_BYTES_MAX;
+}
+
+static void add_metrics(struct rpc *rpc)
+{
+    static const char rejected[] = "flotilla_rpc_requests_rejected_total";
+    static const char rejected_help[] = "Requests between nodes rejected by this node's per-peer limits.";
+    struct metrics *m = rpc->options.metrics;
+    if (m == NULL)
+        return;
+    metrics_add_counter(m, &rpc->metrics[0], "flotilla_rpc_messages_invalid_total",
+                        "Requests and responses from peers rejected because they were malformed.", "",
+                        &rpc->counts.invalid_messages);
+    metrics_add_counter(m, &rpc->metrics[1], rejected, rejected_help, "direction=\"outbound\"",
+                        &rpc->counts.outbound_rejections);
+    metrics_add_counter(m, &rpc->metrics[2], rejected, rejected_help, "direction=\"inbound\"",
+                        &rpc->counts.inbound_rejections);
+}
+
+struct rpc *rpc_create(const struct rpc_options *options)
+{
+    struct rpc *rpc = memory_zalloc(sizeof *rpc);
+    rpc->options = *options;
+    set_defaults(&rpc->options);
+    rpc->cluster_id = memory_strdup(options->cluster_id);
+    rpc->options.cluster_id = rpc->cluster_id;
+    env_random_bytes(options->env, &rpc->session, sizeof rpc->session);
+    queue_init(&rpc->peers);
+    queue_init(&rpc->inbounds);
+    queue_init(&rpc->observers);
+    liveness_init(rpc);
+    arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
+    add_metrics(rpc);
+    return rpc;
+}
+
+static void on_connection(void *data, struct env_stream *stream)
+{
+    inbound_accept(data, stream);
+}
+
+int rpc_listen(struct rpc *rpc, const char *host, uint16_t port)
+{
+    return env_listen(rpc->options.env, host, port, &rpc->listener, on_connection, rpc);
+}
+
+uint16_t rpc_port(const struct rpc *rpc)
+{
+    return rpc->listener != NULL ? env_listener_port(rpc->listener) : 0;
+}
+
+uint64_t rpc_session(const struct rpc *rpc)
+{
+    return rpc->session;
+}
+
+/* ---- shutdown ---- */
+
+static void destroy(struct rpc *rpc)
+{
+    void (*closed)(void *) = rpc->closed;
+    void *data = rpc->closed_data;
+    while (!queue_empty(&rpc->peers))
+        peer_destroy(QUEUE_ENTRY(queue_first(&rpc->peers), struct rpc_peer, node));
+    if (rpc->options.metrics != NULL)
+        for (size_t i = 0; i < sizeof rpc->metrics / sizeof rpc->metrics[0]; i++)
+            metrics_remove(&rpc->metrics[i]);
+    arena_close(&rpc->arena);
+    free(rpc->cluster_id);
+    free(rpc);
+    closed(data);
+}
+
+static void on_closed_without_streams(struct env_task *task)
+{
+    destroy(container_of(task, struct rpc, close_task));
+}
+
+void rpc_stream_closed(struct rpc *rpc)
+{
+    rpc->open_streams--;
+    if (rpc->closing && rpc->open_streams == 0)
+        destroy(rpc);
+}
+
+void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
+{
+    rpc->closing = true;
+    rpc->closed = closed;
+    rpc->closed_data = data;
+    while (!queue_empty(&rpc->observers))
+        queue_remove(queue_first(&rpc->observers));
+    liveness_close(rpc);
+    if (rpc->listener != NULL)
+        env_listener_close(rpc->listener);
+    rpc->listener = NULL;
+    inbound_close_all(rpc);
+    QUEUE_FOREACH (node, &rpc->peers)
+        peer_disconnect(QUEUE_ENTRY(node, struct rpc_peer, node));
+    if (rpc->open_streams == 0)
+        env_defer(rpc->options.env, &rpc->close_task, on_closed_without_streams);
+}
+
+/* ---- registration and dispatch ---- */
+
+void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
+{
+    queue_push(&rpc->observers, &observer->node);
+}
+
+void rpc_remove_observer(struct rpc_observer *observer)
+{
+    queue_remove(&observer->node);
+}
+
+void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data)
+{
+    rpc->status_source = source;
+    rpc->status_data = data;
+}
+
+static bool is_message_type(uint16_t type)
+{
+    return type > FRAME_PEER_HELLO && type < FRAME_PEER_HELLO + MESSAGE_TYPES_MAX &&
+           type != FRAME_PEER_PING && type != FRAME_PEER_FORWARD;
+}
+
+void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler handler, void *data)
+{
+    ASSERT(is_message_type(type));
+    unsigned slot = (unsigned)type - FRAME_PEER_HELLO;
+    ASSERT(handler == NULL || rpc->message_handlers[slot].handler == NULL);
+    rpc->message_handlers[slot].handler = handler;
+    rpc->message_handlers[slot].data = data;
+}
+
+void rpc_dispatch(struct rpc_peer *p, uint64_t session, const struct frame *frame)
+{
+    const struct rpc *rpc = p->rpc;
+    uint16_t type = frame->head.type;
+    unsigned slot = (unsigned)type - FRAME_PEER_HELLO;
+    if (type == FRAME_PEER_FORWARD)
+        request_receive(p, session, frame);
+    else if (is_message_type(type) && rpc->message_handlers[slot].handler != NULL)
+        rpc->message_handlers[slot].handler(rpc->message_handlers[slot].data, p->id, frame);
+}
+
+void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame)
+{
+    arena_reset(&rpc->arena);
+    return protobuf_c_message_unpack(type, arena_allocator(&rpc->arena), frame->head.header_length,
+                                     frame->header);
+}

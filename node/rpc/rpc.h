@@ -1,0 +1,199 @@
+/* RPC: all communication between the nodes of a cluster. This layer moves frames (proto/frame.h) and does not
+ * interpret their content; the layers above register handlers for the types that they define.
+ *
+ * For each peer, `struct rpc` keeps one outbound connection (the link), which it reconnects for as long as it
+ * exists, and accepts one inbound connection. A connection carries frames in one direction only, except for
+ * the responses to the handshake and to pings. There are two ways to use a link:
+ *
+ *   messages   one-way, dropped if the link is down or its queue is full; the sender recovers from loss
+ *   requests   matched with a response, with a timeout and with flow control on both nodes
+ *
+ * Invariants:
+ * - Frames to one peer arrive in the order in which they were sent, but any of them may be lost.
+ * - All frames that one loop iteration sends to a peer leave in one write. Payloads are never copied.
+ * - No handler sees a frame of a connection that has not passed the handshake.
+ * - The send queue and the requests in flight, sent and received, are limited per peer (struct rpc_options).
+ *
+ * All functions and callbacks run on the event loop. */
+#ifndef RPC_RPC_H
+#define RPC_RPC_H
+
+#include "node/base/logger.h"
+#include "node/base/metrics.h"
+#include "node/env/env.h"
+#include "node/net/frame_reader.h"
+#include <protobuf-c/protobuf-c.h>
+
+struct rpc;
+
+/* A limit of 0 selects the default. Each byte limit admits a frame of any size while usage is below it, so
+ * that small frames cannot starve a large one; usage can exceed the limit by that one frame. */
+struct rpc_options {
+    struct env *env;
+    struct logger *logger;
+    struct metrics *metrics; /* may be NULL */
+    const char *cluster_id;  /* copied */
+    uint32_t node_id;
+    unsigned handshakes_max;  /* inbound connections before their handshake; one more closes the oldest; 64 */
+    size_t queue_bytes_max;   /* per peer: frames that wait for the socket; 64 MiB */
+    unsigned requests_max;    /* per peer and direction: requests without a response yet; 4096 */
+    size_t request_bytes_max; /* per peer and direction: headers and payloads of those requests; 32 MiB */
+};
+
+struct rpc *rpc_create(const struct rpc_options *options);
+/* Starts to accept peers. Port 0 selects a free port. Returns 0 or an error of env_listen. */
+int rpc_listen(struct rpc *rpc, const char *host, uint16_t port);
+/* Returns the listening port, or 0 before rpc_listen. */
+uint16_t rpc_port(const struct rpc *rpc);
+/* Returns the random number that identifies this process to its peers. */
+uint64_t rpc_session(const struct rpc *rpc);
+/* Completes all sent requests with ERR_CANCELED and closes all connections. Later frees `rpc` and calls
+ * `closed`. Observers receive no further events. No probe may be pending, and the caller must not be a
+ * handler or an observer. */
+void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
+
+/* ---- peers ---- */
+
+/* Adds a peer or changes its address. `node_id` must be neither 0 nor this node's id. */
+void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
+/* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
+bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
+/* Fault injection: drops all traffic from and to exactly these nodes, until the next call. */
+void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count);
+
+/* Receives events about peers. Observers are called in the order in which they were added, and must not add
+ * or remove an observer from a callback. Each callback may be NULL. */
+struct rpc_observer {
+    void *data;
+    /* The link reached a different process than before, or its first one. Precedes peer_changed. */
+    void (*peer_restarted)(void *data, uint32_t node_id);
+    /* The link came up or went down. */
+    void (*peer_changed)(void *data, uint32_t node_id, bool up);
+    /* A connection to the peer broke and the reconnect was refused: its process has exited. */
+    void (*peer_dead)(void *data, uint32_t node_id);
+    /* The peer reported its wall clock, at most 3 s ago: when the link comes up, then every 500 ms. The value
+     * is not validated. */
+    void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
+    struct queue node; /* private */
+};
+/* The observer must stay in place until it is removed or rpc_close is called. */
+void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer);
+void rpc_remove_observer(struct rpc_observer *observer);
+
+/* The state that a node reports to each peer every 500 ms. This layer only transports it. */
+struct rpc_node_status {
+    bool disk_is_full;
+};
+/* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */
+void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);
+/* Returns the last status that the peer reported; all zeros before the first report. */
+struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id);
+
+/* A liveness probe. A client can notice the death of a node before this node's link does; after a probe,
+ * rpc_peer_is_up and the observers reflect every peer that had exited before the probe began. */
+struct rpc_probe {
+    struct queue node; /* private */
+    void (*cb)(struct rpc_probe *probe);
+};
+/* Pings every peer whose link is up. Calls `cb`, never from inside this call, when each of them has responded
+ * or lost its link, or 50 ms after the pings. Concurrent probes share their pings. */
+void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct rpc_probe *probe));
+/* Prevents the callback of a pending probe. */
+void rpc_probe_cancel(struct rpc_probe *probe);
+
+/* ---- messages ---- */
+
+/* The content of an outgoing frame. The sending function copies the header, and takes over the references of
+ * the payload's slices even if it fails. */
+struct rpc_body {
+    const ProtobufCMessage *header; /* NULL: use `packed_header` */
+    const void *packed_header;
+    size_t packed_header_size;
+    const struct slice *payload;
+    unsigned payload_count;
+};
+
+struct rpc_message {
+    uint16_t type; /* enum frame_type */
+    uint16_t flags;
+    uint64_t correlation;
+    /* Queues the message even if the queue is full. For small messages that are not repeated. A queue that
+     * stays full also drops the pings, so the link times out after 3 s, which limits the excess. */
+    bool ignores_queue_limit;
+    struct rpc_body body;
+};
+
+/* Queues a message. Returns 0, ERR_CLOSED if the link is down, or ERR_OVERLOADED if its queue is full. */
+int rpc_send(struct rpc *rpc, uint32_t node_id, const struct rpc_message *message);
+/* Queues a message without payload on every link that accepts it. */
+void rpc_broadcast(struct rpc *rpc, const struct rpc_message *message);
+/* Queues a small, self-delimiting item. Consecutive items of one type share a frame, whose header is their
+ * concatenation. Returns the errors of rpc_send. */
+int rpc_send_batched(struct rpc *rpc, uint32_t node_id, uint16_t type, const void *item, size_t size);
+
+/* `frame` is valid during the call; use slice_ref to keep its payload. The content is not validated. */
+typedef void (*rpc_message_handler)(void *data, uint32_t from, const struct frame *frame);
+/* Sets or, with NULL, removes the handler of a FRAME_PEER_* type other than HELLO, PING and FORWARD. A
+ * message without a handler is ignored, because it may come from a newer version. */
+void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler handler, void *data);
+
+/* ---- requests ---- */
+
+/* These numbers are part of the wire format. The comments name the headers (proto/). */
+enum rpc_request_type {
+    RPC_REQUEST_CONTROLLER = 1, /* ControllerRequest, ControllerAnswer */
+    RPC_REQUEST_WATERMARKS = 2, /* WatermarksRequest, WatermarksResponse */
+    RPC_REQUEST_TYPE_END
+};
+
+/* The content of a received request or response. It is valid during the callback; use slice_ref to keep the
+ * payload. */
+struct rpc_received {
+    const void *header;
+    size_t header_size;
+    struct slice payload;
+};
+
+struct rpc_request;
+/* `status` is the handler's status, or one of these, with an empty `response`:
+ *   ERR_TIMED_OUT, ERR_CONNECTION_LOST, ERR_CANCELED   the peer may have executed the request
+ *   ERR_OVERLOADED      the peer rejected the request, because too many from this node are in flight there
+ *   ERR_SHUTTING_DOWN   the peer has removed its handler
+ *   ERR_UNSUPPORTED     the peer's version does not know the type
+ *   ERR_TOO_LARGE       the peer executed the request, but its response does not fit into a frame */
+typedef void (*rpc_response_cb)(struct rpc_request *req, int status, const struct rpc_received *response);
+
+/* The caller owns the request and keeps it in place until the callback. */
+struct rpc_request {
+    void *data;
+    rpc_response_cb cb; /* private from here */
+    struct queue node;
+    struct rpc_peer *peer;
+    uint64_t correlation;
+    size_t size;
+    struct env_timer timer;
+};
+
+/* Sends a request. Returns 0, and then calls `cb` exactly once, never from inside this call. Otherwise
+ * nothing was sent: ERR_UNREACHABLE if the link is down, ERR_TOO_LARGE if the body does not fit into a frame,
+ * ERR_OVERLOADED if a limit of this peer is reached (retry later). */
+int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id, enum rpc_request_type type,
+                     const struct rpc_body *body, uint64_t timeout_ms, rpc_response_cb cb);
+
+/* A received request. It counts against its sender's limits until rpc_respond. */
+struct rpc_call;
+/* The handler must call rpc_respond exactly once, immediately or later. */
+typedef void (*rpc_request_handler)(void *data, struct rpc_call *call, const struct rpc_received *request);
+/* Sets or, with NULL, removes the handler of a request type. */
+void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_request_handler handler,
+                             void *data);
+/* Sends the response and frees `call`. `status` is 0 or an error code, and `body` may be NULL. The response
+ * is dropped if the link is down or full, if the sender has restarted, or after rpc_close. */
+void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body);
+
+/* ---- inspection ---- */
+
+/* Returns the size of the longest send queue, and stores the limit in `limit_bytes`. */
+size_t rpc_queued_bytes_max(const struct rpc *rpc, size_t *limit_bytes);
+
+#endif

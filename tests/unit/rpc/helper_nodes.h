@@ -1,0 +1,47 @@
+/* Three nodes that run only the RPC layer, on simulated hosts. Node ids are 1 to 3. */
+#ifndef UNIT_RPC_HELPER_NODES_H
+#define UNIT_RPC_HELPER_NODES_H
+
+#include "node/rpc/internal.h"
+#include "tests/sim/env/env_sim.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, PORT = 9292 };
+
+struct test_node {
+    uint32_t id;
+    struct sim_host *host;
+    struct rpc *rpc; /* NULL after node_close */
+    struct rpc_observer observer;
+    /* The observer's events, by peer id. */
+    unsigned ups[NODES + 1], downs[NODES + 1], restarts[NODES + 1], deaths[NODES + 1];
+    int64_t clock_offset_ms[NODES + 1];
+};
+
+struct nodes {
+    struct sim *sim;
+    FILE *log; /* of all nodes */
+    struct logger *logger;
+    struct test_node node[NODES + 1]; /* by id; [0] is a spare host without a process of its own */
+};
+
+/* Starts all nodes and waits for their links. */
+int nodes_set_up(void **state);
+int nodes_tear_down(void **state);
+/* Starts a process with this id and cluster id on the node's host. It knows all other nodes. */
+void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *cluster_id);
+/* Kills the node's process and starts a new one. */
+void node_restart(struct nodes *s, struct test_node *n);
+/* Calls rpc_close and waits for its callback. */
+void node_close(struct nodes *s, struct test_node *n);
+void run_ms(struct nodes *s, uint64_t ms);
+/* Returns the number of log lines that contain `text`. */
+unsigned count_log_lines(const struct nodes *s, const char *text);
+/* Returns a new buffer of `size` bytes, all of them `fill`. */
+struct slice filled_slice(size_t size, int fill);
+
+#endif

@@ -1,0 +1,173 @@
+/* Connecting, the handshake, failure detection and the events that observers receive. */
+#include "tests/unit/rpc/helper_nodes.h"
+
+static void test_link_after_start_is_up_in_both_directions(void **state)
+{
+    struct nodes *s = *state;
+    for (uint32_t from = 1; from <= NODES; from++) {
+        for (uint32_t to = 1; to <= NODES; to++) {
+            assert_int_equal(rpc_peer_is_up(s->node[from].rpc, to), from != to);
+            assert_int_equal(s->node[from].ups[to], from != to);
+        }
+    }
+    assert_false(rpc_peer_is_up(s->node[1].rpc, 9));
+}
+
+static void test_link_to_killed_process_reports_death_immediately(void **state)
+{
+    struct nodes *s = *state;
+    sim_host_kill(s->node[2].host);
+    run_ms(s, 5);
+    assert_false(rpc_peer_is_up(s->node[1].rpc, 2));
+    assert_int_equal(s->node[1].downs[2], 1);
+    assert_int_equal(s->node[1].deaths[2], 1);
+    run_ms(s, 5000);
+    assert_int_equal(s->node[1].deaths[2], 1);
+}
+
+static void test_link_to_frozen_process_times_out_without_reporting_death(void **state)
+{
+    struct nodes *s = *state;
+    sim_host_freeze(s->node[2].host);
+    run_ms(s, 2000);
+    assert_true(rpc_peer_is_up(s->node[1].rpc, 2));
+    run_ms(s, 2000);
+    assert_false(rpc_peer_is_up(s->node[1].rpc, 2));
+    assert_int_equal(s->node[1].deaths[2], 0);
+}
+
+static void test_link_reconnect_reports_restart_only_for_new_process(void **state)
+{
+    struct nodes *s = *state;
+    unsigned restarts = s->node[1].restarts[2];
+    sim_link_reset(s->node[1].host, s->node[2].host);
+    run_ms(s, 1000);
+    assert_int_equal(s->node[1].ups[2], 2);
+    assert_int_equal(s->node[1].restarts[2], restarts);
+    node_restart(s, &s->node[2]);
+    run_ms(s, 1000);
+    assert_int_equal(s->node[1].restarts[2], restarts + 1);
+}
+
+static bool node_1_reaches_2(void *data)
+{
+    return rpc_peer_is_up(((struct nodes *)data)->node[1].rpc, 2);
+}
+
+/* Each attempt costs both nodes a handshake and log lines. */
+static void test_link_that_breaks_after_each_handshake_backs_off(void **state)
+{
+    struct nodes *s = *state;
+    uint64_t end_ns = sim_now_ns(s->sim) + UINT64_C(10000000000);
+    /* Node 2 must not connect: losing its connection would make node 1 reconnect immediately. */
+    rpc_set_peer(s->node[2].rpc, 1, "spare", PORT);
+    while (sim_now_ns(s->sim) < end_ns) {
+        assert_true(sim_run_until(s->sim, UINT64_C(1000000000), node_1_reaches_2, s));
+        sim_link_reset(s->node[1].host, s->node[2].host);
+        run_ms(s, 1);
+    }
+    assert_in_range(s->node[1].ups[2], 20, 150);
+}
+
+static void test_peer_that_stays_unreachable_is_logged_at_limited_rate(void **state)
+{
+    struct nodes *s = *state;
+    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT + 1);
+    run_ms(s, 3000);
+    assert_int_equal(count_log_lines(s, "peer is unreachable"), 0);
+    run_ms(s, 57000);
+    assert_int_equal(count_log_lines(s, "peer is unreachable"), 2);
+    assert_int_equal(count_log_lines(s, error_text(ERR_CONNECTION_REFUSED)), 2);
+    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT);
+    run_ms(s, 60000);
+    assert_int_equal(count_log_lines(s, "peer is unreachable"), 2);
+}
+
+static void test_handshake_from_other_cluster_is_rejected(void **state)
+{
+    struct nodes *s = *state;
+    node_close(s, &s->node[1]);
+    node_start(s, &s->node[1], 1, "other");
+    run_ms(s, 2000);
+    assert_int_equal(s->node[1].ups[2], 0);
+    assert_false(rpc_peer_is_up(s->node[2].rpc, 1));
+    assert_true(count_log_lines(s, "node 1 belongs to cluster other") > 0);
+}
+
+/* An operator has copied node 1's settings, including its id, to another host. */
+static void test_handshake_with_duplicate_id_prefers_process_at_configured_address(void **state)
+{
+    struct nodes *s = *state;
+    struct test_node *copy = &s->node[0];
+    node_close(s, &s->node[1]);
+    node_start(s, copy, 1, "test");
+    run_ms(s, 100);
+    assert_true(rpc_peer_is_up(copy->rpc, 2));
+    node_start(s, &s->node[1], 1, "test");
+    run_ms(s, 2000);
+    assert_true(rpc_peer_is_up(s->node[1].rpc, 2) && rpc_peer_is_up(s->node[2].rpc, 1));
+    assert_false(rpc_peer_is_up(copy->rpc, 2));
+    unsigned copy_ups = copy->ups[2], downs = s->node[1].downs[2];
+    run_ms(s, 10000);
+    assert_int_equal(copy->ups[2], copy_ups);
+    assert_int_equal(s->node[1].downs[2], downs);
+}
+
+static void on_connected(void *data, struct env_stream *stream, int status)
+{
+    (void)data;
+    (void)stream;
+    assert_int_equal(status, 0);
+}
+
+static void test_connections_without_handshake_are_limited_and_time_out(void **state)
+{
+    struct nodes *s = *state;
+    struct rpc *rpc = s->node[1].rpc;
+    struct env_stream *stream;
+    rpc->options.handshakes_max = 4;
+    for (unsigned i = 0; i < 10; i++)
+        env_connect(sim_host_env(s->node[0].host), "n1", PORT, UINT64_C(1000000000), &stream, on_connected,
+                    NULL);
+    run_ms(s, 100);
+    assert_int_equal(rpc->handshakes, 4);
+    run_ms(s, 5000);
+    assert_int_equal(rpc->handshakes, 0);
+    assert_int_equal(s->node[2].downs[1], 0);
+}
+
+static struct rpc_node_status full_disk(void *data)
+{
+    (void)data;
+    return (struct rpc_node_status){.disk_is_full = true};
+}
+
+static void test_ping_carries_clock_and_status(void **state)
+{
+    struct nodes *s = *state;
+    int64_t offset_ms = s->node[1].clock_offset_ms[2];
+    sim_host_step_wall_clock(s->node[2].host, 60000);
+    rpc_set_status_source(s->node[2].rpc, full_disk, NULL);
+    run_ms(s, 600);
+    assert_in_range(s->node[1].clock_offset_ms[2] - offset_ms, 59990, 60010);
+    assert_true(rpc_peer_status(s->node[1].rpc, 2).disk_is_full);
+    assert_false(rpc_peer_status(s->node[1].rpc, 3).disk_is_full);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_link_after_start_is_up_in_both_directions),
+        TEST(test_link_to_killed_process_reports_death_immediately),
+        TEST(test_link_to_frozen_process_times_out_without_reporting_death),
+        TEST(test_link_reconnect_reports_restart_only_for_new_process),
+        TEST(test_link_that_breaks_after_each_handshake_backs_off),
+        TEST(test_peer_that_stays_unreachable_is_logged_at_limited_rate),
+        TEST(test_handshake_from_other_cluster_is_rejected),
+        TEST(test_handshake_with_duplicate_id_prefers_process_at_configured_address),
+        TEST(test_connections_without_handshake_are_limited_and_time_out),
+        TEST(test_ping_carries_clock_and_status),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
