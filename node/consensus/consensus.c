@@ -1,4 +1,5 @@
 #include "node/consensus/consensus_internal.h"
+#include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +54,7 @@ static void add_metrics(struct consensus *c)
                         &c->counts.messages_corrupt);
     metrics_add_counter(m, &c->metrics[4], "flotilla_raft_fast_elections_total",
                         "Elections started because a leader's process was seen to be dead.", "",
-                        &c->counts.elections_nudged);
+                        &c->counts.elections_early);
     metrics_add_counter(m, &c->metrics[5], "flotilla_raft_elections_total",
                         "Times that a replica here became a candidate.", "", &c->counts.elections_begun);
     metrics_add_counter(m, &c->metrics[6], "flotilla_raft_elections_won_total",
@@ -76,7 +77,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     c->rpc = options->rpc;
     queue_init(&c->groups);
     queue_init(&c->waiting);
-    queue_init(&c->nudges);
+    queue_init(&c->early_elections);
     queue_init(&c->changed);
     queue_init(&c->catchups);
     queue_init(&c->catchups_waiting);

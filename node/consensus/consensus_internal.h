@@ -42,8 +42,8 @@ struct consensus {
     struct queue waiting;    /* groups whose messages wait for the journal */
     struct ticks ticks;
     struct env_timer tick;
-    struct queue nudges; /* groups with a pending fast election */
-    struct env_timer nudge_timer;
+    struct queue early_elections; /* groups with a pending fast election */
+    struct env_timer early_election_timer;
 
     struct leadership *leaders;
     struct queue changed;
@@ -61,7 +61,7 @@ struct consensus {
     struct arena arena; /* of the frame being handled */
     uint64_t guard_counts[CONSENSUS_GUARDS];
     struct {
-        uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_nudged;
+        uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
         uint64_t elections_begun, elections_won, catchups_done, catchup_bytes;
     } counts;
     struct metric metrics[10];

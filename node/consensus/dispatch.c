@@ -96,7 +96,7 @@ static void on_peer_restarted(void *data, uint32_t node_id)
 {
     struct consensus *c = data;
     QUEUE_FOREACH (node, &c->groups)
-        raft_group_peer_restarted(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+        leader_reset_follower(QUEUE_ENTRY(node, struct raft_group, node), node_id);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)

@@ -132,7 +132,7 @@ struct proposal {
     void (*cb)(struct proposal *p, int status);
     struct queue node;
     size_t size;
-    void *private_[8];
+    struct slice batch; /* until it is appended */
 };
 
 /* Takes a reference of `batch`. The batch has been validated; it is not compressed, copied or checked again.

@@ -3,32 +3,45 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+void raft_group_stop(struct raft_group *g)
+{
+    if (!g->running)
+        return;
+    g->running = false; /* first, so that no callback below can re-enter libraft */
+    transfer_cancel(g, ERR_CANCELED);
+    proposals_fail(g);
+    read_index_fail(g);
+    libraft_close(g->libraft);
+    leader_resign(g);
+    raft_outbox_clear(&g->outbox);
+}
+
 /* ---- failing ---- */
 
 static void on_fail(struct env_task *task)
 {
-    struct raft_group *g = container_of(task, struct raft_group, fail_task);
-    if (g->failed_told || g->closing)
+    struct raft_group *g = container_of(task, struct raft_group, life.fail_task);
+    if (g->life.failure_reported || g->life.closing)
         return;
-    g->failed_told = true;
+    g->life.failure_reported = true;
     catchup_abort(g, "replica failed");
-    raft_group_stop_core(g);
+    raft_group_stop(g);
     if (g->callbacks->role_changed)
-        g->callbacks->role_changed(g->data, RAFT_GROUP_FAILED, g->told_term, false);
+        g->callbacks->role_changed(g->data, RAFT_GROUP_FAILED, g->drive.reported.term, false);
     if (g->callbacks->failed)
-        g->callbacks->failed(g->data, g->failed_status, g->failed_message);
+        g->callbacks->failed(g->data, g->life.failed_status, g->life.failed_message);
 }
 
 void raft_group_fail(struct raft_group *g, int status, const char *message)
 {
-    if (g->failed_status != 0)
+    if (g->life.failed_status != 0)
         return;
     char quoted[300];
-    g->failed_status = status != 0 ? status : ERR_UNKNOWN;
-    snprintf(g->failed_message, sizeof g->failed_message, "%s", message);
+    g->life.failed_status = status != 0 ? status : ERR_UNKNOWN;
+    snprintf(g->life.failed_message, sizeof g->life.failed_message, "%s", message);
     LOG(g->consensus->options.logger, LOG_ERROR, "replica stopped", "group=%s cause=%s reason=%s", g->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
-    env_defer(raft_group_env(g), &g->fail_task, on_fail);
+    env_defer(raft_group_env(g), &g->life.fail_task, on_fail);
 }
 
 /* ---- closing ---- */
@@ -40,62 +53,56 @@ void raft_group_free(struct raft_group *g)
     ticks_remove(&c->ticks, g);
     queue_remove(&g->node);
     queue_remove(&g->waiting);
-    election_forget(g);
-    env_task_cancel(c->options.env, &g->fail_task);
-    env_task_cancel(c->options.env, &g->propose_task);
-    env_task_cancel(c->options.env, &g->read_task);
-    env_task_cancel(c->options.env, &g->transfer_task);
-    env_timer_stop(c->options.env, &g->transfer_timer);
-    free(g->sends);
-    free(g->gets);
-    free(g->heard_ms);
-    free(g->probes);
-    free(g->lags);
-    free(g->told_commits);
-    free(g->strangers);
-    free(g->survey.responses);
+    election_close(&g->election);
+    env_task_cancel(c->options.env, &g->life.fail_task);
+    env_task_cancel(c->options.env, &g->proposals.append_task);
+    env_task_cancel(c->options.env, &g->reads.start_task);
+    env_task_cancel(c->options.env, &g->transfer.start_task);
+    env_timer_stop(c->options.env, &g->transfer.timer);
+    libraft_destroy(g->libraft);
+    followers_close(&g->followers);
     free(g->name);
-    free(g->directory);
+    free(g->life.directory);
     free(g);
 }
 
 static void on_log_closed(void *data)
 {
     struct raft_group *g = data;
-    void (*closed)(void *) = g->closed;
-    void *closed_data = g->closed_data;
+    void (*closed)(void *) = g->life.closed;
+    void *closed_data = g->life.closed_data;
     raft_group_free(g);
     closed(closed_data);
 }
 
 static void on_close(struct env_task *task)
 {
-    on_log_closed(container_of(task, struct raft_group, close_task));
+    on_log_closed(container_of(task, struct raft_group, life.close_task));
 }
 
 void raft_group_close_now(struct raft_group *g)
 {
-    g->close_asked = false;
+    g->life.close_deferred = false;
     catchup_abort(g, "closing");
     contradiction_save_commit(g);
-    raft_group_stop_core(g);
-    raft_group_after(g);
-    env_task_cancel(raft_group_env(g), &g->propose_task);
+    raft_group_stop(g);
+    raft_group_advance(g);
+    env_task_cancel(raft_group_env(g), &g->proposals.append_task);
     if (g->log)
-        log_close(g->log, g->close_clean && g->failed_status == 0, on_log_closed, g);
+        log_close(g->log, g->life.close_clean && g->life.failed_status == 0, on_log_closed, g);
     else
-        env_defer(raft_group_env(g), &g->close_task, on_close);
+        env_defer(raft_group_env(g), &g->life.close_task, on_close);
 }
 
 void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data)
 {
-    ASSERT(!g->closing);
-    g->closing = true;
-    g->close_clean = clean;
-    g->closed = closed;
-    g->closed_data = data;
-    if (g->busy)
-        g->close_asked = true;
-    else if (!g->opening)
+    ASSERT(!g->life.closing);
+    g->life.closing = true;
+    g->life.close_clean = clean;
+    g->life.closed = closed;
+    g->life.closed_data = data;
+    if (g->drive.is_active)
+        g->life.close_deferred = true;
+    else if (!g->life.opening)
         raft_group_close_now(g); /* else once it is open */
 }

@@ -1,23 +1,49 @@
 /* Opening a group: its log is recovered, a new one gets its first entry, and the core starts. */
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/libraft/configuration.h"
 #include <stdio.h>
 #include <string.h>
 
+int raft_group_start(struct raft_group *g, char *message, size_t message_size)
+{
+    struct journal_group state;
+    libraft_init(g->libraft);
+    journal_get(g->consensus->options.journal, g->id, &state);
+    if (libraft_loads_nothing(g->libraft) || state.snapshot.size == 0)
+        g->callbacks->restore(g->data, NULL, 0, 0);
+    g->running = true;
+    ticks_soon(&g->consensus->ticks, g);
+    int rv = libraft_start(g->libraft);
+    g->reload.discards_all = false;
+    if (rv == 0) {
+        contradiction_load_commit(g);
+        repair_note_started(g);
+        return 0;
+    }
+    if (rv == ERR_CORRUPT)
+        snprintf(message, message_size,
+                 "can't load the replica of %s: %s; to rebuild it from its leader, move %s away", g->name,
+                 libraft_error(g->libraft), g->life.directory);
+    else
+        snprintf(message, message_size, "can't load the replica of %s: %s", g->name,
+                 libraft_error(g->libraft));
+    raft_group_stop(g);
+    return rv;
+}
+
 static void finish_open(struct raft_group *g, int status, const char *message)
 {
-    g->opening = false;
+    g->life.opening = false;
     if (status != 0) {
-        env_task_cancel(raft_group_env(g), &g->fail_task); /* the opener is told here */
-        g->failed_status = status;
-        snprintf(g->failed_message, sizeof g->failed_message, "%s", message);
+        env_task_cancel(raft_group_env(g), &g->life.fail_task); /* the opener is told here */
+        g->life.failed_status = status;
+        snprintf(g->life.failed_message, sizeof g->life.failed_message, "%s", message);
     }
-    bool close_waits = g->closing;
-    g->opened(g->data, g, status, message);
+    bool close_waits = g->life.closing;
+    g->life.opened(g->data, g, status, message);
     if (close_waits)
         raft_group_close_now(g);
-    else if (!g->closing)
-        raft_group_after(g);
+    else if (!g->life.closing)
+        raft_group_advance(g);
 }
 
 static int open_log(struct raft_group *g);
@@ -26,7 +52,7 @@ static void on_closed_for_reopen(void *data)
 {
     struct raft_group *g = data;
     g->log = NULL;
-    int rv = g->closing ? ERR_CANCELED : open_log(g);
+    int rv = g->life.closing ? ERR_CANCELED : open_log(g);
     if (rv != 0)
         finish_open(g, rv, "can't open the replica's log again");
 }
@@ -35,18 +61,18 @@ static void on_closed_for_reopen(void *data)
  * that into the journal, and distrusts everything when it is opened again. */
 static void reopen_damaged(struct raft_group *g)
 {
-    g->reopened = true;
-    raft_group_stop_core(g);
-    env_task_cancel(raft_group_env(g), &g->fail_task);
-    g->failed_status = 0;
+    g->life.reopened = true;
+    raft_group_stop(g);
+    env_task_cancel(raft_group_env(g), &g->life.fail_task);
+    g->life.failed_status = 0;
     log_close(g->log, false, on_closed_for_reopen, g);
 }
 
-static bool has_replicas_of(const struct raft_group *g, const struct raft_configuration *configuration)
+static bool has_replicas(const struct raft_group *g, const uint64_t *ids, unsigned count)
 {
-    bool same = configuration->n == g->replica_count;
-    for (unsigned i = 0; i < configuration->n && same; i++)
-        same = raft_group_replica_position(g, (uint32_t)configuration->servers[i].id) >= 0;
+    bool same = count == g->replica_count;
+    for (unsigned i = 0; i < count && same; i++)
+        same = raft_group_has_replica(g, (uint32_t)ids[i]);
     return same;
 }
 
@@ -54,45 +80,46 @@ static bool has_replicas_of(const struct raft_group *g, const struct raft_config
  * themselves on a log without anything that is in this one. */
 static int check_replicas(struct raft_group *g, char *message, size_t message_size)
 {
-    const struct raft_configuration *found = &g->raft.configuration;
+    uint64_t found[CONFIGURATION_MAX_SERVERS];
+    unsigned count = libraft_members(g->libraft, found, CONFIGURATION_MAX_SERVERS);
     char ids[256] = "";
     size_t size = 0;
-    if (found->n == 0 || has_replicas_of(g, found)) /* 0: a leader is to repair it */
+    if (count == 0 || has_replicas(g, found, count)) /* 0: a leader is to repair it */
         return 0;
-    for (unsigned i = 0; i < found->n && size < sizeof ids; i++)
+    for (unsigned i = 0; i < count && size < sizeof ids; i++)
         size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%llu", i > 0 ? ", " : "",
-                                 found->servers[i].id);
-    snprintf(message, message_size, "%s belongs to node%s %s", g->name, found->n > 1 ? "s" : "", ids);
-    raft_group_stop_core(g);
+                                 (unsigned long long)found[i]);
+    snprintf(message, message_size, "%s belongs to node%s %s", g->name, count > 1 ? "s" : "", ids);
+    raft_group_stop(g);
     return ERR_CLUSTER_MISMATCH;
 }
 
 static void start_replica(struct raft_group *g)
 {
     char message[256] = "";
-    if (g->closing) {
+    if (g->life.closing) {
         finish_open(g, ERR_CANCELED, "closed while opening");
         return;
     }
-    int rv = raft_group_start_core(g, message, sizeof message);
-    if (rv == ERR_CORRUPT && !g->reopened) {
+    int rv = raft_group_start(g, message, sizeof message);
+    if (rv == ERR_CORRUPT && !g->life.reopened) {
         reopen_damaged(g);
         return;
     }
     if (rv == 0)
         rv = check_replicas(g, message, sizeof message);
-    if (rv == 0 && g->campaign_at_once)
-        election_campaign(g);
+    if (rv == 0)
+        election_campaign_if_preferred(g);
     finish_open(g, rv, message);
 }
 
 static void on_bootstrapped(struct log_append_req *req, int status)
 {
-    struct raft_group *g = container_of(req, struct raft_group, bootstrap_req);
-    if (!g->opening)
+    struct raft_group *g = container_of(req, struct raft_group, life.bootstrap_req);
+    if (!g->life.opening)
         return;
     if (status != 0)
-        raft_group_stop_core(g);
+        raft_group_stop(g);
     finish_open(g, status, "can't write the replica's first entry");
 }
 
@@ -101,29 +128,24 @@ static void on_bootstrapped(struct log_append_req *req, int status)
 static void start_new_replica(struct raft_group *g)
 {
     char message[256] = "";
-    int rv = raft_group_start_core(g, message, sizeof message);
+    int rv = raft_group_start(g, message, sizeof message);
     if (rv != 0)
         finish_open(g, rv, message);
-    else if (g->campaign_at_once)
-        election_campaign(g);
+    else
+        election_campaign_if_preferred(g);
 }
 
 /* Entry 1 is the configuration, in term 1, the same bytes on every initial replica. Nobody votes in that
  * term, so that it may be on record as late as the first vote. */
 static void bootstrap(struct raft_group *g, uint64_t term)
 {
-    struct raft_configuration configuration;
     if (term == 0)
         journal_put_hard_state_lazy(g->consensus->options.journal, g->id, BOOTSTRAP_TERM, 0);
-    configuration_of_voters(&configuration, g->replicas, g->replica_count);
-    struct raft_buffer encoded = configuration_encode(&configuration);
-    raft_configuration_close(&configuration);
     struct log_entry entry = {.index = 1,
                               .term = BOOTSTRAP_TERM,
                               .kind = LOG_CHANGE,
-                              .bytes = slice_copy(encoded.base, encoded.len)};
-    raft_free(encoded.base);
-    log_append(g->log, &g->bootstrap_req, &entry, 1, on_bootstrapped);
+                              .bytes = configuration_encode_voters(g->replicas, g->replica_count)};
+    log_append(g->log, &g->life.bootstrap_req, &entry, 1, on_bootstrapped);
     slice_unref(&entry.bytes);
     start_new_replica(g);
 }
@@ -134,16 +156,17 @@ static void bootstrap(struct raft_group *g, uint64_t term)
 static void check_journal(struct raft_group *g, const struct journal_group *state)
 {
     uint64_t term = log_last_term(g->log);
-    if (g->known_end_term > term)
-        term = g->known_end_term;
-    if ((g->damaged && g->known_end_index == 0) || term <= BOOTSTRAP_TERM || term <= state->term)
+    if (g->repair.known_end_term > term)
+        term = g->repair.known_end_term;
+    if ((g->repair.is_corrupt && g->repair.known_end_index == 0) || term <= BOOTSTRAP_TERM ||
+        term <= state->term)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR,
         "the journal is older than the replica's log: treated as damaged, because votes may be lost",
         "group=%s journal_term=%llu log_term=%llu", g->name, (unsigned long long)state->term,
         (unsigned long long)term);
-    g->damaged = true;
-    g->known_end_index = 0;
+    g->repair.is_corrupt = true;
+    g->repair.known_end_index = 0;
     journal_put_damaged(g->consensus->options.journal, g->id, true);
 }
 
@@ -151,10 +174,10 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
                           const struct journal_group *state)
 {
     char quoted[300];
-    g->damaged = state->damaged || recovery->damaged;
-    g->emptied = state->emptied;
-    g->known_end_term = state->known_end_term;
-    g->known_end_index = state->damaged ? state->known_end_index : 0;
+    g->repair.is_corrupt = state->damaged || recovery->damaged;
+    g->uninitialized.is_wiped = state->emptied;
+    g->repair.known_end_term = state->known_end_term;
+    g->repair.known_end_index = state->damaged ? state->known_end_index : 0;
     if (!recovery->damaged)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is damaged",
@@ -167,7 +190,7 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
 static void on_log_open(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery)
 {
-    struct raft_group *g = container_of(req, struct raft_group, open_req);
+    struct raft_group *g = container_of(req, struct raft_group, life.open_req);
     struct journal_group state;
     if (status != 0) {
         finish_open(g, status, recovery->message);
@@ -175,14 +198,15 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     }
     g->log = log;
     journal_get(g->consensus->options.journal, g->id, &state);
-    g->fetched_from = state.fetched_from;
-    g->fetched_after_term = state.fetched_after_term;
+    g->fetched.from_index = state.fetched_from;
+    g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
     check_journal(g, &state);
     only_replica_note_opened(g);
-    newcomer_note_opened(g, state.snapshot.size > 0);
+    uninitialized_note_opened(g, state.snapshot.size > 0);
     bool empty = log_last_index(log) < log_first_index(log);
-    if (!g->closing && !g->damaged && empty && log_first_index(log) == 1 && state.snapshot.size == 0)
+    if (!g->life.closing && !g->repair.is_corrupt && empty && log_first_index(log) == 1 &&
+        state.snapshot.size == 0)
         bootstrap(g, state.term);
     else
         start_replica(g);
@@ -206,17 +230,25 @@ static int open_log(struct raft_group *g)
         .journal = o->journal,
         .raft_group_id = g->id,
         .name = g->name,
-        .directory = g->directory,
-        .is_blank = g->is_blank,
-        .segment_bytes = g->segment_bytes,
-        .segment_ms = g->segment_ms,
-        .cache_bytes = g->cache_bytes,
+        .directory = g->life.directory,
+        .is_blank = g->life.is_blank,
+        .segment_bytes = g->life.segment_bytes,
+        .segment_ms = g->life.segment_ms,
+        .cache_bytes = g->life.cache_bytes,
         .max_batch_bytes = o->max_batch_bytes,
         .failed = on_log_failed,
         .data = g,
     };
-    g->is_blank = false; /* should it be opened again */
-    return log_open(&options, &g->open_req, on_log_open);
+    g->life.is_blank = false; /* should it be opened again */
+    return log_open(&options, &g->life.open_req, on_log_open);
+}
+
+/* The only place that changes the replica list, so that the followers always match it. */
+static void set_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
+{
+    memcpy(g->replicas, node_ids, count * sizeof *node_ids);
+    g->replica_count = count;
+    followers_rebuild(&g->followers, node_ids, count, g->consensus->options.node_id);
 }
 
 static struct raft_group *group_create(struct consensus *c, const struct raft_group_options *o)
@@ -225,24 +257,25 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     g->consensus = c;
     g->id = o->raft_group_id;
     g->name = memory_strdup(o->name);
-    g->directory = memory_strdup(o->directory);
-    memcpy(g->replicas, o->replicas, o->replica_count * sizeof *o->replicas);
-    g->replica_count = o->replica_count;
-    g->heard_ms = memory_zalloc(o->replica_count * sizeof *g->heard_ms);
-    g->probes = memory_zalloc(o->replica_count * sizeof *g->probes);
-    g->lags = memory_zalloc(o->replica_count * sizeof *g->lags);
-    g->strangers = memory_zalloc(o->replica_count * sizeof *g->strangers);
-    g->survey.responses = memory_zalloc(o->replica_count * sizeof *g->survey.responses);
-    if (o->tells_commits)
-        g->told_commits = memory_zalloc(o->replica_count * sizeof *g->told_commits);
     g->callbacks = o->callbacks;
     g->data = o->data;
-    g->opening = true;
-    struct queue *queues[] = {&g->waiting,  &g->appends,      &g->ahead,      &g->outbox,
-                              &g->held,     &g->held_results, &g->nudge,      &g->gathered,
-                              &g->unstored, &g->stored,       &g->reads_next, &g->reads};
-    for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++)
-        queue_init(queues[i]);
+    g->abstains_when_new = o->abstains_when_new;
+    g->leader.pushes_commits = o->tells_commits;
+    g->survey.began_ms = env_now_ms(c->options.env);
+    g->life = (struct lifecycle){.directory = memory_strdup(o->directory),
+                                 .segment_bytes = o->segment_bytes,
+                                 .segment_ms = o->segment_ms,
+                                 .cache_bytes = o->cache_bytes,
+                                 .is_blank = o->is_blank,
+                                 .opening = true};
+    g->libraft = libraft_create(g);
+    set_replicas(g, o->replicas, o->replica_count);
+    raft_inbox_init(&g->inbox);
+    raft_outbox_init(&g->outbox);
+    election_init(&g->election, o->campaign_at_once);
+    proposals_init(&g->proposals);
+    read_index_init(&g->reads);
+    queue_init(&g->waiting);
     queue_push(&c->groups, &g->node);
     raft_group_map_add(&c->groups_by_id, g->id, g);
     ticks_add(&c->ticks, g);
@@ -261,15 +294,8 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *o, str
     if (state.mark == JOURNAL_MARK_CONTRADICTED)
         return RAFT_GROUP_CONTRADICTED;
     struct raft_group *g = group_create(c, o);
-    g->mark = state.mark;
-    g->survey.began_ms = env_now_ms(c->options.env);
-    g->opened = cb;
-    g->campaign_at_once = o->campaign_at_once;
-    g->is_blank = o->is_blank;
-    g->abstains_when_new = o->abstains_when_new;
-    g->segment_bytes = o->segment_bytes;
-    g->segment_ms = o->segment_ms;
-    g->cache_bytes = o->cache_bytes;
+    g->survey.mark = state.mark;
+    g->life.opened = cb;
     int rv = open_log(g);
     if (rv != 0)
         raft_group_free(g);

@@ -13,6 +13,13 @@ struct tick {
     struct raft_group *group;
 };
 
+/* A Raft group's part of the schedule. */
+struct tick_state {
+    size_t position;        /* in ticks.ticks */
+    uint64_t idle_index;    /* a leader's last index at its previous tick */
+    uint64_t idle_since_ms; /* when that index last changed */
+};
+
 struct ticks {
     struct tick *ticks; /* private */
     size_t count;

@@ -1,9 +1,4 @@
-/* The set of in-sync replicas (Kafka's ISR) that a leader publishes to all nodes (leaders.c). It is
- * informational: commits and elections depend on Raft's majorities alone.
- *
- * A follower is a member while it is responsive (raft_group_replica_in_sync) and keeps reaching its target,
- * which is the leader's commit index at an earlier time. Comparing with the current commit index instead
- * would exclude the slower follower of every busy partition. */
+#include "node/consensus/leader/in_sync.h"
 #include "node/consensus/raft_group_internal.h"
 
 enum {
@@ -14,34 +9,32 @@ enum {
 
 void in_sync_reset(struct raft_group *g)
 {
-    for (unsigned i = 0; i < g->replica_count; i++) {
+    FOLLOWERS_FOREACH (f, &g->followers) {
         /* All replicas of a new partition are empty, and so in sync. */
-        bool is_member = g->founding || leaders_lists_in_sync(g->consensus, g->id, g->replicas[i]);
-        g->lags[i] = (struct replica_lag){.is_member = is_member,
-                                          .is_inherited = is_member,
-                                          .target_index = raft_last_index(&g->raft),
-                                          .target_ms = g->leads_since_ms};
+        bool is_in_sync = g->leader.bootstraps || leaders_lists_in_sync(g->consensus, g->id, f->node_id);
+        f->lag = (struct follower_lag){.is_in_sync = is_in_sync,
+                                       .is_inherited = is_in_sync,
+                                       .target_index = libraft_last_index(g->libraft),
+                                       .target_ms = g->leader.since_ms};
     }
 }
 
 /* Returns true while an inherited member may still confirm its membership. */
-static bool awaits_first_response(const struct raft_group *g, unsigned position, uint64_t now_ms)
+static bool awaits_first_response(const struct raft_group *g, const struct follower *f, uint64_t now_ms)
 {
-    return g->lags[position].is_inherited && consensus_peer_can_store(g->consensus, g->replicas[position]) &&
-           now_ms - g->leads_since_ms < FIRST_RESPONSE_MS;
+    return f->lag.is_inherited && consensus_peer_can_store(g->consensus, f->node_id) &&
+           now_ms - g->leader.since_ms < FIRST_RESPONSE_MS;
 }
 
-static void update_follower(struct raft_group *g, unsigned position, uint64_t now_ms)
+static void update_follower(struct raft_group *g, struct follower *f, uint64_t now_ms)
 {
-    struct replica_lag *lag = &g->lags[position];
-    uint32_t node_id = g->replicas[position];
-    bool is_responsive = raft_group_replica_in_sync(g, node_id);
-    bool has_reached = is_responsive && raft_group_progress(g, node_id)->match_index >= lag->target_index;
+    bool is_responsive = raft_group_replica_in_sync(g, f->node_id);
+    bool has_reached = is_responsive && libraft_match_index(g->libraft, f->node_id) >= f->lag.target_index;
     bool has_time =
-        is_responsive ? now_ms - lag->target_ms <= LAG_MAX_MS : awaits_first_response(g, position, now_ms);
+        is_responsive ? now_ms - f->lag.target_ms <= LAG_MAX_MS : awaits_first_response(g, f, now_ms);
     if (has_reached || !has_time)
-        *lag = (struct replica_lag){
-            .is_member = has_reached, .target_index = g->raft.commit_index, .target_ms = now_ms};
+        f->lag = (struct follower_lag){
+            .is_in_sync = has_reached, .target_index = libraft_commit_index(g->libraft), .target_ms = now_ms};
 }
 
 /* Returns true if the set changed. */
@@ -49,13 +42,10 @@ static bool update(struct raft_group *g)
 {
     uint64_t now_ms = env_now_ms(raft_group_env(g));
     bool changed = false;
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        bool was_member = g->lags[i].is_member;
-        if (g->replicas[i] == g->consensus->options.node_id)
-            g->lags[i].is_member = true;
-        else
-            update_follower(g, i, now_ms);
-        changed = changed || was_member != g->lags[i].is_member;
+    FOLLOWERS_FOREACH (f, &g->followers) {
+        bool was_in_sync = f->lag.is_in_sync;
+        update_follower(g, f, now_ms);
+        changed = changed || was_in_sync != f->lag.is_in_sync;
     }
     return changed;
 }
@@ -64,10 +54,12 @@ void in_sync_announce(struct raft_group *g)
 {
     uint32_t members[CONFIGURATION_MAX_SERVERS];
     size_t count = 0;
-    for (unsigned i = 0; i < g->replica_count; i++)
-        if (g->lags[i].is_member)
+    for (unsigned i = 0; i < g->replica_count; i++) {
+        const struct follower *f = followers_find(&g->followers, g->replicas[i]);
+        if (!f || f->lag.is_in_sync) /* NULL is the leader itself */
             members[count++] = g->replicas[i];
-    leaders_announce(g->consensus, g->id, g->lead_term, members, count);
+    }
+    leaders_announce(g->consensus, g->id, g->leader.term, members, count);
 }
 
 void in_sync_start(struct raft_group *g)
@@ -82,16 +74,18 @@ void in_sync_check(struct raft_group *g)
         in_sync_announce(g);
 }
 
-void in_sync_note_response(struct raft_group *g, unsigned position)
+void in_sync_note_response(struct raft_group *g, const struct follower *f)
 {
-    if (!g->lags[position].is_member)
+    if (!f->lag.is_in_sync)
         in_sync_check(g);
 }
 
 bool raft_group_under_replicated(const struct raft_group *g)
 {
-    for (unsigned i = 0; raft_group_is_ready_leader(g) && i < g->replica_count; i++)
-        if (!g->lags[i].is_member)
+    if (!raft_group_is_ready_leader(g))
+        return false;
+    FOLLOWERS_FOREACH (f, &g->followers)
+        if (!f->lag.is_in_sync)
             return true;
     return false;
 }

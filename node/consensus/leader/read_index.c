@@ -1,10 +1,14 @@
-/* ReadIndex (thesis 6.4): a leader confirms that nobody has taken its place with one round of messages. A
- * node answers while the asker's term is its own term: a majority that has not moved on means that no newer
- * leader can exist yet. */
+#include "node/consensus/leader/read_index.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/units.h"
 #include <string.h>
+
+void read_index_init(struct reads *reads)
+{
+    queue_init(&reads->current);
+    queue_init(&reads->next);
+}
 
 static void finish(struct raft_group *g, struct read_index_req *req, int status)
 {
@@ -13,55 +17,51 @@ static void finish(struct raft_group *g, struct read_index_req *req, int status)
     req->cb(req, status);
 }
 
-static void fail_queue(struct raft_group *g, struct queue *queue, int status)
+static void finish_all(struct raft_group *g, struct queue *queue, int status)
 {
-    struct queue failed;
-    queue_move(queue, &failed);
-    while (!queue_empty(&failed))
-        finish(g, QUEUE_ENTRY(queue_first(&failed), struct read_index_req, node), status);
+    struct queue finished;
+    queue_move(queue, &finished);
+    while (!queue_empty(&finished))
+        finish(g, QUEUE_ENTRY(queue_first(&finished), struct read_index_req, node), status);
 }
 
 void read_index_fail(struct raft_group *g)
 {
-    fail_queue(g, &g->reads, ERR_NOT_LEADER);
-    fail_queue(g, &g->reads_next, ERR_NOT_LEADER);
+    finish_all(g, &g->reads.current, ERR_NOT_LEADER);
+    finish_all(g, &g->reads.next, ERR_NOT_LEADER);
 }
 
-static void send_round(struct raft_group *g, uint32_t to, unsigned short type, uint64_t term, uint64_t round)
+static void send_round(struct raft_group *g, uint32_t to, enum message_type type, uint64_t term,
+                       uint64_t round)
 {
-    struct message message = {.raft_group_id = g->id, .read_term = term, .read_round = round};
-    message.m.type = type;
-    message.m.server_id = to;
-    outbox_send(g, &message);
+    struct message message = {.type = type, .peer = to, .term = term, .read_round = round};
+    raft_outbox_send(g, &message);
 }
 
 static bool has_majority(const struct raft_group *g)
 {
     if (env_sabotaged(raft_group_env(g), SABOTAGE_STALE_LEADER_READS))
         return true;
-    return 2u * (unsigned)__builtin_popcountll(g->read_answers) > g->replica_count;
+    unsigned confirmed = 1; /* this node */
+    FOLLOWERS_FOREACH (f, &g->followers)
+        confirmed += f->read_round == g->reads.round;
+    return 2 * confirmed > g->replica_count;
 }
 
 static void start_round(struct raft_group *g)
 {
-    uint32_t self = g->consensus->options.node_id;
-    g->read_round++;
-    g->read_answers = 0;
-    queue_move(&g->reads_next, &g->reads);
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        if (g->replicas[i] == self)
-            g->read_answers |= 1ull << i;
-        else
-            send_round(g, g->replicas[i], MESSAGE_READ_INDEX, g->lead_term, g->read_round);
-    }
+    g->reads.round++;
+    queue_move(&g->reads.next, &g->reads.current);
+    FOLLOWERS_FOREACH (f, &g->followers)
+        send_round(g, f->node_id, MESSAGE_READ_INDEX, g->leader.term, g->reads.round);
 }
 
-/* Completes rounds while they can be: a single replica needs nobody. */
+/* Completes rounds while they have a majority. A single replica is one by itself. */
 static void advance(struct raft_group *g)
 {
-    while (!queue_empty(&g->reads) && has_majority(g)) {
-        fail_queue(g, &g->reads, 0);
-        if (!queue_empty(&g->reads_next))
+    while (!queue_empty(&g->reads.current) && has_majority(g)) {
+        finish_all(g, &g->reads.current, 0);
+        if (!queue_empty(&g->reads.next))
             start_round(g);
     }
 }
@@ -71,16 +71,16 @@ static void on_timeout(struct env_timer *timer)
     struct read_index_req *req = container_of(timer, struct read_index_req, timer);
     struct raft_group *g = req->private_;
     finish(g, req, ERR_NOT_LEADER);
-    if (queue_empty(&g->reads) && !queue_empty(&g->reads_next) && raft_group_is_ready_leader(g)) {
+    if (queue_empty(&g->reads.current) && !queue_empty(&g->reads.next) && raft_group_is_ready_leader(g)) {
         start_round(g);
         advance(g);
     }
 }
 
-static void on_turn_end(struct env_task *task)
+static void on_iteration_end(struct env_task *task)
 {
-    struct raft_group *g = container_of(task, struct raft_group, read_task);
-    if (!raft_group_is_ready_leader(g) || !queue_empty(&g->reads) || queue_empty(&g->reads_next))
+    struct raft_group *g = container_of(task, struct raft_group, reads.start_task);
+    if (!raft_group_is_ready_leader(g) || !queue_empty(&g->reads.current) || queue_empty(&g->reads.next))
         return;
     start_round(g);
     advance(g);
@@ -89,30 +89,30 @@ static void on_turn_end(struct env_task *task)
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status))
 {
-    if (!raft_group_is_ready_leader(g) || !queue_empty(&g->held) || g->closing)
+    if (!raft_group_is_ready_leader(g) || raft_inbox_is_holding(&g->inbox) || g->life.closing)
         return ERR_NOT_LEADER;
     req->cb = cb;
     req->private_ = g;
     memset(&req->timer, 0, sizeof req->timer);
-    queue_push(&g->reads_next, &req->node);
+    queue_push(&g->reads.next, &req->node);
     env_timer_start(raft_group_env(g), &req->timer, g->consensus->options.election_timeout_ms * NS_PER_MS,
                     on_timeout);
-    env_defer(raft_group_env(g), &g->read_task, on_turn_end);
+    env_defer(raft_group_env(g), &g->reads.start_task, on_iteration_end);
     return 0;
 }
 
 void read_index_receive(struct raft_group *g, const struct message *message)
 {
-    uint32_t from = (uint32_t)message->m.server_id;
-    if (message->m.type == MESSAGE_READ_INDEX) {
-        /* While a newer term waits for the disk (G3), its sender has been heard already. */
-        if (message->read_term == g->raft.current_term && queue_empty(&g->held))
-            send_round(g, from, MESSAGE_READ_INDEX_RESULT, message->read_term, message->read_round);
+    uint32_t from = message->peer;
+    if (message->type == MESSAGE_READ_INDEX) {
+        /* A message held by G3 has a newer term, which this replica has already received. */
+        if (message->term == libraft_term(g->libraft) && !raft_inbox_is_holding(&g->inbox))
+            send_round(g, from, MESSAGE_READ_INDEX_RESULT, message->term, message->read_round);
         return;
     }
-    if (!raft_group_is_ready_leader(g) || message->read_term != g->lead_term ||
-        message->read_round != g->read_round)
+    if (!raft_group_is_ready_leader(g) || message->term != g->leader.term ||
+        message->read_round != g->reads.round)
         return;
-    g->read_answers |= 1ull << (unsigned)raft_group_replica_position(g, from);
+    followers_find(&g->followers, from)->read_round = message->read_round;
     advance(g);
 }

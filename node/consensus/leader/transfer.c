@@ -1,22 +1,20 @@
-/* Handing leadership over: proposals pause until the target has everything and everything is applied, then
- * the core sends TimeoutNow. Bounded by an election timeout in each phase; if it fails, this node goes on
- * leading. */
+#include "node/consensus/leader/transfer.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/util/units.h"
 
 static void finish(struct raft_group *g, int status)
 {
-    void (*cb)(void *, int) = g->transfer_cb;
-    g->transfer = TRANSFER_NONE;
-    g->transfer_cb = NULL;
-    env_timer_stop(raft_group_env(g), &g->transfer_timer);
+    void (*cb)(void *, int) = g->transfer.cb;
+    g->transfer.state = TRANSFER_NONE;
+    g->transfer.cb = NULL;
+    env_timer_stop(raft_group_env(g), &g->transfer.timer);
     if (cb)
-        cb(g->transfer_data, status);
+        cb(g->transfer.data, status);
 }
 
 void transfer_cancel(struct raft_group *g, int status)
 {
-    if (g->transfer != TRANSFER_NONE)
+    if (g->transfer.state != TRANSFER_NONE)
         finish(g, status);
 }
 
@@ -28,70 +26,64 @@ static bool another_leads(const struct raft_group *g)
 
 static void on_timeout(struct env_timer *timer)
 {
-    struct raft_group *g = container_of(timer, struct raft_group, transfer_timer);
+    struct raft_group *g = container_of(timer, struct raft_group, transfer.timer);
     finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
-    raft_group_after(g); /* proposals go on */
+    raft_group_advance(g); /* proposals go on */
 }
 
-static void on_transferred(struct raft_transfer *req)
+static void on_ended(struct raft_group *g)
 {
-    struct raft_group *g = req->data;
-    if (g->transfer == TRANSFER_SENT)
-        g->transfer = TRANSFER_OVER;
+    if (g->transfer.state == TRANSFER_SENT)
+        g->transfer.state = TRANSFER_ENDED;
 }
 
-static void arm(struct raft_group *g)
+static void start_timer(struct raft_group *g)
 {
-    env_timer_start(raft_group_env(g), &g->transfer_timer,
+    env_timer_start(raft_group_env(g), &g->transfer.timer,
                     g->consensus->options.election_timeout_ms * NS_PER_MS, on_timeout);
 }
 
-/* The core checks none of this: a TimeoutNow to a follower that lacks entries only costs an election. What
- * this node cannot store, because its disk is full, it cannot commit either: the next leader does. */
-static bool target_has_everything(struct raft_group *g)
+/* libraft does not check this, and a TimeoutNow to a follower that lacks entries wastes an election. A leader
+ * with a full disk may be unable to commit its last entries, so it leaves them to its successor. */
+static bool target_is_ready(const struct raft_group *g)
 {
-    uint64_t last = raft_last_index(&g->raft);
-    const struct raft_progress *progress = raft_group_progress(g, g->transfer_target);
-    bool is_done = queue_empty(&g->appends) && g->raft.last_applied == last;
-    return progress && g->gathered_count == 0 && queue_empty(&g->held) && progress->match_index == last &&
-           (is_done || raft_group_disk_is_full(g));
+    uint64_t last = libraft_last_index(g->libraft);
+    bool is_applied = !libraft_awaits_append(g->libraft) && libraft_applied_index(g->libraft) == last;
+    return g->proposals.batched_count == 0 && !raft_inbox_is_holding(&g->inbox) &&
+           libraft_match_index(g->libraft, g->transfer.target) == last &&
+           (is_applied || raft_group_disk_is_full(g));
 }
 
 void transfer_advance(struct raft_group *g)
 {
-    if (g->transfer == TRANSFER_OVER) {
+    if (g->transfer.state == TRANSFER_ENDED) {
         finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
         return;
     }
-    if (g->transfer != TRANSFER_DRAINING)
+    if (g->transfer.state != TRANSFER_DRAINING)
         return;
     if (!raft_group_leads(g)) {
         finish(g, another_leads(g) ? 0 : ERR_NOT_LEADER);
         return;
     }
-    if (!target_has_everything(g))
+    if (!target_is_ready(g))
         return;
-    g->transfer = TRANSFER_SENT;
-    g->transfer_req.data = g;
-    arm(g);
-    if (raft_transfer(&g->raft, &g->transfer_req, g->transfer_target, on_transferred) != 0)
+    g->transfer.state = TRANSFER_SENT;
+    start_timer(g);
+    if (!libraft_transfer(g->libraft, g->transfer.target, on_ended))
         finish(g, ERR_NOT_LEADER);
-    g->again = true;
+    g->drive.needs_pass = true;
 }
 
 static uint32_t most_caught_up(struct raft_group *g)
 {
     uint32_t best = 0;
     uint64_t best_match = 0;
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
-        if (g->replicas[i] == g->consensus->options.node_id || !progress ||
-            !rpc_peer_is_up(g->consensus->rpc, g->replicas[i]) ||
-            !raft_group_replica_in_sync(g, g->replicas[i]))
-            continue;
-        if (progress->match_index > best_match) {
-            best = g->replicas[i];
-            best_match = progress->match_index;
+    FOLLOWERS_FOREACH (f, &g->followers) {
+        uint64_t match = libraft_match_index(g->libraft, f->node_id);
+        if (match > best_match && raft_group_replica_in_sync(g, f->node_id)) {
+            best = f->node_id;
+            best_match = match;
         }
     }
     return best;
@@ -99,25 +91,25 @@ static uint32_t most_caught_up(struct raft_group *g)
 
 static void on_begin(struct env_task *task)
 {
-    raft_group_after(container_of(task, struct raft_group, transfer_task));
+    raft_group_advance(container_of(task, struct raft_group, transfer.start_task));
 }
 
 int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
                         void *data)
 {
-    if (!raft_group_is_ready_leader(g) || g->transfer != TRANSFER_NONE || g->raft.transfer || g->closing)
+    if (!raft_group_is_ready_leader(g) || g->transfer.state != TRANSFER_NONE ||
+        libraft_is_transferring(g->libraft) || g->life.closing)
         return ERR_NOT_LEADER;
-    if (node_id == g->consensus->options.node_id ||
-        (node_id != 0 && raft_group_replica_position(g, node_id) < 0))
+    if (node_id != 0 && !followers_find(&g->followers, node_id))
         return ERR_INVALID_ARGUMENT;
     uint32_t target = node_id != 0 ? node_id : most_caught_up(g);
     if (target == 0 || !rpc_peer_is_up(g->consensus->rpc, target))
         return ERR_UNREACHABLE;
-    g->transfer = TRANSFER_DRAINING;
-    g->transfer_target = target;
-    g->transfer_cb = cb;
-    g->transfer_data = data;
-    arm(g);
-    env_defer(raft_group_env(g), &g->transfer_task, on_begin);
+    g->transfer.state = TRANSFER_DRAINING;
+    g->transfer.target = target;
+    g->transfer.cb = cb;
+    g->transfer.data = data;
+    start_timer(g);
+    env_defer(raft_group_env(g), &g->transfer.start_task, on_begin);
     return 0;
 }

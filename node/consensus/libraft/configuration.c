@@ -1,5 +1,6 @@
 #include "node/consensus/libraft/configuration.h"
 #include "node/base/assert.h"
+#include "node/consensus/libraft/instance.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -50,7 +51,7 @@ int configuration_decode(const void *data, size_t size, struct raft_configuratio
     return 0;
 }
 
-struct raft_buffer configuration_encode(const struct raft_configuration *configuration)
+struct slice configuration_encode(const struct raft_configuration *configuration)
 {
     struct raft_buffer buffer;
     int rv = raft_configuration_encode(configuration, &buffer);
@@ -60,7 +61,9 @@ struct raft_buffer configuration_encode(const struct raft_configuration *configu
         used += ID_SIZE + strlen(configuration->servers[i].address) + 1 + 1;
     ASSERT(used <= buffer.len);
     memset((unsigned char *)buffer.base + used, 0, buffer.len - used);
-    return buffer;
+    struct slice encoded = slice_copy(buffer.base, buffer.len);
+    raft_free(buffer.base);
+    return encoded;
 }
 
 void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n)
@@ -72,4 +75,43 @@ void configuration_of_voters(struct raft_configuration *configuration, const uin
         int rv = raft_configuration_add(configuration, node_ids[i], address, RAFT_VOTER);
         ASSERT(rv == 0);
     }
+}
+
+struct slice configuration_encode_voters(const uint32_t *node_ids, unsigned count)
+{
+    struct raft_configuration configuration;
+    configuration_of_voters(&configuration, node_ids, count);
+    struct slice encoded = configuration_encode(&configuration);
+    raft_configuration_close(&configuration);
+    return encoded;
+}
+
+bool configuration_is_well_formed(struct slice encoded)
+{
+    struct raft_configuration configuration;
+    if (configuration_decode(encoded.data, encoded.size, &configuration) != 0)
+        return false;
+    raft_configuration_close(&configuration);
+    return true;
+}
+
+static bool is_listed(uint64_t id, const uint32_t *node_ids, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (node_ids[i] == id)
+            return true;
+    return false;
+}
+
+bool configuration_has_voters(struct slice encoded, const uint32_t *node_ids, unsigned count)
+{
+    struct raft_configuration configuration;
+    if (configuration_decode(encoded.data, encoded.size, &configuration) != 0)
+        return false;
+    bool same = configuration.n == count; /* decoding has rejected duplicate ids */
+    for (unsigned i = 0; i < configuration.n && same; i++)
+        same = configuration.servers[i].role == RAFT_VOTER &&
+               is_listed(configuration.servers[i].id, node_ids, count);
+    raft_configuration_close(&configuration);
+    return same;
 }

@@ -1,22 +1,22 @@
-/* The core's encoding of a configuration: it offers a public encoder only, so that the decoder stands here,
- * and is strict because the bytes come from the network and the disk.
+/* libraft's encoding of a configuration, which appears in log entries and snapshots. libraft exports only an
+ * encoder. The decoder is ours, and it is strict because the bytes come from the network and the disk.
  *
- *   u8 format (1), u64 count, then per server: u64 id, address with a terminating zero, u8 role; padded to 8;
- * little-endian */
+ *   u8 format (1), u64 count, then per server: u64 id, zero-terminated address, u8 role
+ *
+ * Integers are little-endian, and the total size is padded to a multiple of 8. */
 #ifndef CONSENSUS_LIBRAFT_CONFIGURATION_H
 #define CONSENSUS_LIBRAFT_CONFIGURATION_H
 
-#include <raft.h>
-#include <stdint.h>
+#include "node/base/buf.h"
+#include <stdbool.h>
 
 enum { CONFIGURATION_MAX_SERVERS = 64, CONFIGURATION_MAX_BYTES = 8192 };
 
-/* Initialises `configuration`. Returns 0, or ERR_CORRUPT, after which there is nothing to close. */
-int configuration_decode(const void *data, size_t size, struct raft_configuration *configuration);
-/* The core's encoder leaves its padding uninitialised; here it is zero, so that the same configuration gives
- * the same bytes on every node. The caller frees with raft_free. */
-struct raft_buffer configuration_encode(const struct raft_configuration *configuration);
-/* All given nodes as voters, in this order. */
-void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n);
+/* Encodes a configuration in which all given nodes are voters. The same list gives the same bytes on every
+ * node. The caller owns the result. */
+struct slice configuration_encode_voters(const uint32_t *node_ids, unsigned count);
+bool configuration_is_well_formed(struct slice encoded);
+/* Returns true if the configuration is well-formed and has exactly these nodes, all as voters. */
+bool configuration_has_voters(struct slice encoded, const uint32_t *node_ids, unsigned count);
 
 #endif

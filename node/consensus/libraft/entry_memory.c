@@ -1,5 +1,5 @@
 #include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 
 enum {
     MIN_SHARE_BYTES = 64 << 10,
@@ -14,9 +14,9 @@ static bool is_plenty(const struct consensus *c)
     return c->entry_bytes <= c->options.entry_memory_total_bytes / 2;
 }
 
-uint64_t entry_memory_budget(const struct raft_group *g)
+uint64_t entry_memory_budget(const struct libraft *lr)
 {
-    const struct consensus *c = g->consensus;
+    const struct consensus *c = lr->consensus;
     uint64_t own = c->options.entry_memory_bytes, half = c->options.entry_memory_total_bytes / 2;
     if (is_plenty(c))
         return own;
@@ -26,30 +26,30 @@ uint64_t entry_memory_budget(const struct raft_group *g)
     return share < own ? share : own;
 }
 
-bool entry_memory_needs_snapshot(const struct raft_group *g)
+bool entry_memory_needs_snapshot(const struct libraft *lr)
 {
-    uint64_t budget = entry_memory_budget(g);
-    uint64_t worth = APPENDED_PER_SNAPSHOT * g->snapshot_bytes;
-    if (g->applied_bytes <= budget / 2)
+    uint64_t budget = entry_memory_budget(lr);
+    uint64_t worth = APPENDED_PER_SNAPSHOT * lr->snapshot_bytes;
+    if (lr->applied_bytes <= budget / 2)
         return false;
-    return g->applied_bytes > worth || g->applied_bytes > BUDGETS_MAX * budget || !is_plenty(g->consensus);
+    return lr->applied_bytes > worth || lr->applied_bytes > BUDGETS_MAX * budget || !is_plenty(lr->consensus);
 }
 
-void entry_memory_add(struct raft_group *g, size_t size)
+void entry_memory_add(struct libraft *lr, size_t size)
 {
-    entry_memory_set(g, g->entry_bytes + size);
+    entry_memory_set(lr, lr->entry_bytes + size);
 }
 
-void entry_memory_set(struct raft_group *g, uint64_t bytes)
+void entry_memory_set(struct libraft *lr, uint64_t bytes)
 {
-    g->consensus->entry_bytes += bytes - g->entry_bytes;
-    g->entry_bytes = bytes;
+    lr->consensus->entry_bytes += bytes - lr->entry_bytes;
+    lr->entry_bytes = bytes;
 }
 
-void entry_memory_note_started(struct raft_group *g)
+void entry_memory_note_started(struct libraft *lr)
 {
     uint64_t bytes = 0;
-    for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--)
-        bytes += entry_size(group_entry(g, index));
-    entry_memory_set(g, bytes);
+    for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--)
+        bytes += entry_size(instance_entry(lr, index));
+    entry_memory_set(lr, bytes);
 }

@@ -8,18 +8,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct raft_group;
+struct libraft;
 
 /* What the group may hold now. */
-uint64_t entry_memory_budget(const struct raft_group *g);
+uint64_t entry_memory_budget(const struct libraft *lr);
 /* Half of that has been applied since the last snapshot; more when that was a large one, as long as the node
  * has plenty. */
-bool entry_memory_needs_snapshot(const struct raft_group *g);
+bool entry_memory_needs_snapshot(const struct libraft *lr);
 /* An entry of `size` bytes was applied, and stays until a snapshot. */
-void entry_memory_add(struct raft_group *g, size_t size);
+void entry_memory_add(struct libraft *lr, size_t size);
 /* That much is left of it. */
-void entry_memory_set(struct raft_group *g, uint64_t bytes);
+void entry_memory_set(struct libraft *lr, uint64_t bytes);
 /* The core has started with the newest applied entries in memory. */
-void entry_memory_note_started(struct raft_group *g);
+void entry_memory_note_started(struct libraft *lr);
 
 #endif

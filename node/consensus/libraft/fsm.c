@@ -1,60 +1,61 @@
 /* The core's state machine: hands committed batches up, and keeps the core's memory within its budget, which
  * it counts in entries and we in bytes. */
 #include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 /* The snapshot that this makes possible keeps up to half of the budget as the in-memory tail. */
-static void bound_memory(struct raft_group *g, size_t size)
+static void bound_memory(struct libraft *lr, size_t size)
 {
-    g->applied_bytes += size;
-    entry_memory_add(g, size);
-    if (entry_memory_needs_snapshot(g))
-        raft_set_snapshot_threshold(&g->raft, 1); /* checked at the end of the loop that applies this entry */
+    lr->applied_bytes += size;
+    entry_memory_add(lr, size);
+    if (entry_memory_needs_snapshot(lr))
+        raft_set_snapshot_threshold(&lr->raft,
+                                    1); /* checked at the end of the loop that applies this entry */
 }
 
 /* A command frees nothing on disk until a snapshot covers it, and an idle Raft group would never take one. */
-static void apply_command(struct raft_group *g, const struct slice *bytes)
+static void apply_command(struct libraft *lr, const struct slice *bytes)
 {
     struct batch_control control;
     int rv = batch_control_decode(bytes->data, bytes->size, &control);
     ASSERT(rv == 0);
-    if (g->callbacks->command)
-        g->callbacks->command(g->data, control.type, control.offset);
-    raft_set_snapshot_threshold(&g->raft, 1); /* as in bound_memory */
+    if (lr->group->callbacks->command)
+        lr->group->callbacks->command(lr->group->data, control.type, control.offset);
+    raft_set_snapshot_threshold(&lr->raft, 1); /* as in bound_memory */
 }
 
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
-    struct raft_group *g = fsm->data;
-    const struct entry_ref *ref = buf->base;
-    uint64_t index = g->raft.last_applied + 1;
+    struct libraft *lr = fsm->data;
+    const struct slice *bytes = buf->base;
+    uint64_t index = lr->raft.last_applied + 1;
     struct batch_header header;
     *result = NULL;
-    int rv = batch_header_decode(ref->bytes.data, ref->bytes.size, ref->bytes.size, &header);
+    int rv = batch_header_decode(bytes->data, bytes->size, bytes->size, &header);
     ASSERT(rv == 0); /* checked when it was proposed, received or loaded */
-    bound_memory(g, ref->bytes.size);
-    if (index <= g->apply_floor)
+    bound_memory(lr, bytes->size);
+    if (index <= lr->apply_floor)
         return 0;
     if (batch_is_control(&header))
-        apply_command(g, &ref->bytes);
+        apply_command(lr, bytes);
     else
-        g->callbacks->apply(g->data, index, &header, &ref->bytes);
+        lr->group->callbacks->apply(lr->group->data, index, &header, bytes);
     return 0;
 }
 
 /* How many applied entries, from the newest back, fit into half of the budget: at least one, because 0 means
  * an install. */
-static unsigned trailing_entries(const struct raft_group *g, size_t *kept)
+static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
 {
-    const uint64_t budget = entry_memory_budget(g);
+    const uint64_t budget = entry_memory_budget(lr);
     size_t bytes = 0;
     unsigned n = 0;
     *kept = 0;
-    for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--) {
-        const struct raft_entry *entry = group_entry(g, index);
+    for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--) {
+        const struct raft_entry *entry = instance_entry(lr, index);
         if (!entry)
             break;
         bytes += entry_size(entry);
@@ -66,10 +67,10 @@ static unsigned trailing_entries(const struct raft_group *g, size_t *kept)
     return n > 0 ? n : 1;
 }
 
-static int64_t offset_after_applied(const struct raft_group *g)
+static int64_t offset_after_applied(const struct libraft *lr)
 {
-    for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--) {
-        const struct raft_entry *entry = group_entry(g, index);
+    for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--) {
+        const struct raft_entry *entry = instance_entry(lr, index);
         struct batch_header header;
         if (!entry)
             break;
@@ -79,62 +80,63 @@ static int64_t offset_after_applied(const struct raft_group *g)
         if (batch_header_decode(bytes.data, bytes.size, bytes.size, &header) == 0)
             return batch_next_offset(&header);
     }
-    return g->applied_offset;
+    return lr->applied_offset;
 }
 
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
-    struct raft_group *g = fsm->data;
-    if (guard_configuration_snapshot(g) || g->raft.last_applied < g->apply_floor)
+    struct libraft *lr = fsm->data;
+    if (guard_configuration_snapshot(lr) || lr->raft.last_applied < lr->apply_floor)
         return RAFT_BUSY;
     struct bytes state;
     bytes_init(&state);
-    if (g->callbacks->snapshot)
-        g->callbacks->snapshot(g->data, &state);
-    g->applied_offset = offset_after_applied(g);
+    if (lr->group->callbacks->snapshot)
+        lr->group->callbacks->snapshot(lr->group->data, &state);
+    lr->applied_offset = offset_after_applied(lr);
     Flotilla__SnapshotRecord record = FLOTILLA__SNAPSHOT_RECORD__INIT;
-    record.next_offset = g->applied_offset;
-    record.log_start_offset = log_start_offset(g->log);
+    record.next_offset = lr->applied_offset;
+    record.log_start_offset = log_start_offset(lr->group->log);
     record.state = (ProtobufCBinaryData){state.size, state.data};
     *bufs = raft_malloc(sizeof **bufs);
     (*bufs)->len = flotilla__snapshot_record__get_packed_size(&record);
     (*bufs)->base = raft_malloc((*bufs)->len + 1);
     flotilla__snapshot_record__pack(&record, (*bufs)->base);
     *n_bufs = 1;
-    g->snapshot_bytes = (*bufs)->len;
+    lr->snapshot_bytes = (*bufs)->len;
     bytes_close(&state);
     size_t kept;
-    raft_set_snapshot_trailing(&g->raft, trailing_entries(g, &kept));
-    entry_memory_set(g, kept);
-    raft_set_snapshot_threshold(&g->raft, UINT_MAX);
-    g->applied_bytes = 0;
+    raft_set_snapshot_trailing(&lr->raft, trailing_entries(lr, &kept));
+    entry_memory_set(lr, kept);
+    raft_set_snapshot_threshold(&lr->raft, UINT_MAX);
+    lr->applied_bytes = 0;
     return 0;
 }
 
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
-    struct raft_group *g = fsm->data;
+    struct libraft *lr = fsm->data;
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, buf->len, buf->base);
     if (!record)
         return RAFT_CORRUPT;
-    int rv = g->callbacks->restore(g->data, record->state.data, record->state.len, record->next_offset);
-    if (g->raft.state != RAFT_UNAVAILABLE)
-        g->apply_floor = 0; /* installed, not loaded: the state is as of the snapshot, and no further */
-    g->applied_offset = record->next_offset;
-    g->snapshot_bytes = buf->len;
-    g->applied_bytes = 0;
-    entry_memory_set(g, 0);
+    int rv = lr->group->callbacks->restore(lr->group->data, record->state.data, record->state.len,
+                                           record->next_offset);
+    if (lr->raft.state != RAFT_UNAVAILABLE)
+        lr->apply_floor = 0; /* installed, not loaded: the state is as of the snapshot, and no further */
+    lr->applied_offset = record->next_offset;
+    lr->snapshot_bytes = buf->len;
+    lr->applied_bytes = 0;
+    entry_memory_set(lr, 0);
     flotilla__snapshot_record__free_unpacked(record, NULL);
     if (rv != 0) {
-        snprintf(g->raft.errmsg, sizeof g->raft.errmsg, "the state in its snapshot can't be read");
+        snprintf(lr->raft.errmsg, sizeof lr->raft.errmsg, "the state in its snapshot can't be read");
         return RAFT_CORRUPT;
     }
     raft_free(buf->base);
     return 0;
 }
 
-void fsm_init(struct raft_group *g)
+void fsm_init(struct libraft *lr)
 {
-    g->fsm = (struct raft_fsm){
-        .version = 1, .data = g, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore};
+    lr->fsm = (struct raft_fsm){
+        .version = 1, .data = lr, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore};
 }

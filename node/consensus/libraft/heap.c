@@ -11,7 +11,7 @@ enum heap_kind { HEAP_PLAIN = 0x504c4149, HEAP_ENTRY = 0x454e5452, HEAP_BATCH = 
 /* 16 bytes, so that what follows keeps malloc's alignment. */
 struct heap_prefix {
     uint32_t kind;
-    uint32_t count; /* of entry_refs in a HEAP_BATCH */
+    uint32_t count; /* of entries in a HEAP_BATCH */
     size_t size;
 };
 
@@ -60,10 +60,10 @@ static void hook_free(void *data, void *block)
     if (!block)
         return;
     struct heap_prefix *prefix = prefix_of(block);
-    struct entry_ref *refs = block;
-    uint32_t n = prefix->kind == HEAP_ENTRY ? 1 : prefix->kind == HEAP_BATCH ? prefix->count : 0;
-    for (uint32_t i = 0; i < n; i++)
-        slice_unref(&refs[i].bytes);
+    if (prefix->kind == HEAP_ENTRY)
+        slice_unref(block);
+    for (uint32_t i = 0; prefix->kind == HEAP_BATCH && i < prefix->count; i++)
+        slice_unref(&((struct log_entry *)block)[i].bytes);
     prefix->kind = HEAP_FREED;
     __atomic_fetch_sub(&live_blocks, 1, __ATOMIC_RELAXED);
     free(prefix);
@@ -108,29 +108,32 @@ void heap_install(void)
     raft_heap_set(&hooks);
 }
 
-struct entry_ref *heap_entry_create(struct slice bytes)
+struct slice *heap_entry_create(struct slice bytes)
 {
-    struct entry_ref *ref = block_create(HEAP_ENTRY, 1, sizeof *ref);
-    ref->bytes = bytes;
-    return ref;
+    struct slice *payload = block_create(HEAP_ENTRY, 0, sizeof *payload);
+    *payload = bytes;
+    return payload;
 }
 
-struct entry_ref *heap_batch_create(unsigned n, size_t extra)
+struct log_entry *heap_batch_create(unsigned n)
 {
-    struct entry_ref *refs = block_create(HEAP_BATCH, n, n * sizeof *refs + extra);
-    for (unsigned i = 0; i < n; i++)
-        refs[i].bytes = slice_none();
-    return refs;
+    size_t size = n * sizeof(struct log_entry);
+    return memset(block_create(HEAP_BATCH, n, size), 0, size);
 }
 
-void heap_entry_adopt(struct entry_ref *copy)
+void heap_batch_destroy(struct log_entry *entries)
+{
+    hook_free(NULL, entries);
+}
+
+void heap_entry_adopt(struct slice *copy)
 {
     struct heap_prefix *prefix = prefix_of(copy);
     if (prefix->kind == HEAP_ENTRY)
         return;
     ASSERT(prefix->kind == HEAP_PLAIN && prefix->size == sizeof *copy);
     prefix->kind = HEAP_ENTRY;
-    copy->bytes = slice_ref(copy->bytes);
+    *copy = slice_ref(*copy);
 }
 
 size_t heap_live_blocks(void)

@@ -1,31 +1,28 @@
-/* The consensus core's memory. libraft asks for all of its memory through hooks, which are process-wide; ours
- * put a small prefix before each block that says what the block holds, so that freeing an entry's payload
- * drops a reference on the slice it stands for. That is what makes replication copy-free. Out of memory
- * aborts: several of the core's own out-of-memory paths are wrong. */
+/* libraft's memory. libraft allocates through process-wide hooks. Ours put a prefix before each block that
+ * records what the block holds, so that freeing an entry's payload drops a reference to a slice. libraft sees
+ * only the `struct slice` as the payload of a data entry, and replication never copies the record batch.
+ *
+ * Running out of memory aborts the process, because several of libraft's own error paths are wrong. */
 #ifndef CONSENSUS_LIBRAFT_HEAP_H
 #define CONSENSUS_LIBRAFT_HEAP_H
 
-#include "node/base/buf.h"
-#include <stdbool.h>
-#include <stddef.h>
+#include "node/storage/log/log.h"
 
-/* What the core holds as the payload of a RAFT_COMMAND entry. */
-struct entry_ref {
-    struct slice bytes;
-};
-
-/* Installs the hooks; idempotent. Must happen before the first raft_* call of the process. */
+/* Installs the hooks. Must precede the process's first call into libraft, and may be repeated. */
 void heap_install(void);
 
-/* A block that the core frees with raft_free, which drops the slice. Takes the reference of `bytes` over. */
-struct entry_ref *heap_entry_create(struct slice bytes);
-/* One block of `n` entry references, followed by `extra` plain bytes. The references start empty; freeing the
- * block drops all of them. */
-struct entry_ref *heap_batch_create(unsigned n, size_t extra);
-/* The core copies the payload of received entries bytewise; this makes such a copy own a reference of its
- * own. The slice that it was copied from must still be alive. Harmless on a block that already owns one. */
-void heap_entry_adopt(struct entry_ref *copy);
-/* Live blocks of the process, for leak checks in tests. */
+/* Returns the payload for a data entry and takes over the reference in `bytes`. raft_free drops it. */
+struct slice *heap_entry_create(struct slice bytes);
+/* Makes libraft's bytewise copy of a payload own a reference. The original must still be alive. Has no effect
+ * on a payload that owns one already. */
+void heap_entry_adopt(struct slice *copy);
+
+/* Returns `n` zeroed entries in one block, which libraft can take over as the batch of a received message.
+ * Freeing the block, with raft_free or heap_batch_destroy, drops the slices of all `n` entries. */
+struct log_entry *heap_batch_create(unsigned n);
+void heap_batch_destroy(struct log_entry *entries);
+
+/* Returns the number of live blocks in the process, for leak checks. */
 size_t heap_live_blocks(void);
 
 #endif

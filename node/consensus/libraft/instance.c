@@ -1,123 +1,358 @@
-/* A group's core: what there is to see in it, its start and its end. */
+/* The lifecycle of a libraft instance, its accessors, and the operations that need no I/O adapter. */
+#include "node/consensus/libraft/instance.h"
 #include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/raft_group_internal.h"
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 
-const struct raft_entry *group_entry(const struct raft_group *g, uint64_t index)
+/* ---- lifecycle ---- */
+
+struct libraft *libraft_create(struct raft_group *g)
 {
-    const struct raft_log *l = &g->raft.log;
-    size_t n = l->front <= l->back ? l->back - l->front : l->size - l->front + l->back;
-    if (index <= l->offset || index > l->offset + n)
-        return NULL;
-    return &l->entries[(l->front + (size_t)(index - 1 - l->offset)) % l->size];
+    struct libraft *lr = memory_zalloc(sizeof *lr);
+    lr->group = g;
+    lr->consensus = g->consensus;
+    lr->env = raft_group_env(g);
+    queue_init(&lr->appends);
+    queue_init(&lr->ahead);
+    return lr;
 }
 
-uint64_t raft_group_term_of(const struct raft_group *g, uint64_t index)
+void libraft_destroy(struct libraft *lr)
 {
-    if (index != 0 && index == g->raft.log.snapshot.last_index)
-        return g->raft.log.snapshot.last_term;
-    const struct raft_entry *entry = group_entry(g, index);
-    return entry ? entry->term : 0;
+    free(lr->sends);
+    free(lr->gets);
+    free(lr);
 }
 
-struct raft_progress *raft_group_progress(struct raft_group *g, uint64_t node_id)
+void libraft_init(struct libraft *lr)
 {
-    if (!raft_group_leads(g) || !g->raft.leader_state.progress)
-        return NULL;
-    for (unsigned i = 0; i < g->raft.configuration.n; i++)
-        if (g->raft.configuration.servers[i].id == node_id)
-            return &g->raft.leader_state.progress[i];
-    return NULL;
-}
-
-/* ---- start and end ---- */
-
-static void core_settings(struct raft_group *g)
-{
-    const struct consensus_options *o = &g->consensus->options;
-    raft_set_heartbeat_timeout(&g->raft, (unsigned)o->heartbeat_ms);
-    raft_set_election_timeout(&g->raft, (unsigned)o->election_timeout_ms);
-    raft_set_install_snapshot_timeout(&g->raft, 1000);
-    raft_set_snapshot_threshold(&g->raft, UINT_MAX);
-    raft_set_snapshot_trailing(&g->raft, 1);
-    raft_set_pre_vote(&g->raft, true);
-}
-
-static int core_error(int rv)
-{
-    return rv == RAFT_CORRUPT || rv == RAFT_MALFORMED ? ERR_CORRUPT : rv == RAFT_IOERR ? ERR_IO : ERR_UNKNOWN;
-}
-
-int raft_group_start_core(struct raft_group *g, char *message, size_t message_size)
-{
+    const struct consensus_options *o = &lr->consensus->options;
     char address[16];
-    uint32_t id = g->consensus->options.node_id;
-    snprintf(address, sizeof address, "%u", id);
-    raft_io_init(g);
-    fsm_init(g);
-    int rv = raft_init(&g->raft, &g->io, &g->fsm, id, address);
+    snprintf(address, sizeof address, "%u", o->node_id);
+    raft_io_init(lr);
+    fsm_init(lr);
+    int rv = raft_init(&lr->raft, &lr->io, &lr->fsm, o->node_id, address);
     ASSERT(rv == 0);
-    core_settings(g);
-    g->applied_bytes = 0;
-    g->applied_offset = 0;
-    g->match = 0;
-    g->match_term = 0;
-    struct journal_group state;
-    journal_get(g->consensus->options.journal, g->id, &state);
-    if (load_finds_nothing(g) || state.snapshot.size == 0)
-        g->callbacks->restore(g->data, NULL, 0, 0);
-    g->running = true;
-    ticks_soon(&g->consensus->ticks, g);
-    rv = raft_start(&g->raft);
-    g->start_empty = false;
-    if (rv == 0) {
-        contradiction_load_commit(g);
-        repair_note_started(g);
-        entry_memory_note_started(g);
-        return 0;
-    }
-    if (core_error(rv) == ERR_CORRUPT)
-        snprintf(message, message_size,
-                 "can't load the replica of %s: %s; to rebuild it from its leader, move %s away", g->name,
-                 raft_errmsg(&g->raft), g->directory);
-    else
-        snprintf(message, message_size, "can't load the replica of %s: %s", g->name, raft_errmsg(&g->raft));
-    raft_group_stop_core(g);
-    return core_error(rv);
+    raft_set_heartbeat_timeout(&lr->raft, (unsigned)o->heartbeat_ms);
+    raft_set_election_timeout(&lr->raft, (unsigned)o->election_timeout_ms);
+    raft_set_install_snapshot_timeout(&lr->raft, 1000);
+    raft_set_snapshot_threshold(&lr->raft, UINT_MAX); /* fsm.c counts bytes instead of entries */
+    raft_set_snapshot_trailing(&lr->raft, 1);
+    raft_set_pre_vote(&lr->raft, true);
+    lr->applied_bytes = 0;
+    lr->applied_offset = 0;
+    lr->match = 0;
+    lr->match_term = 0;
 }
 
-static void on_core_closed(struct raft *raft)
+int libraft_start(struct libraft *lr)
+{
+    switch (raft_start(&lr->raft)) {
+    case 0:
+        entry_memory_note_started(lr);
+        return 0;
+    case RAFT_CORRUPT:
+    case RAFT_MALFORMED:
+        return ERR_CORRUPT;
+    case RAFT_IOERR:
+        return ERR_IO;
+    default:
+        return ERR_UNKNOWN;
+    }
+}
+
+static void on_closed(struct raft *raft)
 {
     (void)raft;
 }
 
-void raft_group_stop_core(struct raft_group *g)
+void libraft_close(struct libraft *lr)
 {
-    if (!g->running)
-        return;
-    g->running = false; /* nothing re-enters while the core completes what is outstanding */
-    transfer_cancel(g, ERR_CANCELED);
-    proposals_fail(g);
-    read_index_fail(g);
-    entry_memory_set(g, 0);
-    raft_close(&g->raft, on_core_closed); /* synchronous: io_close completes everything at once */
-    if (g->lead_term != 0 && g->ready)
-        leaders_resign(g->consensus, g->id, g->lead_term);
-    g->lead_term = 0;
-    g->barrier_index = 0;
-    g->ready = false;
-    outbox_clear(g);
+    entry_memory_set(lr, 0);
+    raft_close(&lr->raft, on_closed); /* synchronous, because raft_io.close is */
 }
 
-/* A peer's new process may have lost what its old one acknowledged (a damaged disk): forget what we knew of
- * it. */
-void raft_group_peer_restarted(struct raft_group *g, uint32_t node_id)
+const char *libraft_error(const struct libraft *lr)
 {
-    struct raft_progress *progress = raft_group_progress(g, node_id);
-    if (!progress)
-        return;
-    *progress = (struct raft_progress){.next_index = raft_last_index(&g->raft) + 1,
-                                       .recent_recv = progress->recent_recv};
-    ticks_soon(&g->consensus->ticks, g);
+    return lr->raft.errmsg;
+}
+
+/* ---- Raft state ---- */
+
+enum libraft_state libraft_state(const struct libraft *lr)
+{
+    switch (lr->raft.state) {
+    case RAFT_FOLLOWER:
+        return LIBRAFT_FOLLOWER;
+    case RAFT_CANDIDATE:
+        return LIBRAFT_CANDIDATE;
+    case RAFT_LEADER:
+        return LIBRAFT_LEADER;
+    default:
+        return LIBRAFT_UNAVAILABLE;
+    }
+}
+
+bool libraft_is_pre_voting(const struct libraft *lr)
+{
+    return lr->raft.state == RAFT_CANDIDATE && lr->raft.candidate_state.in_pre_vote;
+}
+
+uint64_t libraft_term(const struct libraft *lr)
+{
+    return lr->raft.current_term;
+}
+
+uint32_t libraft_voted_for(const struct libraft *lr)
+{
+    return (uint32_t)lr->raft.voted_for;
+}
+
+uint32_t libraft_leader(const struct libraft *lr)
+{
+    if (lr->raft.state == RAFT_LEADER)
+        return (uint32_t)lr->raft.id;
+    return lr->raft.state == RAFT_FOLLOWER ? (uint32_t)lr->raft.follower_state.current_leader.id : 0;
+}
+
+unsigned libraft_members(const struct libraft *lr, uint64_t *ids, unsigned capacity)
+{
+    unsigned n = 0;
+    for (; n < lr->raft.configuration.n && n < capacity; n++)
+        ids[n] = lr->raft.configuration.servers[n].id;
+    return n;
+}
+
+void libraft_assume_voters(struct libraft *lr, const uint32_t *node_ids, unsigned count)
+{
+    if (lr->raft.configuration.n == 0)
+        configuration_of_voters(&lr->raft.configuration, node_ids, count);
+}
+
+/* ---- the log ---- */
+
+uint64_t libraft_compacted_index(const struct libraft *lr)
+{
+    return lr->raft.log.offset;
+}
+
+uint64_t libraft_snapshot_index(const struct libraft *lr)
+{
+    return lr->raft.log.snapshot.last_index;
+}
+
+uint64_t libraft_snapshot_term(const struct libraft *lr)
+{
+    return lr->raft.log.snapshot.last_term;
+}
+
+uint64_t libraft_applied_index(const struct libraft *lr)
+{
+    return lr->raft.last_applied;
+}
+
+uint64_t libraft_commit_index(const struct libraft *lr)
+{
+    return lr->raft.commit_index;
+}
+
+uint64_t libraft_last_index(const struct libraft *lr)
+{
+    return raft_last_index((struct raft *)&lr->raft);
+}
+
+uint64_t libraft_stored_index(const struct libraft *lr)
+{
+    return lr->stored_index;
+}
+
+uint64_t libraft_apply_floor(const struct libraft *lr)
+{
+    return lr->apply_floor;
+}
+
+const struct raft_entry *instance_entry(const struct libraft *lr, uint64_t index)
+{
+    const struct raft_log *ring = &lr->raft.log;
+    size_t n = ring->front <= ring->back ? ring->back - ring->front : ring->size - ring->front + ring->back;
+    if (index <= ring->offset || index > ring->offset + n)
+        return NULL;
+    return &ring->entries[(ring->front + (size_t)(index - 1 - ring->offset)) % ring->size];
+}
+
+uint64_t libraft_term_at(const struct libraft *lr, uint64_t index)
+{
+    if (index != 0 && index == lr->raft.log.snapshot.last_index)
+        return lr->raft.log.snapshot.last_term;
+    const struct raft_entry *entry = instance_entry(lr, index);
+    return entry ? entry->term : 0;
+}
+
+bool libraft_entry_at(const struct libraft *lr, uint64_t index, struct log_entry *entry)
+{
+    const struct raft_entry *found = instance_entry(lr, index);
+    if (found)
+        *entry = entry_view(found, index);
+    return found != NULL;
+}
+
+/* ---- timers ---- */
+
+void libraft_tick(struct libraft *lr)
+{
+    if (!guard_tick_gate(lr))
+        lr->tick(&lr->io);
+}
+
+unsigned libraft_election_timeout_ms(const struct libraft *lr)
+{
+    if (lr->raft.state == RAFT_CANDIDATE)
+        return lr->raft.candidate_state.randomized_election_timeout;
+    ASSERT(lr->raft.state == RAFT_FOLLOWER); /* the states share a union */
+    return lr->raft.follower_state.randomized_election_timeout;
+}
+
+void libraft_set_election_timeout(struct libraft *lr, unsigned timeout_ms)
+{
+    ASSERT(lr->raft.state == RAFT_FOLLOWER || lr->raft.state == RAFT_CANDIDATE);
+    if (lr->raft.state == RAFT_CANDIDATE)
+        lr->raft.candidate_state.randomized_election_timeout = timeout_ms;
+    else
+        lr->raft.follower_state.randomized_election_timeout = timeout_ms;
+}
+
+uint64_t libraft_election_deadline_ms(const struct libraft *lr)
+{
+    return lr->raft.election_timer_start + libraft_election_timeout_ms(lr);
+}
+
+void libraft_restart_election_timer(struct libraft *lr)
+{
+    lr->raft.election_timer_start = env_now_ms(lr->env);
+}
+
+void libraft_expire_leader(struct libraft *lr)
+{
+    if (lr->raft.state == RAFT_FOLLOWER && env_now_ms(lr->env) >= libraft_election_deadline_ms(lr))
+        lr->raft.follower_state.current_leader.id = 0;
+}
+
+/* ---- leader: appending ---- */
+
+/* libraft calls this when the first entry of the request is applied, so it is useless as an acknowledgement.
+ * Proposals complete by the applied index instead. */
+static void on_applied(struct raft_apply *req, int status, void *result)
+{
+    (void)status;
+    (void)result;
+    free(req);
+}
+
+void libraft_append(struct libraft *lr, unsigned count, struct slice (*next)(struct raft_group *g))
+{
+    struct raft_buffer *bufs = memory_alloc(count * sizeof *bufs);
+    struct raft_apply *req = memory_zalloc(sizeof *req);
+    for (unsigned i = 0; i < count; i++)
+        bufs[i] = (struct raft_buffer){heap_entry_create(next(lr->group)), sizeof(struct slice)};
+    int rv = raft_apply(&lr->raft, req, bufs, count, on_applied);
+    free(bufs);
+    ASSERT(rv == 0);
+}
+
+struct barrier {
+    struct raft_barrier req;
+    struct raft_group *group;
+    void (*applied)(struct raft_group *g, uint64_t index);
+};
+
+static void on_barrier(struct raft_barrier *req, int status)
+{
+    struct barrier *barrier = container_of(req, struct barrier, req);
+    if (status == 0 && barrier->applied)
+        barrier->applied(barrier->group, req->index);
+    free(barrier);
+}
+
+bool libraft_append_barrier(struct libraft *lr, void (*applied)(struct raft_group *g, uint64_t index))
+{
+    struct barrier *barrier = memory_zalloc(sizeof *barrier);
+    barrier->group = lr->group;
+    barrier->applied = applied;
+    if (raft_barrier(&lr->raft, &barrier->req, on_barrier) == 0)
+        return true;
+    free(barrier);
+    return false;
+}
+
+/* ---- leader: transfer ---- */
+
+static void on_transfer(struct raft_transfer *req)
+{
+    struct libraft *lr = container_of(req, struct libraft, transfer_req);
+    lr->transfer_ended(lr->group);
+}
+
+bool libraft_transfer(struct libraft *lr, uint32_t node_id, void (*ended)(struct raft_group *g))
+{
+    lr->transfer_ended = ended;
+    return raft_transfer(&lr->raft, &lr->transfer_req, node_id, on_transfer) == 0;
+}
+
+bool libraft_is_transferring(const struct libraft *lr)
+{
+    return lr->raft.transfer != NULL;
+}
+
+/* ---- leader: replication progress ---- */
+
+struct raft_progress *instance_progress(const struct libraft *lr, uint64_t node_id)
+{
+    if (!raft_group_leads(lr->group) || !lr->raft.leader_state.progress)
+        return NULL;
+    for (unsigned i = 0; i < lr->raft.configuration.n; i++)
+        if (lr->raft.configuration.servers[i].id == node_id)
+            return &lr->raft.leader_state.progress[i];
+    return NULL;
+}
+
+uint64_t libraft_match_index(const struct libraft *lr, uint32_t node_id)
+{
+    const struct raft_progress *progress = instance_progress(lr, node_id);
+    return progress ? progress->match_index : 0;
+}
+
+void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id)
+{
+    struct raft_progress *progress = instance_progress(lr, node_id);
+    if (progress)
+        progress->last_send = 0;
+}
+
+bool libraft_reset_progress(struct libraft *lr, uint32_t node_id)
+{
+    struct raft_progress *progress = instance_progress(lr, node_id);
+    if (progress)
+        *progress = (struct raft_progress){.next_index = libraft_last_index(lr) + 1,
+                                           .recent_recv = progress->recent_recv};
+    return progress != NULL;
+}
+
+uint64_t libraft_idle_leader_deadline_ms(const struct libraft *lr, uint64_t interval_ms)
+{
+    const struct raft *r = &lr->raft;
+    uint64_t last = libraft_last_index(lr);
+    uint64_t deadline_ms = r->election_timer_start + r->election_timeout; /* the next quorum check */
+    if (r->transfer || r->leader_state.change || r->leader_state.promotee_id != 0)
+        return 0;
+    for (unsigned i = 0; i < r->configuration.n; i++) {
+        const struct raft_progress *progress = &r->leader_state.progress[i];
+        if (r->configuration.servers[i].id == r->id)
+            continue;
+        if (progress->state != PROGRESS_PIPELINE || progress->match_index != last)
+            return 0;
+        if (progress->last_send + interval_ms < deadline_ms)
+            deadline_ms = progress->last_send + interval_ms;
+    }
+    return deadline_ms;
 }

@@ -10,8 +10,7 @@
  * In both cases the replica is marked damaged first, so that it neither votes nor campaigns until it is whole
  * again. */
 #include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/raft_group_internal.h"
-#include "node/consensus/libraft/configuration.h"
+#include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 #include <string.h>
@@ -46,7 +45,7 @@ static int load_entry(void *data, const struct log_entry *entry)
     into->term = entry->term;
     into->type = (unsigned short)entry->kind;
     if (entry->kind == LOG_DATA) {
-        into->buf = (struct raft_buffer){heap_entry_create(bytes), sizeof(struct entry_ref)};
+        into->buf = (struct raft_buffer){heap_entry_create(bytes), sizeof(struct slice)};
     } else {
         into->buf = core_copy(bytes);
         slice_unref(&bytes);
@@ -69,26 +68,26 @@ struct load_plan {
     uint64_t last;                  /* start - 1: none */
 };
 
-static void mark_damaged(struct raft_group *g, const char *why)
+static void mark_damaged(struct libraft *lr, const char *why)
 {
-    LOG(g->consensus->options.logger, LOG_ERROR, "replica is damaged and will be repaired from a leader",
-        "group=%s cause=\"%s\"", g->name, why);
-    g->damaged = true;
-    journal_put_damaged(g->consensus->options.journal, g->id, true);
+    LOG(lr->consensus->options.logger, LOG_ERROR, "replica is damaged and will be repaired from a leader",
+        "group=%s cause=\"%s\"", lr->group->name, why);
+    lr->group->repair.is_corrupt = true;
+    journal_put_damaged(lr->consensus->options.journal, lr->group->id, true);
 }
 
-static void plan_empty(struct raft_group *g, struct load_plan *plan)
+static void plan_empty(struct libraft *lr, struct load_plan *plan)
 {
     snapshot_destroy(plan->snapshot);
     *plan = (struct load_plan){.snapshot = NULL, .start = 1, .last = 0};
-    g->apply_floor = 0;
-    if (load_finds_nothing(g) && !g->start_empty)
+    lr->apply_floor = 0;
+    if (libraft_loads_nothing(lr) && !lr->group->reload.discards_all)
         return; /* what has been fetched stays */
-    if (log_first_index(g->log) == 1 && log_last_index(g->log) == 0)
+    if (log_first_index(lr->group->log) == 1 && log_last_index(lr->group->log) == 0)
         return;
-    if (!g->start_empty && g->known_end_index != 0)
-        repair_note_end(g, log_last_term(g->log), log_last_index(g->log));
-    log_reset(g->log, 1, 0, 0);
+    if (!lr->group->reload.discards_all && lr->group->repair.known_end_index != 0)
+        repair_note_end(lr->group, log_last_term(lr->group->log), log_last_index(lr->group->log));
+    log_reset(lr->group->log, 1, 0, 0);
 }
 
 /* ---- what a catch-up has fetched ----
@@ -96,85 +95,87 @@ static void plan_empty(struct raft_group *g, struct load_plan *plan)
  * It may be gigabytes, and has never been acknowledged: it is left where it is, and the next catch-up goes on
  * behind it. */
 
-static bool ends_with_fetched(const struct raft_group *g)
+static bool ends_with_fetched(const struct libraft *lr)
 {
-    return g->fetched_from != 0 && g->fetched_from <= log_last_index(g->log);
+    return lr->group->fetched.from_index != 0 &&
+           lr->group->fetched.from_index <= log_last_index(lr->group->log);
 }
 
-static uint64_t own_last_index(const struct raft_group *g)
+static uint64_t own_last_index(const struct libraft *lr)
 {
-    return ends_with_fetched(g) ? g->fetched_from - 1 : log_last_index(g->log);
+    return ends_with_fetched(lr) ? lr->group->fetched.from_index - 1 : log_last_index(lr->group->log);
 }
 
-static uint64_t own_last_term(const struct raft_group *g)
+static uint64_t own_last_term(const struct libraft *lr)
 {
-    return ends_with_fetched(g) ? g->fetched_after_term : log_last_term(g->log);
+    return ends_with_fetched(lr) ? lr->group->fetched.prev_term : log_last_term(lr->group->log);
 }
 
-bool load_finds_nothing(const struct raft_group *g)
+bool libraft_loads_nothing(const struct libraft *lr)
 {
-    return g->start_empty || (ends_with_fetched(g) && g->fetched_from <= log_first_index(g->log));
+    return lr->group->reload.discards_all ||
+           (ends_with_fetched(lr) && lr->group->fetched.from_index <= log_first_index(lr->group->log));
 }
 
 /* The core as of the log's end, with the state of the later snapshot. */
-static void plan_before_snapshot(struct raft_group *g, struct load_plan *plan)
+static void plan_before_snapshot(struct libraft *lr, struct load_plan *plan)
 {
-    g->apply_floor = plan->snapshot->index;
-    plan->snapshot->index = own_last_index(g);
-    plan->snapshot->term = own_last_term(g);
+    lr->apply_floor = plan->snapshot->index;
+    plan->snapshot->index = own_last_index(lr);
+    plan->snapshot->term = own_last_term(lr);
     if (plan->snapshot->configuration_index > plan->snapshot->index)
         plan->snapshot->configuration_index = plan->snapshot->index;
 }
 
 /* A tail before the snapshot, so that followers which lag a little get entries: about a quarter of the
  * budget. */
-static uint64_t tail_start(const struct raft_group *g, uint64_t snapshot_index)
+static uint64_t tail_start(const struct libraft *lr, uint64_t snapshot_index)
 {
-    uint64_t first = log_first_index(g->log);
-    uint64_t count = log_last_index(g->log) - first + 1;
+    uint64_t first = log_first_index(lr->group->log);
+    uint64_t count = log_last_index(lr->group->log) - first + 1;
     if (count == 0)
         return snapshot_index + 1;
-    uint64_t average = log_size_bytes(g->log) / count + 1;
-    uint64_t tail = entry_memory_budget(g) / 4 / average;
+    uint64_t average = log_size_bytes(lr->group->log) / count + 1;
+    uint64_t tail = entry_memory_budget(lr) / 4 / average;
     uint64_t available = snapshot_index >= first ? snapshot_index - first + 1 : 0;
     return snapshot_index + 1 - (tail < available ? tail : available);
 }
 
-static void plan_load(struct raft_group *g, struct load_plan *plan)
+static void plan_load(struct libraft *lr, struct load_plan *plan)
 {
-    uint64_t first = log_first_index(g->log);
-    uint64_t last = own_last_index(g);
+    uint64_t first = log_first_index(lr->group->log);
+    uint64_t last = own_last_index(lr);
     bool empty = last < first;
-    bool nothing = load_finds_nothing(g);
-    plan->snapshot = nothing ? NULL : snapshot_from_journal(g);
-    g->apply_floor = 0;
+    bool nothing = libraft_loads_nothing(lr);
+    plan->snapshot = nothing ? NULL : snapshot_from_journal(lr);
+    lr->apply_floor = 0;
     if (nothing || (!plan->snapshot && (empty || first != 1)) ||
         (plan->snapshot && ((empty && last < plan->snapshot->index) || first > plan->snapshot->index + 1))) {
-        if (!g->damaged)
-            mark_damaged(g, "the log does not reach back to the snapshot");
-        plan_empty(g, plan);
+        if (!lr->group->repair.is_corrupt)
+            mark_damaged(lr, "the log does not reach back to the snapshot");
+        plan_empty(lr, plan);
         return;
     }
     if (plan->snapshot && last < plan->snapshot->index) {
-        if (!g->damaged)
-            mark_damaged(g, "the log ends before the snapshot");
-        plan_before_snapshot(g, plan);
+        if (!lr->group->repair.is_corrupt)
+            mark_damaged(lr, "the log ends before the snapshot");
+        plan_before_snapshot(lr, plan);
     }
-    plan->start = plan->snapshot ? tail_start(g, plan->snapshot->index) : 1;
+    plan->start = plan->snapshot ? tail_start(lr, plan->snapshot->index) : 1;
     plan->last = last;
 }
 
 /* ---- raft_io.load ---- */
 
-static void load_term(struct raft_group *g, const struct load_plan *plan, raft_term *term, raft_id *voted_for)
+static void load_term(struct libraft *lr, const struct load_plan *plan, raft_term *term, raft_id *voted_for)
 {
     struct journal_group state;
-    journal_get(g->consensus->options.journal, g->id, &state);
-    uint64_t seen = log_last_term(g->log);
+    journal_get(lr->consensus->options.journal, lr->group->id, &state);
+    uint64_t seen = log_last_term(lr->group->log);
     if (plan->snapshot && plan->snapshot->term > seen)
         seen = plan->snapshot->term;
     *term = state.term;
-    *voted_for = env_sabotaged(raft_group_env(g), SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
+    *voted_for = env_sabotaged(lr->env, SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
     if (seen > state.term) {
         /* Entries can be durable before the journal is; a vote of that term was never heard by anybody then.
          */
@@ -184,14 +185,14 @@ static void load_term(struct raft_group *g, const struct load_plan *plan, raft_t
 }
 
 /* A new replica's need not be waited for: see bootstrap. */
-static void put_hard_state(struct raft_group *g, uint64_t term, uint64_t vote)
+static void put_hard_state(struct libraft *lr, uint64_t term, uint64_t vote)
 {
-    struct journal *journal = g->consensus->options.journal;
+    struct journal *journal = lr->consensus->options.journal;
     struct journal_group on_record;
-    journal_get(journal, g->id, &on_record);
-    g->hard_term = term;
+    journal_get(journal, lr->group->id, &on_record);
+    lr->hard_term = term;
     if (term != BOOTSTRAP_TERM || vote != 0 || on_record.term != BOOTSTRAP_TERM)
-        g->hard_sequence = journal_put_hard_state(journal, g->id, term, vote);
+        lr->group->hard_sequence = journal_put_hard_state(journal, lr->group->id, term, vote);
 }
 
 static const struct raft_configuration *newest_configuration(const struct load_plan *plan,
@@ -219,47 +220,48 @@ static bool contents_fit(const struct load_plan *plan, const struct loader *load
 }
 
 /* What the core loads it takes for stored. The first entry may be on its way: see bootstrap. */
-static int load_entries(struct raft_group *g, const struct load_plan *plan, struct loader *loader)
+static int load_entries(struct libraft *lr, const struct load_plan *plan, struct loader *loader)
 {
     if (plan->last < plan->start)
         return 0;
-    if (plan->last > 1 && plan->last > log_durable_index(g->log))
+    if (plan->last > 1 && plan->last > log_durable_index(lr->group->log))
         return ERR_NOT_FOUND;
-    return log_load(g->log, plan->start, plan->last, load_entry, loader);
+    return log_load(lr->group->log, plan->start, plan->last, load_entry, loader);
 }
 
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
                  raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
-    struct raft_group *g = io->impl;
+    struct libraft *lr = io->impl;
     struct load_plan plan = {.snapshot = NULL};
     struct loader loader = {.entries = NULL};
     struct raft_configuration decoded;
-    plan_load(g, &plan);
-    int rv = load_entries(g, &plan, &loader);
+    plan_load(lr, &plan);
+    int rv = load_entries(lr, &plan, &loader);
     if (rv != 0 || !contents_fit(&plan, &loader)) {
         loader_drop(&loader);
         snapshot_destroy(plan.snapshot);
         if (rv == 0 || rv == ERR_CORRUPT)
-            snprintf(io->errmsg, sizeof io->errmsg, "the log of %s does not fit its snapshot", g->name);
+            snprintf(io->errmsg, sizeof io->errmsg, "the log of %s does not fit its snapshot",
+                     lr->group->name);
         else
             snprintf(io->errmsg, sizeof io->errmsg, "its log can't be read: %s", error_text(rv));
         return rv == ERR_CORRUPT || rv == 0 ? RAFT_CORRUPT : RAFT_IOERR;
     }
-    load_term(g, &plan, term, voted_for);
-    if (guard_single_voter(g, newest_configuration(&plan, &loader, &decoded))) {
+    load_term(lr, &plan, term, voted_for);
+    if (guard_single_voter(lr, newest_configuration(&plan, &loader, &decoded))) {
         *term += 1;
         *voted_for = 0;
     }
     raft_configuration_close(&decoded);
-    put_hard_state(g, *term, *voted_for);
+    put_hard_state(lr, *term, *voted_for);
     *snapshot = plan.snapshot;
     *start_index = plan.start;
     *entries = loader.entries;
     *n_entries = loader.n;
-    g->next_index = plan.last + 1;
-    g->stored_index = plan.last;
-    g->snapshot_index = g->snapshot_durable_index = plan.snapshot ? plan.snapshot->index : 0;
-    g->snapshot_sequence = 0;
+    lr->next_index = plan.last + 1;
+    lr->stored_index = plan.last;
+    lr->snapshot_index = lr->snapshot_durable_index = plan.snapshot ? plan.snapshot->index : 0;
+    lr->snapshot_sequence = 0;
     return 0;
 }

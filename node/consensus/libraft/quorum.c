@@ -1,21 +1,21 @@
 /* Who has an entry on disk. A leader's own disk is one of several: what a majority has without it is
  * committed (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1), so that a leader whose disk is slow
  * for a moment delays nobody. docs/decisions/0024 tells what had to be looked at for that. */
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 
 /* Committed, and not yet on this node's disk: so much memory of all groups together. */
 enum { AHEAD_MAX_BYTES = 16 << 20 };
 
-uint64_t quorum_match(const struct raft_group *g, uint64_t self)
+uint64_t quorum_match(const struct libraft *lr, uint64_t self)
 {
     uint64_t matches[CONFIGURATION_MAX_SERVERS];
     unsigned n = 0;
-    const struct raft_configuration *configuration = &g->raft.configuration;
+    const struct raft_configuration *configuration = &lr->raft.configuration;
     for (unsigned i = 0; i < configuration->n && n < CONFIGURATION_MAX_SERVERS; i++) {
         if (configuration->servers[i].role != RAFT_VOTER)
             continue;
-        bool own = configuration->servers[i].id == g->raft.id;
-        uint64_t match = own ? self : g->raft.leader_state.progress[i].match_index;
+        bool own = configuration->servers[i].id == lr->raft.id;
+        uint64_t match = own ? self : lr->raft.leader_state.progress[i].match_index;
         unsigned at = n++;
         for (; at > 0 && matches[at - 1] < match; at--)
             matches[at] = matches[at - 1];
@@ -24,11 +24,11 @@ uint64_t quorum_match(const struct raft_group *g, uint64_t self)
     return n > 0 ? matches[n / 2] : 0;
 }
 
-bool quorum_is_elsewhere(const struct raft_group *g, const struct append_op *op)
+bool quorum_is_elsewhere(const struct libraft *lr, const struct append_op *op)
 {
-    if (g->raft.state != RAFT_LEADER || !g->ready || op->last > quorum_match(g, 0))
+    if (lr->raft.state != RAFT_LEADER || !lr->group->leader.is_ready || op->last > quorum_match(lr, 0))
         return false;
-    if (raft_group_is_interrupted(g) || g->raft.leader_state.change != NULL)
+    if (raft_group_is_interrupted(lr->group) || lr->raft.leader_state.change != NULL)
         return false;
-    return op->submitted && g->consensus->ahead_bytes + op->bytes <= AHEAD_MAX_BYTES;
+    return op->submitted && lr->consensus->ahead_bytes + op->bytes <= AHEAD_MAX_BYTES;
 }

@@ -2,76 +2,98 @@
  *
  * The contract of libraft's raft_io: appends never fail, complete in order and never from inside; set_term
  * and set_vote never fail; a snapshot_put with trailing 0 is an install, which replaces everything. */
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 
 /* ---- appends ---- */
 
 /* Complete, and on its way to the disk. */
-static void go_ahead(struct raft_group *g, struct append_op *op)
+static void go_ahead(struct libraft *lr, struct append_op *op)
 {
-    queue_push(&g->ahead, &op->node);
-    g->consensus->ahead_bytes += op->bytes;
+    queue_push(&lr->ahead, &op->node);
+    lr->consensus->ahead_bytes += op->bytes;
 }
 
-static void leave_ahead(struct raft_group *g, struct append_op *op)
+static void leave_ahead(struct libraft *lr, struct append_op *op)
 {
     queue_remove(&op->node);
-    g->consensus->ahead_bytes -= op->bytes;
+    lr->consensus->ahead_bytes -= op->bytes;
 }
 
 /* Complete and durable. */
-static void end_append(struct raft_group *g, struct append_op *op)
+static void end_append(struct libraft *lr, struct append_op *op)
 {
-    g->inflight--;
+    lr->inflight--;
     free(op);
 }
 
 static void on_durable(struct log_append_req *req, int status)
 {
     struct append_op *op = container_of(req, struct append_op, req);
-    struct raft_group *g = op->group;
-    if (!g) {
+    struct libraft *lr = op->libraft;
+    if (!lr) {
         free(op);
         return;
     }
-    g->consensus->unstored_bytes -= op->bytes;
+    lr->consensus->unstored_bytes -= op->bytes;
     if (status != 0) {
         /* Final: the log's `failed` callback stops this replica; the core must never see a failed append. */
         op->submitted = false;
         return;
     }
     op->durable = true;
-    throttle_record_append(g->consensus->options.throttle,
-                           env_clock_ns(g->consensus->options.env) - op->began_ns);
-    g->stored_index = op->last;
+    throttle_record_append(lr->consensus->options.throttle, env_clock_ns(lr->env) - op->began_ns);
+    lr->stored_index = op->last;
     if (!op->core) {
-        leave_ahead(g, op);
-        end_append(g, op);
+        leave_ahead(lr, op);
+        end_append(lr, op);
     }
-    raft_group_after(g);
+    raft_group_advance(lr->group);
 }
 
 /* Simulator only: with this sabotage on, one call in ONE_OF breaks the promise. */
-static bool is_failed(const struct raft_group *g, enum sabotage sabotage)
+static bool is_failed(const struct libraft *lr, enum sabotage sabotage)
 {
     enum { ONE_OF = 16 };
-    return env_sabotaged(raft_group_env(g), sabotage) && env_random(raft_group_env(g)) % ONE_OF == 0;
+    return env_sabotaged(lr->env, sabotage) && env_random(lr->env) % ONE_OF == 0;
 }
 
-void raft_io_append_released(struct raft_group *g, struct append_op *op)
+static void complete_append(struct libraft *lr, struct append_op *op)
 {
     struct raft_io_append *core = op->core;
     raft_io_append_cb cb = op->cb;
-    ASSERT(&op->node == queue_first(&g->appends)); /* the core takes the last one for the newest */
+    ASSERT(&op->node == queue_first(&lr->appends)); /* the core takes the last one for the newest */
     queue_remove(&op->node);
     op->core = NULL;
     if (op->durable)
-        end_append(g, op);
+        end_append(lr, op);
     else
-        go_ahead(g, op);
-    cb(core, is_failed(g, SABOTAGE_APPEND_FAILS) ? RAFT_IOERR : 0);
+        go_ahead(lr, op);
+    cb(core, is_failed(lr, SABOTAGE_APPEND_FAILS) ? RAFT_IOERR : 0);
+}
+
+bool libraft_complete_append(struct libraft *lr)
+{
+    if (queue_empty(&lr->appends))
+        return false;
+    bool newest = env_sabotaged(lr->env, SABOTAGE_COMPLETED_OUT_OF_ORDER);
+    struct append_op *op =
+        QUEUE_ENTRY(newest ? lr->appends.prev : queue_first(&lr->appends), struct append_op, node);
+    if (op->durable ? guard_release_step(lr, op) : !quorum_is_elsewhere(lr, op))
+        return false;
+    complete_append(lr, op);
+    return true;
+}
+
+bool libraft_is_writing(const struct libraft *lr)
+{
+    return lr->inflight > 0;
+}
+
+bool libraft_awaits_append(const struct libraft *lr)
+{
+    return !queue_empty(&lr->appends);
 }
 
 /* The core holds copies of what it received; each must own its reference. */
@@ -83,31 +105,31 @@ static void adopt_entries(const struct raft_entry entries[], unsigned n)
 }
 
 /* What a peer sent must continue this log; inside one message that has been checked already. */
-static bool entries_continue(const struct raft_group *g, const struct log_entry *entries, unsigned n)
+static bool entries_continue(const struct libraft *lr, const struct log_entry *entries, unsigned n)
 {
-    unsigned fitting = log_continues(g->log, entries, n);
+    unsigned fitting = log_continues(lr->group->log, entries, n);
     if (fitting == n)
         return true;
     const struct log_entry *entry = &entries[fitting];
-    LOG(g->consensus->options.logger, LOG_ERROR, "entry does not continue the log",
-        "group=%s index=%llu data=%d term=%llu log_index=%llu log_term=%llu log_offset=%lld", g->name,
+    LOG(lr->consensus->options.logger, LOG_ERROR, "entry does not continue the log",
+        "group=%s index=%llu data=%d term=%llu log_index=%llu log_term=%llu log_offset=%lld", lr->group->name,
         (unsigned long long)entry->index, entry->kind == LOG_DATA, (unsigned long long)entry->term,
-        (unsigned long long)log_last_index(g->log), (unsigned long long)log_last_term(g->log),
-        (long long)log_end_offset(g->log));
+        (unsigned long long)log_last_index(lr->group->log), (unsigned long long)log_last_term(lr->group->log),
+        (long long)log_end_offset(lr->group->log));
     return false;
 }
 
 /* Entries beyond the core's last one are fetched ranges of an abandoned catch-up: never acknowledged, so they
  * may go. */
-static bool drop_abandoned_suffix(struct raft_group *g, uint64_t first)
+static bool drop_abandoned_suffix(struct libraft *lr, uint64_t first)
 {
-    if (first == log_last_index(g->log) + 1)
+    if (first == log_last_index(lr->group->log) + 1)
         return true;
-    if (first >= log_first_index(g->log) && first <= log_last_index(g->log))
-        log_truncate_suffix(g->log, first);
+    if (first >= log_first_index(lr->group->log) && first <= log_last_index(lr->group->log))
+        log_truncate_suffix(lr->group->log, first);
     else if (first == 1)
-        log_reset(g->log, 1, 0, 0);
-    return first == log_last_index(g->log) + 1;
+        log_reset(lr->group->log, 1, 0, 0);
+    return first == log_last_index(lr->group->log) + 1;
 }
 
 static struct slice log_bytes(const struct raft_entry *entry)
@@ -129,22 +151,22 @@ static struct log_entry *log_entries(uint64_t first, const struct raft_entry ent
     return converted;
 }
 
-static void append_to_log(struct raft_group *g, struct append_op *op, const struct raft_entry entries[],
+static void append_to_log(struct libraft *lr, struct append_op *op, const struct raft_entry entries[],
                           unsigned n)
 {
     struct log_entry *converted = log_entries(op->first, entries, n);
-    if (drop_abandoned_suffix(g, op->first) && entries_continue(g, converted, n)) {
+    if (drop_abandoned_suffix(lr, op->first) && entries_continue(lr, converted, n)) {
         op->submitted = true;
-        op->began_ns = env_clock_ns(g->consensus->options.env);
+        op->began_ns = env_clock_ns(lr->env);
         for (unsigned i = 0; i < n; i++)
             op->bytes += converted[i].bytes.size;
         /* A term is in the journal before its entries are in the log. */
-        op->req.journal_sequence = g->hard_sequence;
-        op->req.drop_behind = g->raft.state != RAFT_LEADER;
-        g->consensus->unstored_bytes += op->bytes;
-        log_append(g->log, &op->req, converted, n, on_durable);
+        op->req.journal_sequence = lr->group->hard_sequence;
+        op->req.drop_behind = lr->raft.state != RAFT_LEADER;
+        lr->consensus->unstored_bytes += op->bytes;
+        log_append(lr->group->log, &op->req, converted, n, on_durable);
     } else {
-        raft_group_fail(g, ERR_CORRUPT, "a leader's entries do not continue this replica's log");
+        raft_group_fail(lr->group, ERR_CORRUPT, "a leader's entries do not continue this replica's log");
     }
     for (unsigned i = 0; i < n; i++)
         slice_unref(&converted[i].bytes);
@@ -156,65 +178,66 @@ static void forget_append(struct append_op *op)
 {
     bool is_finished = op->durable || !op->submitted;
     if (!is_finished)
-        op->group->consensus->unstored_bytes -= op->bytes;
-    op->group = NULL;
+        op->libraft->consensus->unstored_bytes -= op->bytes;
+    op->libraft = NULL;
     if (is_finished)
         free(op);
 }
 
-static void complete_at_once(struct raft_group *g, struct append_op *op)
+static void complete_at_once(struct libraft *lr, struct append_op *op)
 {
     struct raft_io_append *core = op->core;
     raft_io_append_cb cb = op->cb;
     queue_remove(&op->node);
     forget_append(op);
-    g->inflight--;
+    lr->inflight--;
     cb(core, 0);
 }
 
 static int io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
                      unsigned n, raft_io_append_cb cb)
 {
-    struct raft_group *g = io->impl;
+    struct libraft *lr = io->impl;
     adopt_entries(entries, n);
     struct append_op *op = memory_zalloc(sizeof *op);
-    catchup_forget_fetched(g);
-    op->group = g;
+    catchup_adopt_suffix(lr->group);
+    op->libraft = lr;
     op->core = req;
     op->cb = cb;
-    op->first = g->next_index;
-    op->last = g->next_index + n - 1;
-    queue_push(&g->appends, &op->node);
-    g->next_index += n;
-    g->inflight++;
-    guard_match_accept(g);
-    if (g->failed_status == 0)
-        append_to_log(g, op, entries, n);
-    if (is_failed(g, SABOTAGE_COMPLETED_AT_ONCE))
-        complete_at_once(g, op);
+    op->first = lr->next_index;
+    op->last = lr->next_index + n - 1;
+    queue_push(&lr->appends, &op->node);
+    lr->next_index += n;
+    lr->inflight++;
+    guard_match_accept(lr);
+    if (lr->group->life.failed_status == 0)
+        append_to_log(lr, op, entries, n);
+    if (is_failed(lr, SABOTAGE_COMPLETED_AT_ONCE))
+        complete_at_once(lr, op);
     return 0;
 }
 
 static int io_truncate(struct raft_io *io, raft_index index)
 {
-    struct raft_group *g = io->impl;
-    if (index <= log_last_index(g->log))
-        log_truncate_suffix(g->log, index);
-    g->next_index = index;
-    if (g->stored_index >= index)
-        g->stored_index = index - 1;
-    guard_match_truncate(g, index);
+    struct libraft *lr = io->impl;
+    if (index <= log_last_index(lr->group->log))
+        log_truncate_suffix(lr->group->log, index);
+    lr->next_index = index;
+    if (lr->stored_index >= index)
+        lr->stored_index = index - 1;
+    guard_match_truncate(lr, index);
     return 0;
 }
 
 /* ---- hard state ---- */
 
 /* The core updates its own copy of the term only after both calls, so that ours is kept here. */
-static void put_hard_state(struct raft_group *g, uint64_t term, uint64_t vote)
+static void put_hard_state(struct libraft *lr, uint64_t term, uint64_t vote)
 {
-    g->hard_term = term;
-    g->hard_sequence = journal_put_hard_state(g->consensus->options.journal, g->id, term, vote);
-    raft_group_wait_journal(g);
+    lr->hard_term = term;
+    lr->group->hard_sequence =
+        journal_put_hard_state(lr->consensus->options.journal, lr->group->id, term, vote);
+    raft_group_wait_journal(lr->group);
 }
 
 static int io_set_term(struct raft_io *io, raft_term term)
@@ -225,8 +248,8 @@ static int io_set_term(struct raft_io *io, raft_term term)
 
 static int io_set_vote(struct raft_io *io, raft_id server_id)
 {
-    struct raft_group *g = io->impl;
-    put_hard_state(g, g->hard_term, server_id);
+    struct libraft *lr = io->impl;
+    put_hard_state(lr, lr->hard_term, server_id);
     return 0;
 }
 
@@ -240,15 +263,15 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
     return 0;
 }
 
-static void close_appends(struct raft_group *g)
+static void close_appends(struct libraft *lr)
 {
-    while (!queue_empty(&g->ahead)) {
-        struct append_op *op = QUEUE_ENTRY(queue_first(&g->ahead), struct append_op, node);
-        leave_ahead(g, op);
+    while (!queue_empty(&lr->ahead)) {
+        struct append_op *op = QUEUE_ENTRY(queue_first(&lr->ahead), struct append_op, node);
+        leave_ahead(lr, op);
         forget_append(op);
     }
-    while (!queue_empty(&g->appends)) {
-        struct append_op *op = QUEUE_ENTRY(queue_first(&g->appends), struct append_op, node);
+    while (!queue_empty(&lr->appends)) {
+        struct append_op *op = QUEUE_ENTRY(queue_first(&lr->appends), struct append_op, node);
         struct raft_io_append *core = op->core;
         raft_io_append_cb cb = op->cb;
         queue_remove(&op->node);
@@ -260,23 +283,23 @@ static void close_appends(struct raft_group *g)
 /* Everything outstanding completes, appends with status 0 as the core wants it, then the core is gone. */
 static void io_close(struct raft_io *io, raft_io_close_cb cb)
 {
-    struct raft_group *g = io->impl;
-    while (outbox_complete_sends(g))
+    struct libraft *lr = io->impl;
+    while (libraft_complete_sends(lr))
         ;
-    close_appends(g);
-    snapshot_cancel(g);
-    while (outbox_complete_sends(g))
+    close_appends(lr);
+    snapshot_cancel(lr);
+    while (libraft_complete_sends(lr))
         ;
-    g->inflight = 0;
+    lr->inflight = 0;
     cb(io);
 }
 
 static int io_start(struct raft_io *io, unsigned heartbeat_ms, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
-    struct raft_group *g = io->impl;
+    struct libraft *lr = io->impl;
     (void)heartbeat_ms;
-    g->tick = tick;
-    g->recv = recv;
+    lr->tick = tick;
+    lr->recv = recv;
     return 0;
 }
 
@@ -288,22 +311,27 @@ static int io_refuse(struct raft_io *io, const struct raft_configuration *config
     return RAFT_INVALID;
 }
 
+static struct env *env_of(const struct raft_io *io)
+{
+    return ((const struct libraft *)io->impl)->env;
+}
+
 static raft_time io_time(struct raft_io *io)
 {
-    return env_now_ms(raft_group_env(io->impl));
+    return env_now_ms(env_of(io));
 }
 
 static int io_random(struct raft_io *io, int min, int max)
 {
     uint64_t range = (uint64_t)(max - min) + 1;
-    return min + (int)(env_random(raft_group_env(io->impl)) % range);
+    return min + (int)(env_random(env_of(io)) % range);
 }
 
-void raft_io_init(struct raft_group *g)
+void raft_io_init(struct libraft *lr)
 {
-    g->io = (struct raft_io){
+    lr->io = (struct raft_io){
         .version = 2,
-        .impl = g,
+        .impl = lr,
         .init = io_init,
         .close = io_close,
         .load = raft_io_load,

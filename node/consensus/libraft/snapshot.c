@@ -1,7 +1,6 @@
 /* Snapshots. One is a record in the journal: the state machine's state, and where in the log it stands. The
  * records that it covers stay in the log's files. */
-#include "node/consensus/libraft/configuration.h"
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 
@@ -14,17 +13,17 @@ static struct slice snapshot_pack(const struct raft_snapshot *snapshot)
     Flotilla__SnapshotRecord *record =
         flotilla__snapshot_record__unpack(NULL, snapshot->bufs[0].len, snapshot->bufs[0].base);
     ASSERT(record); /* checked when it came in */
-    struct raft_buffer configuration = configuration_encode(&snapshot->configuration);
+    struct slice configuration = configuration_encode(&snapshot->configuration);
     free(record->configuration.data);
     record->index = snapshot->index;
     record->term = snapshot->term;
     record->configuration_index = snapshot->configuration_index;
-    record->configuration = (ProtobufCBinaryData){configuration.len, configuration.base};
+    record->configuration = (ProtobufCBinaryData){configuration.size, configuration.data};
     struct buf *b = buf_create(flotilla__snapshot_record__get_packed_size(record));
     flotilla__snapshot_record__pack(record, b->data);
     record->configuration = (ProtobufCBinaryData){0, NULL};
     flotilla__snapshot_record__free_unpacked(record, NULL);
-    raft_free(configuration.base);
+    slice_unref(&configuration);
     return (struct slice){b, b->data, b->capacity};
 }
 
@@ -51,10 +50,10 @@ static struct raft_snapshot *snapshot_create(const Flotilla__SnapshotRecord *rec
     return snapshot;
 }
 
-struct raft_snapshot *snapshot_from_journal(struct raft_group *g)
+struct raft_snapshot *snapshot_from_journal(struct libraft *lr)
 {
     struct journal_group state;
-    journal_get(g->consensus->options.journal, g->id, &state);
+    journal_get(lr->consensus->options.journal, lr->group->id, &state);
     if (state.snapshot.size == 0)
         return NULL;
     Flotilla__SnapshotRecord *record =
@@ -63,8 +62,8 @@ struct raft_snapshot *snapshot_from_journal(struct raft_group *g)
     if (record)
         flotilla__snapshot_record__free_unpacked(record, NULL);
     if (!snapshot)
-        LOG(g->consensus->options.logger, LOG_ERROR, "the journal's snapshot record can't be read",
-            "group=%s", g->name);
+        LOG(lr->consensus->options.logger, LOG_ERROR, "the journal's snapshot record can't be read",
+            "group=%s", lr->group->name);
     return snapshot;
 }
 
@@ -80,119 +79,134 @@ void snapshot_destroy(struct raft_snapshot *snapshot)
 
 /* ---- the core puts and gets them ---- */
 
-static void note_snapshot(struct raft_group *g, uint64_t index, uint64_t sequence)
+uint64_t libraft_durable_snapshot_index(struct libraft *lr)
 {
-    if (journal_durable(g->consensus->options.journal) >= g->snapshot_sequence)
-        g->snapshot_durable_index = g->snapshot_index;
-    g->snapshot_index = index;
-    g->snapshot_sequence = sequence;
+    if (journal_durable(lr->consensus->options.journal) >= lr->snapshot_sequence)
+        lr->snapshot_durable_index = lr->snapshot_index;
+    return lr->snapshot_durable_index;
+}
+
+static void note_snapshot(struct libraft *lr, uint64_t index, uint64_t sequence)
+{
+    libraft_durable_snapshot_index(lr); /* remember the previous snapshot, if it has become durable */
+    lr->snapshot_index = index;
+    lr->snapshot_sequence = sequence;
 }
 
 /* Never before the log reaches it: a state without what comes behind it would look like damage. */
-static void record_snapshot(struct raft_group *g)
+static void record_snapshot(struct libraft *lr)
 {
-    struct journal *journal = g->consensus->options.journal;
-    if (!g->put.record.owner || (!g->put.install && g->stored_index < g->put.index))
+    struct journal *journal = lr->consensus->options.journal;
+    if (!lr->put.record.owner || (!lr->put.install && lr->stored_index < lr->put.index))
         return;
-    uint64_t sequence = g->put.install ? journal_put_snapshot(journal, g->id, g->put.record)
-                                       : journal_put_snapshot_lazy(journal, g->id, g->put.record);
-    slice_unref(&g->put.record);
-    note_snapshot(g, g->put.index, sequence);
-    g->put.sequence = g->put.install ? sequence : 0;
+    uint64_t sequence = lr->put.install ? journal_put_snapshot(journal, lr->group->id, lr->put.record)
+                                        : journal_put_snapshot_lazy(journal, lr->group->id, lr->put.record);
+    slice_unref(&lr->put.record);
+    note_snapshot(lr, lr->put.index, sequence);
+    lr->put.sequence = lr->put.install ? sequence : 0;
 }
 
 int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-    struct raft_group *g = io->impl;
+    struct libraft *lr = io->impl;
     bool install = trailing == 0;
-    g->put.req = req;
-    g->put.cb = cb;
-    g->put.install = install;
-    g->put.index = snapshot->index;
-    g->put.sequence = 0;
-    g->put.record = snapshot_pack(snapshot);
-    g->inflight++;
-    record_snapshot(g);
+    lr->put.req = req;
+    lr->put.cb = cb;
+    lr->put.install = install;
+    lr->put.index = snapshot->index;
+    lr->put.sequence = 0;
+    lr->put.record = snapshot_pack(snapshot);
+    lr->inflight++;
+    record_snapshot(lr);
     if (install) {
-        ASSERT(log_last_index(g->log) == snapshot->index); /* catchup.c has fetched everything */
-        g->next_index = snapshot->index + 1;
-        g->stored_index = snapshot->index;
-        guard_match_accept(g);
-        catchup_forget_fetched(g); /* together with the snapshot, which covers it */
-        raft_group_wait_journal(g);
+        ASSERT(log_last_index(lr->group->log) == snapshot->index); /* catchup.c has fetched everything */
+        lr->next_index = snapshot->index + 1;
+        lr->stored_index = snapshot->index;
+        guard_match_accept(lr);
+        catchup_adopt_suffix(lr->group); /* together with the snapshot, which covers it */
+        raft_group_wait_journal(lr->group);
     }
     return 0;
 }
 
-static bool complete_put(struct raft_group *g)
+static bool complete_put(struct libraft *lr)
 {
-    record_snapshot(g);
-    if (!g->put.req || g->put.record.owner ||
-        journal_durable(g->consensus->options.journal) < g->put.sequence)
+    record_snapshot(lr);
+    if (!lr->put.req || lr->put.record.owner ||
+        journal_durable(lr->consensus->options.journal) < lr->put.sequence)
         return false;
-    struct raft_io_snapshot_put *req = g->put.req;
-    g->put.req = NULL;
-    g->inflight--;
-    g->put.cb(req,
-              g->put.install && env_sabotaged(raft_group_env(g), SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
-    if (g->put.install)
-        guard_configuration_installed(g, g->put.index);
+    struct raft_io_snapshot_put *req = lr->put.req;
+    lr->put.req = NULL;
+    lr->inflight--;
+    lr->put.cb(req, lr->put.install && env_sabotaged(lr->env, SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
+    if (lr->put.install)
+        guard_configuration_installed(lr, lr->put.index);
     return true;
 }
 
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
-    struct raft_group *g = io->impl;
-    g->gets = memory_realloc(g->gets, (g->n_gets + 1) * sizeof *g->gets);
-    g->gets[g->n_gets].req = req;
-    g->gets[g->n_gets].cb = cb;
-    g->n_gets++;
+    struct libraft *lr = io->impl;
+    lr->gets = memory_realloc(lr->gets, (lr->n_gets + 1) * sizeof *lr->gets);
+    lr->gets[lr->n_gets].req = req;
+    lr->gets[lr->n_gets].cb = cb;
+    lr->n_gets++;
     return 0;
 }
 
-/* The core wants to send the snapshot with each append to whoever is behind, be it dead. */
-static bool somebody_takes_snapshot(struct raft_group *g)
+/* libraft requests the snapshot with each append, even for a follower that is down. */
+static bool live_follower_needs_snapshot(const struct libraft *lr)
 {
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        const struct raft_progress *progress = raft_group_progress(g, g->replicas[i]);
+    FOLLOWERS_FOREACH (f, &lr->group->followers) {
+        const struct raft_progress *progress = instance_progress(lr, f->node_id);
         if (progress && progress->state == PROGRESS_SNAPSHOT &&
-            rpc_peer_is_up(g->consensus->rpc, g->replicas[i]))
+            rpc_peer_is_up(lr->consensus->rpc, f->node_id))
             return true;
     }
     return false;
 }
 
-static bool complete_get(struct raft_group *g)
+static bool complete_get(struct libraft *lr)
 {
-    if (g->n_gets == 0)
+    if (lr->n_gets == 0)
         return false;
-    struct raft_io_snapshot_get *req = g->gets[--g->n_gets].req;
-    raft_io_snapshot_get_cb cb = g->gets[g->n_gets].cb;
-    if (!somebody_takes_snapshot(g)) {
+    struct raft_io_snapshot_get *req = lr->gets[--lr->n_gets].req;
+    raft_io_snapshot_get_cb cb = lr->gets[lr->n_gets].cb;
+    if (!live_follower_needs_snapshot(lr)) {
         cb(req, NULL, RAFT_NOCONNECTION);
         return true;
     }
-    struct raft_snapshot *snapshot = snapshot_from_journal(g);
+    struct raft_snapshot *snapshot = snapshot_from_journal(lr);
     cb(req, snapshot, snapshot ? 0 : RAFT_NOTFOUND);
     return true;
 }
 
-bool snapshot_complete(struct raft_group *g)
+bool libraft_complete_snapshot(struct libraft *lr)
 {
-    return complete_put(g) || complete_get(g);
+    return complete_put(lr) || complete_get(lr);
 }
 
-void snapshot_cancel(struct raft_group *g)
+bool libraft_is_storing_snapshot(const struct libraft *lr)
 {
-    if (g->put.req) {
-        struct raft_io_snapshot_put *req = g->put.req;
-        g->put.req = NULL;
-        slice_unref(&g->put.record);
-        g->put.cb(req, RAFT_CANCELED);
+    return lr->raft.snapshot.put.data != NULL;
+}
+
+bool libraft_awaits_journal(const struct libraft *lr, uint64_t sequence)
+{
+    return lr->put.req && sequence < lr->put.sequence;
+}
+
+void snapshot_cancel(struct libraft *lr)
+{
+    if (lr->put.req) {
+        struct raft_io_snapshot_put *req = lr->put.req;
+        lr->put.req = NULL;
+        slice_unref(&lr->put.record);
+        lr->put.cb(req, RAFT_CANCELED);
     }
-    while (g->n_gets > 0) {
-        g->n_gets--;
-        g->gets[g->n_gets].cb(g->gets[g->n_gets].req, NULL, RAFT_CANCELED);
+    while (lr->n_gets > 0) {
+        lr->n_gets--;
+        lr->gets[lr->n_gets].cb(lr->gets[lr->n_gets].req, NULL, RAFT_CANCELED);
     }
 }

@@ -1,4 +1,6 @@
 #include "node/consensus/recovery/catchup.h"
+#include "node/consensus/libraft/guards.h"
+#include "node/consensus/raft_group_internal.h"
 #include "node/env/limits.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -81,7 +83,7 @@ static void end_chunk(struct catchup *u, size_t bytes)
 
 static uint64_t target_index(const struct catchup *u)
 {
-    return u->install.m.install_snapshot.last_index;
+    return u->install.install_snapshot.last_index;
 }
 
 static void catchup_free(struct catchup *u)
@@ -122,13 +124,12 @@ void catchup_peer_lost(struct raft_group *g, uint32_t node_id)
 static void deliver_install(struct catchup *u)
 {
     struct raft_group *g = u->group;
-    struct message install = u->install;
+    struct message install = message_move(&u->install);
     g->consensus->counts.catchups_done++;
     LOG(g->consensus->options.logger, LOG_INFO, "catch-up done", "group=%s index=%llu bytes=%llu", g->name,
         (unsigned long long)target_index(u), (unsigned long long)u->bytes);
-    u->install.m.install_snapshot.data.base = NULL; /* moved */
     catchup_free(u);
-    raft_group_receive(g, &install);
+    raft_inbox_receive(g, &install);
 }
 
 static void on_step(struct env_timer *timer);
@@ -140,7 +141,7 @@ static void advance_after(struct catchup *u, uint64_t delay_ns)
 
 static bool fetching_is_on_record(const struct raft_group *g)
 {
-    return journal_durable(g->consensus->options.journal) >= g->fetched_sequence;
+    return journal_durable(g->consensus->options.journal) >= g->fetched.sequence;
 }
 
 static void advance(struct catchup *u)
@@ -160,7 +161,7 @@ static void advance(struct catchup *u)
         advance_after(u, DURABLE_POLL_NS); /* an earlier catch-up's last append is still on its way */
         return;
     }
-    if (log_last_term(g->log) != u->install.m.install_snapshot.last_term)
+    if (log_last_term(g->log) != u->install.install_snapshot.last_term)
         catchup_abort(g, "the fetched range ends in another term than the snapshot");
     else
         deliver_install(u);
@@ -243,8 +244,8 @@ static void roll_back(struct catchup *u, uint64_t index)
 {
     struct raft_group *g = u->group;
     catchup_abort(g, "own suffix conflicts with committed entries");
-    g->reload_from = index;
-    raft_group_after(g);
+    g->reload.from_index = index;
+    raft_group_advance(g);
 }
 
 static void reject_response(struct catchup *u, const char *reason)
@@ -263,10 +264,9 @@ static bool entries_are_valid(const struct catchup *u, const struct log_entry *e
 {
     for (unsigned i = 0; i < n; i++) {
         const struct log_entry *e = &entries[i];
-        if (e->index > target_index(u) || e->term == 0 || e->term > u->install.m.install_snapshot.last_term)
+        if (e->index > target_index(u) || e->term == 0 || e->term > u->install.install_snapshot.last_term)
             return false;
-        if (e->kind == LOG_CHANGE &&
-            !admission_configuration_is_valid(u->group, e->bytes.data, e->bytes.size))
+        if (e->kind == LOG_CHANGE && !admission_configuration_is_valid(u->group, e->bytes))
             return false;
     }
     return true;
@@ -283,8 +283,8 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
             return;
         }
     }
-    while (skip < n && entries[skip].index <= raft_last_index(&g->raft)) {
-        if (raft_group_term_of(g, entries[skip].index) != entries[skip].term) {
+    while (skip < n && entries[skip].index <= libraft_last_index(g->libraft)) {
+        if (libraft_term_at(g->libraft, entries[skip].index) != entries[skip].term) {
             roll_back(u, entries[skip].index);
             return;
         }
@@ -324,7 +324,7 @@ static void take_payload(struct catchup *u, const struct slice *payload)
 static void start_over(struct catchup *u, const Flotilla__CatchupResponse *response)
 {
     struct raft_group *g = u->group;
-    if (raft_last_index(&g->raft) == 0) {
+    if (libraft_last_index(g->libraft) == 0) {
         log_reset(g->log, response->first_index, response->first_term, response->first_offset);
         u->next = response->first_index;
         end_chunk(u, 0);
@@ -332,17 +332,17 @@ static void start_over(struct catchup *u, const Flotilla__CatchupResponse *respo
         return;
     }
     catchup_abort(g, "the leader does not keep the range any more");
-    uint64_t last = raft_last_index(&g->raft);
-    repair_note_end(g, raft_group_term_of(g, last), last);
-    g->start_empty = true;
-    g->reload_from = 1;
+    uint64_t last = libraft_last_index(g->libraft);
+    repair_note_end(g, libraft_term_at(g->libraft, last), last);
+    g->reload.discards_all = true;
+    g->reload.from_index = 1;
     raft_group_wait_journal(g);
-    raft_group_after(g);
+    raft_group_advance(g);
 }
 
 static bool response_is_in_range(const struct catchup *u, const Flotilla__CatchupResponse *r)
 {
-    uint64_t term_max = u->install.m.install_snapshot.term + MESSAGE_TERM_JUMP_MAX;
+    uint64_t term_max = u->install.term + MESSAGE_TERM_JUMP_MAX;
     return r->error <= 0 && r->first_index <= MESSAGE_INDEX_MAX && r->first_term <= term_max &&
            r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 && r->first_offset <= MESSAGE_OFFSET_MAX;
 }
@@ -373,18 +373,18 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
 
 /* ---- starting ---- */
 
-static bool needs_data(struct raft_group *g, const struct raft_install_snapshot *s)
+static bool needs_data(struct raft_group *g, const struct install_snapshot *s)
 {
-    uint64_t term = raft_group_term_of(g, s->last_index);
-    if (g->raft.log.snapshot.last_index >= s->last_index || (term != 0 && term >= s->last_term))
+    uint64_t term = libraft_term_at(g->libraft, s->last_index);
+    if (libraft_snapshot_index(g->libraft) >= s->last_index || (term != 0 && term >= s->last_term))
         return false; /* the core has it all and says so */
     return !(log_last_index(g->log) == s->last_index && log_last_term(g->log) == s->last_term &&
-             log_durable_index(g->log) >= s->last_index && raft_last_index(&g->raft) < s->last_index);
+             log_durable_index(g->log) >= s->last_index && libraft_last_index(g->libraft) < s->last_index);
 }
 
-static bool snapshot_is_valid(const struct raft_install_snapshot *s)
+static bool snapshot_is_valid(const struct install_snapshot *s)
 {
-    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.len, s->data.base);
+    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
     bool valid = record && record->next_offset >= 0 && record->next_offset <= MESSAGE_OFFSET_MAX &&
                  record->log_start_offset >= 0 && record->log_start_offset <= MESSAGE_OFFSET_MAX;
     if (record)
@@ -393,9 +393,9 @@ static bool snapshot_is_valid(const struct raft_install_snapshot *s)
 }
 
 /* Without G8: the log becomes what a core that takes the snapshot for everything believes it to be. */
-static void go_without_data(struct raft_group *g, const struct raft_install_snapshot *s)
+static void go_without_data(struct raft_group *g, const struct install_snapshot *s)
 {
-    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.len, s->data.base);
+    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
     log_reset(g->log, s->last_index + 1, s->last_term, record->next_offset);
     flotilla__snapshot_record__free_unpacked(record, NULL);
 }
@@ -403,35 +403,35 @@ static void go_without_data(struct raft_group *g, const struct raft_install_snap
 /* Where to go on: behind what an earlier catch-up fetched, else behind what is committed here for sure. */
 static uint64_t start_index(struct raft_group *g, uint64_t target)
 {
-    uint64_t core_last = raft_last_index(&g->raft);
+    uint64_t core_last = libraft_last_index(g->libraft);
     if (core_last == 0 && log_first_index(g->log) > target + 1)
         log_reset(g->log, 1, 0, 0); /* fetched from a leader that had deleted more than this one */
     else if (log_last_index(g->log) > target && target > core_last)
         log_truncate_suffix(g->log, target + 1);
     if (log_last_index(g->log) > core_last)
         return log_last_index(g->log) + 1;
-    return g->raft.commit_index + 1;
+    return libraft_commit_index(g->libraft) + 1;
 }
 
 /* Durable before anything is fetched: after a crash, no more than the core's own entries may be loaded. */
 static void mark_fetched(struct raft_group *g)
 {
-    uint64_t last = raft_last_index(&g->raft);
-    if (g->fetched_from == last + 1)
+    uint64_t last = libraft_last_index(g->libraft);
+    if (g->fetched.from_index == last + 1)
         return;
-    g->fetched_from = last + 1;
-    g->fetched_after_term = raft_group_term_of(g, last);
-    g->fetched_sequence =
-        journal_put_fetched(g->consensus->options.journal, g->id, g->fetched_from, g->fetched_after_term);
+    g->fetched.from_index = last + 1;
+    g->fetched.prev_term = libraft_term_at(g->libraft, last);
+    g->fetched.sequence = journal_put_fetched(g->consensus->options.journal, g->id, g->fetched.from_index,
+                                              g->fetched.prev_term);
 }
 
 /* What the core appends is its own. Nothing may be said on its ground before that is on record, or a crash
  * would make it a fetched one again. */
-void catchup_forget_fetched(struct raft_group *g)
+void catchup_adopt_suffix(struct raft_group *g)
 {
-    if (g->fetched_from == 0)
+    if (g->fetched.from_index == 0)
         return;
-    g->fetched_from = g->fetched_after_term = 0;
+    g->fetched.from_index = g->fetched.prev_term = 0;
     g->hard_sequence = journal_put_fetched(g->consensus->options.journal, g->id, 0, 0);
     raft_group_wait_journal(g);
 }
@@ -441,9 +441,9 @@ static void start(struct raft_group *g, struct message *message)
     struct catchup *u = memory_zalloc(sizeof *u);
     queue_init(&u->node);
     u->group = g;
-    u->from = (uint32_t)message->m.server_id;
-    u->install = *message;
-    u->next = start_index(g, message->m.install_snapshot.last_index);
+    u->from = message->peer;
+    u->install = message_move(message);
+    u->next = start_index(g, target_index(u));
     g->catchup = u;
     mark_fetched(g);
     LOG(g->consensus->options.logger, LOG_INFO, "catch-up from files", "group=%s leader=%u from=%llu to=%llu",
@@ -454,46 +454,39 @@ static void start(struct raft_group *g, struct message *message)
 /* The newest snapshot counts; the fetch goes on towards it. */
 static void retarget(struct catchup *u, struct message *message)
 {
-    if (message->m.install_snapshot.last_index < target_index(u)) {
-        message_clear(message);
+    if (message->install_snapshot.last_index < target_index(u))
         return;
-    }
     message_clear(&u->install);
-    u->install = *message;
-}
-
-static void moved(struct message *message)
-{
-    message->m.install_snapshot.data.base = NULL;
+    u->install = message_move(message);
 }
 
 bool catchup_intercept(struct raft_group *g, struct message *message)
 {
-    const struct raft_install_snapshot *s = &message->m.install_snapshot;
-    if (g->catchup && message_term(message) > g->catchup->install.m.install_snapshot.term)
+    const struct install_snapshot *s = &message->install_snapshot;
+    if (g->catchup && message->term > g->catchup->install.term)
         catchup_abort(g, "newer term");
-    if (g->catchup && message->m.type == RAFT_IO_APPEND_ENTRIES && message->m.append_entries.n_entries > 0)
+    if (g->catchup && message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries > 0)
         return true; /* the core's log and the files part ways until the install */
-    if (message->m.type != RAFT_IO_INSTALL_SNAPSHOT || s->term < g->raft.current_term)
+    if (message->type != MESSAGE_INSTALL_SNAPSHOT || message->term < libraft_term(g->libraft))
         return false;
     if (!snapshot_is_valid(s)) {
-        consensus_reject(g->consensus, (uint32_t)message->m.server_id, g->name, "invalid snapshot record");
+        consensus_reject(g->consensus, message->peer, g->name, "invalid snapshot record");
         return true;
     }
     if (!needs_data(g, s))
         return false;
-    if (g->inflight > 0 || g->raft.snapshot.put.data || g->raft.state == RAFT_LEADER || g->reload_from != 0)
+    if (libraft_is_writing(g->libraft) || libraft_is_storing_snapshot(g->libraft) ||
+        libraft_state(g->libraft) == LIBRAFT_LEADER || g->reload.from_index != 0)
         return true; /* the leader repeats it */
-    if (!g->catchup && !guard_install(g)) {
+    if (!g->catchup && !guard_install(g->libraft)) {
         go_without_data(g, s);
         return false;
     }
-    if (g->catchup && g->catchup->from == message->m.server_id)
+    if (g->catchup && g->catchup->from == message->peer)
         retarget(g->catchup, message);
     else if (!g->catchup)
         start(g, message);
     else
         return true;
-    moved(message);
     return true;
 }

@@ -4,7 +4,15 @@
 #ifndef CONSENSUS_RECOVERY_CATCHUP_H
 #define CONSENSUS_RECOVERY_CATCHUP_H
 
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/consensus_internal.h"
+
+/* Entries that a catch-up has appended to the log and that libraft does not know yet. They were never
+ * acknowledged, so they are not loaded after a restart. Mirrors a record in the journal. */
+struct fetched_suffix {
+    uint64_t from_index; /* 0: there are none */
+    uint64_t prev_term;  /* of the entry before from_index */
+    uint64_t sequence;   /* the record's journal position */
+};
 
 struct catchup {
     struct queue node; /* in consensus.catchups_waiting, or in consensus.catchups while a request is out */
@@ -20,6 +28,18 @@ struct catchup {
     struct env_timer timer;        /* the next step, or the response's deadline */
     struct catchup_append *append; /* being made durable; outlives an abort */
 };
+
+/* Starts or updates a catch-up if the message is an InstallSnapshot whose entries must be fetched first, and
+ * then moves the snapshot out of it. Returns true if libraft must not receive the message. */
+bool catchup_intercept(struct raft_group *g, struct message *message);
+/* Both have no effect unless a catch-up is running. */
+void catchup_abort(struct raft_group *g, const char *why);
+void catchup_peer_lost(struct raft_group *g, uint32_t node_id);
+void catchup_journal_durable(struct raft_group *g);
+/* Clears the fetched suffix, because libraft now accounts for every entry in the log. */
+void catchup_adopt_suffix(struct raft_group *g);
+void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame);
+void catchup_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame);
 
 /* Cuts whole, verified batches into log entries that continue at `first_index` and `next_offset` (-1: not
  * checked). Returns the number of entries in `*entries` (to be freed; the slices have references), or

@@ -1,5 +1,6 @@
 /* The other side of a catch-up: whole batches of the segment files, as they stand there. Only what is
  * committed, and that is the same on every replica, so that it does not matter who leads meanwhile. */
+#include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include <stdlib.h>
 
@@ -59,10 +60,11 @@ static void on_first_range(struct log_range_req *req, int status)
 static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
                  const Flotilla__CatchupRequest *request)
 {
-    if (!g->running || raft_group_replica_position(g, from) < 0)
+    if (!g->running || !raft_group_has_replica(g, from))
         return ERR_NOT_REPLICA;
     uint64_t first = log_first_index(g->log);
-    uint64_t to = request->to_index < g->raft.commit_index ? request->to_index : g->raft.commit_index;
+    uint64_t to = request->to_index < libraft_commit_index(g->libraft) ? request->to_index
+                                                                       : libraft_commit_index(g->libraft);
     size_t max_bytes = request->max_bytes < MAX_CHUNK_BYTES ? request->max_bytes : MAX_CHUNK_BYTES;
     if (request->from_index == 0 || request->from_index > to)
         return ERR_INVALID_ARGUMENT;

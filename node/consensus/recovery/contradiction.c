@@ -1,9 +1,4 @@
-/* Detects a leader whose log contradicts what this replica has committed (decision 28).
- *
- * Raft rules that out as long as a majority of disks keeps its data (thesis 3.6: Leader Completeness and Log
- * Matching). After a majority was lost or rolled back, this replica may be the last copy, and libraft would
- * overwrite it: libraft forgets the commit index at a restart, and it compares entries by term only, while a
- * rolled-back majority uses the same terms a second time. */
+#include "node/consensus/recovery/contradiction.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include <stdio.h>
@@ -15,8 +10,8 @@ void contradiction_load_commit(struct raft_group *g)
     struct journal_group state;
     journal_get(g->consensus->options.journal, g->id, &state);
     bool is_in_log =
-        state.commit_index != 0 && raft_group_term_of(g, state.commit_index) == state.commit_term;
-    g->saved_commit = is_in_log ? state.commit_index : 0;
+        state.commit_index != 0 && libraft_term_at(g->libraft, state.commit_index) == state.commit_term;
+    g->contradiction.saved_commit = is_in_log ? state.commit_index : 0;
 }
 
 void contradiction_save_commit(struct raft_group *g)
@@ -25,12 +20,12 @@ void contradiction_save_commit(struct raft_group *g)
         env_sabotaged(raft_group_env(g), SABOTAGE_COMMIT_INDEX_FORGOTTEN))
         return;
     uint64_t durable = log_durable_index(g->log);
-    uint64_t index = g->raft.commit_index < durable ? g->raft.commit_index : durable;
-    uint64_t term = raft_group_term_of(g, index);
-    if (index <= g->saved_commit || index <= FIRST_INDEX || term == 0)
+    uint64_t index = libraft_commit_index(g->libraft) < durable ? libraft_commit_index(g->libraft) : durable;
+    uint64_t term = libraft_term_at(g->libraft, index);
+    if (index <= g->contradiction.saved_commit || index <= FIRST_INDEX || term == 0)
         return;
-    g->saved_commit = index;
-    g->saved_commit_ms = env_now_ms(raft_group_env(g));
+    g->contradiction.saved_commit = index;
+    g->contradiction.saved_commit_ms = env_now_ms(raft_group_env(g));
     journal_put_commit_lazy(g->consensus->options.journal, g->id, index, term);
 }
 
@@ -39,14 +34,17 @@ void contradiction_save_commit(struct raft_group *g)
 void contradiction_advance(struct raft_group *g)
 {
     enum { SAVE_INTERVAL_MS = 250 };
-    if (g->raft.commit_index > g->saved_commit &&
-        (g->abstains_when_new || env_now_ms(raft_group_env(g)) - g->saved_commit_ms >= SAVE_INTERVAL_MS))
+    if (libraft_commit_index(g->libraft) > g->contradiction.saved_commit &&
+        (g->abstains_when_new ||
+         env_now_ms(raft_group_env(g)) - g->contradiction.saved_commit_ms >= SAVE_INTERVAL_MS))
         contradiction_save_commit(g);
 }
 
 static uint64_t known_commit(const struct raft_group *g)
 {
-    return g->saved_commit > g->raft.commit_index ? g->saved_commit : g->raft.commit_index;
+    return g->contradiction.saved_commit > libraft_commit_index(g->libraft)
+               ? g->contradiction.saved_commit
+               : libraft_commit_index(g->libraft);
 }
 
 /* ---- comparing ---- */
@@ -59,38 +57,37 @@ static uint64_t batch_digest(struct slice bytes)
     return UINT64_C(1) << 32 | header.crc;
 }
 
-uint64_t contradiction_digest(const struct raft_entry *entry)
+uint64_t contradiction_digest(const struct log_entry *entry)
 {
-    if (!entry)
-        return 0;
-    return entry->type == RAFT_COMMAND ? batch_digest(entry_bytes(entry)) : entry->type;
+    return entry->kind == LOG_DATA ? batch_digest(entry->bytes) : (uint64_t)entry->kind;
 }
 
 /* Returns true if a leader cannot have an entry with this index, term and digest (0: unknown). */
 static bool entry_contradicts(const struct raft_group *g, uint64_t index, uint64_t term, uint64_t digest)
 {
-    uint64_t commit = known_commit(g), own_term = raft_group_term_of(g, index);
+    uint64_t commit = known_commit(g), own_term = libraft_term_at(g->libraft, index);
     if (index == 0 || term == 0)
         return false;
     if (term == own_term) {
-        const struct raft_entry *own = digest != 0 ? group_entry(g, index) : NULL;
-        return own && contradiction_digest(own) != digest;
+        struct log_entry own;
+        return digest != 0 && libraft_entry_at(g->libraft, index, &own) &&
+               contradiction_digest(&own) != digest;
     }
     /* Terms never decrease along a log, which also decides entries that are not in memory. */
     if (index > commit)
-        return term < raft_group_term_of(g, commit);
-    return own_term != 0 || term > g->raft.log.snapshot.last_term;
+        return term < libraft_term_at(g->libraft, commit);
+    return own_term != 0 || term > libraft_snapshot_term(g->libraft);
 }
 
 /* Returns the first index at which the message contradicts this replica, or 0. */
 static uint64_t find_in_append(const struct raft_group *g, const struct message *message)
 {
-    const struct raft_append_entries *a = &message->m.append_entries;
+    const struct append_entries *a = &message->append_entries;
     if (entry_contradicts(g, a->prev_log_index, a->prev_log_term, message->prev_digest))
         return a->prev_log_index;
     for (unsigned i = 0; i < a->n_entries; i++) {
         uint64_t index = a->prev_log_index + 1 + i;
-        bool is_known = raft_group_term_of(g, index) == a->entries[i].term;
+        bool is_known = libraft_term_at(g->libraft, index) == a->entries[i].term;
         if (entry_contradicts(g, index, a->entries[i].term,
                               is_known ? contradiction_digest(&a->entries[i]) : 0))
             return index;
@@ -107,13 +104,13 @@ static uint64_t find_in_append(const struct raft_group *g, const struct message 
 static void note(struct raft_group *g, uint64_t leader, uint64_t index)
 {
     char reason[200];
-    if (!streak_is_confirmed(g, &g->contradictions))
+    if (!streak_is_confirmed(g, &g->contradiction.streak))
         return;
     snprintf(reason, sizeof reason,
              "the log of leader %llu differs from this replica's at index %llu (committed here: %llu)",
              (unsigned long long)leader, (unsigned long long)index, (unsigned long long)known_commit(g));
-    g->mark = JOURNAL_MARK_CONTRADICTED;
-    journal_put_mark(g->consensus->options.journal, g->id, g->mark);
+    g->survey.mark = JOURNAL_MARK_CONTRADICTED;
+    journal_put_mark(g->consensus->options.journal, g->id, g->survey.mark);
     raft_group_fail(g, RAFT_GROUP_CONTRADICTED, reason);
 }
 
@@ -124,23 +121,23 @@ static bool is_on(const struct raft_group *g)
 
 bool contradiction_rejects(struct raft_group *g, const struct message *message)
 {
-    const struct raft_install_snapshot *s = &message->m.install_snapshot;
+    const struct install_snapshot *s = &message->install_snapshot;
     uint64_t index = 0;
-    if (message_term(message) < g->raft.current_term || !is_on(g))
+    if (message->term < libraft_term(g->libraft) || !is_on(g))
         return false;
-    if (message->m.type == RAFT_IO_APPEND_ENTRIES)
+    if (message->type == MESSAGE_APPEND_ENTRIES)
         index = find_in_append(g, message);
-    else if (message->m.type == RAFT_IO_INSTALL_SNAPSHOT &&
+    else if (message->type == MESSAGE_INSTALL_SNAPSHOT &&
              entry_contradicts(g, s->last_index, s->last_term, 0))
         index = s->last_index;
     if (index != 0)
-        note(g, message->m.server_id, index);
+        note(g, message->peer, index);
     return index != 0;
 }
 
 bool contradiction_rejects_fetched(struct raft_group *g, uint32_t leader, const struct log_entry *entry)
 {
-    uint64_t digest = entry->kind == LOG_DATA ? batch_digest(entry->bytes) : (uint64_t)entry->kind;
+    uint64_t digest = contradiction_digest(entry);
     if (!is_on(g) || !entry_contradicts(g, entry->index, entry->term, digest))
         return false;
     note(g, leader, entry->index);

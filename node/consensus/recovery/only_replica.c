@@ -10,7 +10,7 @@ static void accept_damage(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_ERROR,
         "single replica goes on with what is left of its damaged log", "group=%s", g->name);
-    g->damaged = g->emptied = false;
+    g->repair.is_corrupt = g->uninitialized.is_wiped = false;
     journal_put_damaged(g->consensus->options.journal, g->id, false);
 }
 
@@ -44,7 +44,7 @@ void only_replica_note_opened(struct raft_group *g)
     struct journal_group state;
     if (g->replica_count != 1)
         return;
-    if (g->damaged)
+    if (g->repair.is_corrupt)
         accept_damage(g);
     journal_get(g->consensus->options.journal, g->id, &state);
     if (state.snapshot.size == 0)

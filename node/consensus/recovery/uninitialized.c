@@ -17,10 +17,9 @@
  * knows a nonce for this ("Viewstamped Replication Revisited", 4.3); that a new entry is needed beside it is
  * shown in "Recovering Shared Objects Without Stable Storage" (Michael et al., 2017). Of two replicas the
  * leader cannot have been deposed without its own vote. */
+#include "node/consensus/recovery/uninitialized.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
-#include <stdlib.h>
-#include <string.h>
 
 struct group_search {
     uint64_t other_than;
@@ -34,7 +33,7 @@ static void look_for_other(void *data, uint64_t raft_group_id)
 }
 
 /* A node starts no other replica before it has joined. */
-bool newcomer_has_other_groups(const struct raft_group *g)
+bool uninitialized_node_has_other_groups(const struct raft_group *g)
 {
     struct group_search search = {.other_than = g->id};
     journal_each(g->consensus->options.journal, look_for_other, &search);
@@ -46,27 +45,28 @@ static void mark_emptied(struct raft_group *g)
     LOG(g->consensus->options.logger, LOG_WARN,
         "this node's disk is new to a cluster that is not: its replicas vote again once they are repaired",
         "group=%s", g->name);
-    g->damaged = g->emptied = true;
-    g->known_end_term = g->known_end_index = 0;
-    g->repair_term = 0;
+    g->repair.is_corrupt = g->uninitialized.is_wiped = true;
+    g->repair.known_end_term = g->repair.known_end_index = 0;
+    g->repair.target_term = 0;
     if (!env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_FORGETS))
-        g->damaged_sequence = journal_put_emptied(g->consensus->options.journal, g->id);
+        g->repair.sequence = journal_put_emptied(g->consensus->options.journal, g->id);
 }
 
-void newcomer_note_opened(struct raft_group *g, bool has_snapshot)
+void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)
 {
     if (!g->abstains_when_new || g->replica_count == 1 ||
         env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_VOTES))
         return;
-    bool is_blank = !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !newcomer_has_other_groups(g);
-    g->newcomer = is_blank || g->emptied;
-    if (is_blank && g->damaged && !g->emptied)
+    bool is_blank =
+        !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !uninitialized_node_has_other_groups(g);
+    g->uninitialized.is_joining = is_blank || g->uninitialized.is_wiped;
+    if (is_blank && g->repair.is_corrupt && !g->uninitialized.is_wiped)
         mark_emptied(g);
 }
 
 bool raft_group_joined(const struct raft_group *g)
 {
-    return !g->newcomer;
+    return !g->uninitialized.is_joining;
 }
 
 static bool needs_proof(const struct raft_group *g)
@@ -74,146 +74,124 @@ static bool needs_proof(const struct raft_group *g)
     return g->replica_count > 2;
 }
 
-bool newcomer_is_told(const struct raft_group *g, const struct message *message)
+bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message)
 {
-    return !g->emptied || !needs_proof(g) || message->incarnation == rpc_session(g->consensus->rpc);
+    return !g->uninitialized.is_wiped || !needs_proof(g) ||
+           message->incarnation == rpc_session(g->consensus->rpc);
 }
 
 static bool brings_entries(const struct message *message)
 {
-    const struct raft_append_entries *a = &message->m.append_entries;
-    return message->m.type == RAFT_IO_INSTALL_SNAPSHOT ||
-           (message->m.type == RAFT_IO_APPEND_ENTRIES && a->n_entries > 0 &&
+    const struct append_entries *a = &message->append_entries;
+    return message->type == MESSAGE_INSTALL_SNAPSHOT ||
+           (message->type == MESSAGE_APPEND_ENTRIES && a->n_entries > 0 &&
             a->prev_log_index + a->n_entries > FIRST_INDEX);
 }
 
 /* Of two replicas the other one has everything, and may always have the vote. */
-bool newcomer_refuses(struct raft_group *g, const struct message *message)
+bool uninitialized_rejects(struct raft_group *g, const struct message *message)
 {
-    bool knows_nothing = g->newcomer && !g->damaged;
-    if (knows_nothing && message->m.type == RAFT_IO_REQUEST_VOTE)
-        return g->replica_count > 2 && message->m.request_vote.last_log_index > FIRST_INDEX &&
-               !message->forced;
-    if (message->m.type == RAFT_IO_TIMEOUT_NOW)
+    bool knows_nothing = g->uninitialized.is_joining && !g->repair.is_corrupt;
+    if (knows_nothing && message->type == MESSAGE_REQUEST_VOTE)
+        return g->replica_count > 2 && message->request_vote.last_log_index > FIRST_INDEX && !message->forced;
+    if (message->type == MESSAGE_TIMEOUT_NOW)
         return survey_blocks_campaign(g);
-    if (message->m.type == MESSAGE_READ_INDEX)
-        return needs_proof(g) && (g->newcomer || g->emptied);
-    if (!brings_entries(message) || message_term(message) < g->raft.current_term)
+    if (message->type == MESSAGE_READ_INDEX)
+        return needs_proof(g) && (g->uninitialized.is_joining || g->uninitialized.is_wiped);
+    if (!brings_entries(message) || message->term < libraft_term(g->libraft))
         return false;
     if (knows_nothing && !message->founding)
         mark_emptied(g);
-    return g->emptied && journal_durable(g->consensus->options.journal) < g->damaged_sequence;
+    return g->uninitialized.is_wiped && journal_durable(g->consensus->options.journal) < g->repair.sequence;
 }
 
 /* A founder: it would have been marked before anything else got into its log. */
 static void note_founder(struct raft_group *g)
 {
-    if (g->newcomer && !g->damaged && raft_last_index(&g->raft) > FIRST_INDEX)
-        g->newcomer = false;
+    if (g->uninitialized.is_joining && !g->repair.is_corrupt && libraft_last_index(g->libraft) > FIRST_INDEX)
+        g->uninitialized.is_joining = false;
 }
 
-void newcomer_note_repaired(struct raft_group *g)
+void uninitialized_note_repaired(struct raft_group *g)
 {
-    g->emptied = false;
-    if (!g->newcomer)
+    g->uninitialized.is_wiped = false;
+    if (!g->uninitialized.is_joining)
         return;
-    g->newcomer = false;
+    g->uninitialized.is_joining = false;
     if (g->callbacks->joined)
         g->callbacks->joined(g->data);
 }
 
 /* ---- the leader's side ---- */
 
-void newcomer_note_leading(struct raft_group *g)
+static bool is_proven(const struct raft_group *g, const struct follower *f)
 {
-    g->founding = raft_last_index(&g->raft) <= FIRST_INDEX;
-    g->has_acknowledged = 0;
-    memset(g->strangers, 0, g->replica_count * sizeof *g->strangers);
+    return survey_forces(g) || (f->proof_index != 0 && libraft_commit_index(g->libraft) >= f->proof_index);
 }
 
-void newcomer_note_acknowledged(struct raft_group *g, unsigned position,
-                                const struct raft_append_entries_result *result)
+static void cap_unproven_result(struct raft_group *g, struct follower *f, struct message *message)
 {
-    if (result->rejected == 0 && result->last_log_index > FIRST_INDEX)
-        g->has_acknowledged |= UINT64_C(1) << position;
-}
-
-bool newcomer_is_founder(const struct raft_group *g, uint64_t node_id)
-{
-    int position = raft_group_replica_position(g, (uint32_t)node_id);
-    return g->founding && g->lead_term == g->raft.current_term && raft_group_leads(g) && position >= 0 &&
-           (g->has_acknowledged >> position & 1) == 0;
-}
-
-/* ---- proof ---- */
-
-static bool is_proven(const struct raft_group *g, int position)
-{
-    uint64_t index = g->strangers[position].proof_index;
-    return survey_forces(g) || (index != 0 && g->raft.commit_index >= index);
-}
-
-void newcomer_cap(struct raft_group *g, struct message *message)
-{
-    struct raft_append_entries_result *result = &message->m.append_entries_result;
-    int position = raft_group_replica_position(g, (uint32_t)message->m.server_id);
-    if (message->m.type != RAFT_IO_APPEND_ENTRIES_RESULT || !raft_group_leads(g) || position < 0 ||
-        result->term != g->raft.current_term || !needs_proof(g))
+    struct append_entries_result *result = &message->append_entries_result;
+    if (!raft_group_leads(g) || message->term != libraft_term(g->libraft) || !needs_proof(g))
         return;
-    if (g->strangers[position].incarnation != message->incarnation) {
-        g->strangers[position].incarnation = message->incarnation;
-        g->strangers[position].proof_index = 0;
+    if (f->incarnation != message->incarnation) {
+        f->incarnation = message->incarnation;
+        f->proof_index = 0;
     }
-    if (message->incarnation != 0 && result->rejected == 0 && !is_proven(g, position) &&
-        result->last_log_index > g->raft.commit_index)
-        result->last_log_index = g->raft.commit_index;
+    uint64_t commit = libraft_commit_index(g->libraft);
+    if (f->incarnation != 0 && result->rejected == 0 && !is_proven(g, f) && result->last_log_index > commit)
+        result->last_log_index = commit;
 }
 
-uint64_t newcomer_incarnation(const struct raft_group *g, const struct raft_message *m)
+void uninitialized_filter_result(struct raft_group *g, struct follower *f, struct message *message)
 {
-    int position = raft_group_replica_position(g, (uint32_t)m->server_id);
-    if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT)
-        return g->emptied ? rpc_session(g->consensus->rpc) : 0;
-    if (m->type != RAFT_IO_APPEND_ENTRIES || g->lead_term != g->raft.current_term || !raft_group_leads(g) ||
-        position < 0 || !is_proven(g, position))
-        return 0;
-    return g->strangers[position].incarnation;
+    const struct append_entries_result *result = &message->append_entries_result;
+    cap_unproven_result(g, f, message);
+    if (result->rejected == 0 && result->last_log_index > FIRST_INDEX)
+        f->has_acknowledged = true;
 }
 
-static void on_proof(struct raft_barrier *req, int status)
+void uninitialized_annotate(const struct raft_group *g, struct message *message)
 {
-    (void)status; /* the commit index tells */
-    free(req);
+    if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && g->uninitialized.is_wiped)
+        message->incarnation = rpc_session(g->consensus->rpc);
+    if (message->type != MESSAGE_APPEND_ENTRIES && message->type != MESSAGE_INSTALL_SNAPSHOT)
+        return;
+    const struct follower *f = followers_find(&g->followers, message->peer);
+    if (!f || !raft_group_leads(g) || g->leader.term != libraft_term(g->libraft))
+        return;
+    message->founding = g->leader.bootstraps && !f->has_acknowledged;
+    if (message->type == MESSAGE_APPEND_ENTRIES && is_proven(g, f))
+        message->incarnation = f->incarnation;
 }
 
-static bool needs_entry(const struct raft_group *g)
+static bool awaits_proof_entry(const struct follower *f)
 {
-    for (unsigned i = 0; i < g->replica_count; i++)
-        if (g->strangers[i].incarnation != 0 && g->strangers[i].proof_index == 0)
-            return true;
-    return false;
+    return f->incarnation != 0 && f->proof_index == 0;
 }
 
-/* One entry for all that have been heard meanwhile. Proposals that have a place in the log already go first.
- */
+/* Appends one barrier for all wiped followers that have responded since the last one. Batched proposals go
+ * first, because their indexes are already assigned. */
 static void append_proof(struct raft_group *g)
 {
-    if (!raft_group_is_ready_leader(g) || !needs_entry(g) || g->gathered_count > 0 ||
-        g->raft.transfer != NULL || raft_group_is_interrupted(g))
+    bool is_needed = false;
+    if (!raft_group_is_ready_leader(g))
         return;
-    struct raft_barrier *barrier = memory_zalloc(sizeof *barrier);
-    uint64_t index = raft_last_index(&g->raft) + 1;
-    if (raft_barrier(&g->raft, barrier, on_proof) != 0) {
-        free(barrier);
+    FOLLOWERS_FOREACH (f, &g->followers)
+        is_needed = is_needed || awaits_proof_entry(f);
+    if (!is_needed || g->proposals.batched_count > 0 || libraft_is_transferring(g->libraft) ||
+        raft_group_is_interrupted(g))
         return;
-    }
-    for (unsigned i = 0; i < g->replica_count; i++)
-        if (g->strangers[i].incarnation != 0 && g->strangers[i].proof_index == 0)
-            g->strangers[i].proof_index = index;
-    g->again = true; /* the core has something to send */
+    uint64_t index = libraft_last_index(g->libraft) + 1;
+    if (!libraft_append_barrier(g->libraft, NULL))
+        return;
+    FOLLOWERS_FOREACH (f, &g->followers)
+        if (awaits_proof_entry(f))
+            f->proof_index = index;
+    g->drive.needs_pass = true; /* libraft has sends to complete */
 }
 
-void newcomer_advance(struct raft_group *g)
+void uninitialized_advance(struct raft_group *g)
 {
     if (!g->running)
         return;

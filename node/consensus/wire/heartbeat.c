@@ -6,8 +6,8 @@ enum { BEAT_APPEND = 0, BEAT_RESULT = 1 };
 bool beat_is(const struct message *message)
 {
     return message->incarnation == 0 && message->prev_digest == 0 &&
-           ((message->m.type == RAFT_IO_APPEND_ENTRIES && message->m.append_entries.n_entries == 0) ||
-            message->m.type == RAFT_IO_APPEND_ENTRIES_RESULT);
+           ((message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries == 0) ||
+            message->type == MESSAGE_APPEND_ENTRIES_RESULT);
 }
 
 static unsigned char *put(unsigned char *at, uint64_t value)
@@ -17,13 +17,13 @@ static unsigned char *put(unsigned char *at, uint64_t value)
 
 size_t beat_encode(const struct message *message, unsigned char *out)
 {
-    const struct raft_append_entries *a = &message->m.append_entries;
-    const struct raft_append_entries_result *r = &message->m.append_entries_result;
-    bool is_append = message->m.type == RAFT_IO_APPEND_ENTRIES;
+    const struct append_entries *a = &message->append_entries;
+    const struct append_entries_result *r = &message->append_entries_result;
+    bool is_append = message->type == MESSAGE_APPEND_ENTRIES;
     unsigned char *at = out;
     *at++ = is_append ? BEAT_APPEND : BEAT_RESULT;
     at = put(at, message->raft_group_id);
-    at = put(at, message_term(message));
+    at = put(at, message->term);
     if (is_append) {
         at = put(at, a->prev_log_index);
         at = put(at, a->prev_log_term);
@@ -43,14 +43,13 @@ static uint64_t get(struct reader *r)
 
 int beat_decode(struct reader *r, uint32_t from, struct message *message)
 {
-    struct raft_append_entries *a = &message->m.append_entries;
+    struct append_entries *a = &message->append_entries;
     unsigned kind = reader_u8(r);
-    *message = (struct message){.raft_group_id = get(r), .m = {.server_id = from}};
+    *message = (struct message){.raft_group_id = get(r), .peer = from};
     queue_init(&message->node);
-    uint64_t term = get(r);
+    message->term = get(r);
     if (kind == BEAT_APPEND) {
-        message->m.type = RAFT_IO_APPEND_ENTRIES;
-        a->term = term;
+        message->type = MESSAGE_APPEND_ENTRIES;
         a->prev_log_index = get(r);
         a->prev_log_term = get(r);
         a->leader_commit = get(r);
@@ -58,10 +57,9 @@ int beat_decode(struct reader *r, uint32_t from, struct message *message)
         if ((a->prev_log_index == 0) != (a->prev_log_term == 0))
             return ERR_PROTOCOL;
     } else {
-        message->m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-        message->m.append_entries_result.term = term;
-        message->m.append_entries_result.rejected = get(r);
-        message->m.append_entries_result.last_log_index = get(r);
+        message->type = MESSAGE_APPEND_ENTRIES_RESULT;
+        message->append_entries_result.rejected = get(r);
+        message->append_entries_result.last_log_index = get(r);
     }
-    return r->failed || term == 0 || kind > BEAT_RESULT ? ERR_PROTOCOL : 0;
+    return r->failed || message->term == 0 || kind > BEAT_RESULT ? ERR_PROTOCOL : 0;
 }

@@ -1,17 +1,19 @@
-/* The messages of a group between the core's form and the frame's (proto/peer.proto). Entries are not copied:
- * the payload of a frame is made of the entries' own slices, and received entries are slices of what was
- * read.
+/* The messages that the replicas of a Raft group exchange, and their protobuf encoding (proto/peer.proto).
+ * `struct message` is independent of libraft; libraft/send.c and libraft/receive.c convert it.
  *
- * Everything that a peer controls is checked here, before the core sees it. */
+ * Ownership: a received message owns its entries or its snapshot until message_clear. An outgoing message
+ * borrows them and is not cleared. Record batches travel by reference: an outgoing frame consists of the
+ * entries' own slices, and received entries are slices of the read buffer unless they are small.
+ *
+ * A peer controls every field. A message is valid only after message_decode and message_check. */
 #ifndef CONSENSUS_WIRE_MESSAGE_H
 #define CONSENSUS_WIRE_MESSAGE_H
 
 #include "node/base/queue.h"
-#include "node/consensus/libraft/heap.h"
+#include "node/storage/log/log.h"
 #include "proto/peer.pb-c.h"
-#include <raft.h>
 
-/* Of a state machine's state: with it a frame is well within what a peer takes. */
+/* The largest snapshot. It keeps the frame well below the size that a peer accepts. */
 enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 
 /* Limits of the numbers in a message. A term becomes the int32 leader epoch of record batches. Indexes and
@@ -22,12 +24,61 @@ enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 /* How far one message may raise a replica's term, so that it cannot use up the terms that are left. */
 enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
 
-/* Beside the core's own types (RAFT_IO_*): the ReadIndex round (thesis 6.4), and the survey (survey.c). */
-enum {
-    MESSAGE_READ_INDEX = 7,
+/* The values are part of the wire format. */
+enum message_type {
+    MESSAGE_APPEND_ENTRIES = 1,
+    MESSAGE_APPEND_ENTRIES_RESULT = 2,
+    MESSAGE_REQUEST_VOTE = 3,
+    MESSAGE_REQUEST_VOTE_RESULT = 4,
+    MESSAGE_INSTALL_SNAPSHOT = 5,
+    MESSAGE_TIMEOUT_NOW = 6,
+    /* The remaining types never reach libraft and never change a replica's term. */
+    MESSAGE_READ_INDEX = 7, /* leader/read_index.h */
     MESSAGE_READ_INDEX_RESULT = 8,
-    MESSAGE_SURVEY = 9,
-    MESSAGE_SURVEY_RESULT = 10
+    MESSAGE_SURVEY = 9, /* recovery/survey.h */
+    MESSAGE_SURVEY_RESULT = 10,
+};
+
+struct append_entries {
+    uint64_t prev_log_index;
+    uint64_t prev_log_term;
+    uint64_t leader_commit;    /* at most prev_log_index + n_entries */
+    struct log_entry *entries; /* in a received message: from heap_batch_create, or NULL if there are none */
+    unsigned n_entries;
+};
+
+struct append_entries_result {
+    uint64_t rejected; /* the prev_log_index that did not match; 0 means success */
+    uint64_t last_log_index;
+};
+
+struct request_vote {
+    uint32_t candidate_id;
+    uint64_t last_log_index;
+    uint64_t last_log_term;
+    bool disrupt_leader; /* the recipient may vote although it knows a leader */
+    bool pre_vote;
+};
+
+/* The values are part of the wire format. */
+enum vote_phase { VOTE_PHASE_UNKNOWN = 0, VOTE_PHASE_PRE_VOTE = 1, VOTE_PHASE_ELECTION = 2 };
+
+struct request_vote_result {
+    bool vote_granted;
+    enum vote_phase phase; /* of the request */
+};
+
+struct install_snapshot {
+    uint64_t last_index;
+    uint64_t last_term;
+    uint64_t configuration_index;
+    struct slice configuration; /* libraft/configuration.h */
+    struct slice data;          /* a packed SnapshotRecord */
+};
+
+struct timeout_now {
+    uint64_t last_log_index;
+    uint64_t last_log_term;
 };
 
 /* A replica's response to a survey. */
@@ -38,62 +89,68 @@ struct replica_report {
 };
 
 struct message {
-    struct queue node; /* of the queue that holds it */
+    struct queue node; /* for the inbox */
+    enum message_type type;
+    uint32_t peer; /* node id of the sender of a received message, or of the recipient of an outgoing one */
     uint64_t raft_group_id;
-    uint64_t read_term; /* of the types above */
-    uint64_t read_round;
-    uint64_t commit; /* AppendEntries: the sender's commit index; the core's own field is capped by what it
-                        proves */
-    bool founding;   /* AppendEntries, InstallSnapshot: uninitialized.c */
-    uint64_t incarnation; /* AppendEntries, and its result: likewise */
-    uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry; 0: not given */
-    bool forced;          /* RequestVote: survey.c */
-    struct replica_report report; /* MESSAGE_SURVEY_RESULT */
-    struct raft_message m;        /* m.server_id is the sender or destination; m.server_address is unset */
+    uint64_t term;
+    union {
+        struct append_entries append_entries;
+        struct append_entries_result append_entries_result;
+        struct request_vote request_vote;
+        struct request_vote_result request_vote_result;
+        struct install_snapshot install_snapshot;
+        struct timeout_now timeout_now;
+        uint64_t read_round;          /* MESSAGE_READ_INDEX and its result */
+        struct replica_report report; /* MESSAGE_SURVEY_RESULT */
+    };
+
+    /* Our extensions to Raft's messages. They are zero in all other types. */
+    uint64_t commit;      /* AppendEntries: the uncapped commit index of a ready leader, otherwise 0 */
+    uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry, or 0 */
+    uint64_t incarnation; /* AppendEntries and its result: recovery/uninitialized.h */
+    bool founding;        /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
+    bool forced;          /* RequestVote: part of a forced recovery (recovery/survey.h) */
 };
 
-uint64_t message_term(const struct message *message);
-/* Drops what the message owns (entries, configuration, snapshot). */
+/* Releases the entries or the snapshot of a received message. The numeric fields remain valid. */
 void message_clear(struct message *message);
+/* Returns a copy that has taken over the entries or the snapshot. */
+struct message message_move(struct message *message);
+/* Removes the first `n` entries of a received AppendEntries. The caller adjusts the previous index and term.
+ */
+void message_drop_entries(struct message *message, unsigned n);
 
 /* ---- encoding ---- */
 
 struct message_encoder {
-    Flotilla__RaftMessage header; /* ready to be packed; points into what is below */
-    struct slice *payload;        /* the caller takes the references of these over */
+    Flotilla__RaftMessage header; /* ready to be packed; points into the encoder and the message */
+    struct slice *payload;        /* the caller takes over these references */
     unsigned n_payload;
     Flotilla__RaftEntryMeta *metas; /* private from here */
     Flotilla__RaftEntryMeta **pointers;
+    struct log_entry *scratch;
     unsigned capacity;
-    struct raft_buffer configuration;
 };
 
 void message_encoder_init(struct message_encoder *e);
 void message_encoder_close(struct message_encoder *e);
-/* Any message of the core. For AppendEntries `message->m.append_entries` may be a piece of a longer one.
- * Valid until the next encode or close. */
+/* Returns reusable space for the `n` entries of the next message to be encoded. */
+struct log_entry *message_encoder_scratch(struct message_encoder *e, unsigned n);
+/* Fills in `header` and `payload`, which are valid until the encoder is used again. Data entries are
+ * referenced and must have an owner; all other bytes may be borrowed. */
 void message_encode(struct message_encoder *e, const struct message *message);
 
 /* ---- decoding ---- */
 
-/* Fills `message` from a received header and payload, with `from` as its sender. Received data batches have
- * been checked: structure, CRC, epoch, and that base offsets continue within the message. Returns 0, or
- * ERR_CORRUPT / ERR_PROTOCOL with a static reason, and then nothing is owned. */
+/* Fills `message` from a received header and payload, with `from` as its sender. Checks the structure, CRC
+ * and epoch of each record batch, and that their offsets are contiguous. Returns 0, or ERR_CORRUPT or
+ * ERR_PROTOCOL with a static reason; the message then owns nothing. */
 int message_decode(const Flotilla__RaftMessage *header, const struct slice *payload, uint32_t from,
                    uint32_t max_batch_bytes, struct message *message, const char **reason);
 
 /* Checks the terms, indexes and ids of a decoded message or heartbeat against their limits and against each
  * other. Returns NULL, or a static reason for rejecting the message. */
 const char *message_check(const struct message *message);
-
-/* ---- entries ---- */
-
-/* The record batch of a RAFT_COMMAND entry. */
-static inline struct slice entry_bytes(const struct raft_entry *entry)
-{
-    return ((const struct entry_ref *)entry->buf.base)->bytes;
-}
-/* Bytes on the wire and on disk. */
-size_t entry_size(const struct raft_entry *entry);
 
 #endif

@@ -16,60 +16,61 @@ static const char *check_position(uint64_t index, uint64_t term, uint64_t sender
 
 static const char *check_append(const struct message *message)
 {
-    const struct raft_append_entries *a = &message->m.append_entries;
-    const char *reason = check_position(a->prev_log_index, a->prev_log_term, a->term);
+    const struct append_entries *a = &message->append_entries;
+    const char *reason = check_position(a->prev_log_index, a->prev_log_term, message->term);
     if (reason)
         return reason;
     if (a->leader_commit > a->prev_log_index + a->n_entries || message->commit > MESSAGE_INDEX_MAX)
         return "commit index out of range";
     uint64_t term = a->prev_log_term;
     for (unsigned i = 0; i < a->n_entries; i++) {
-        if (a->entries[i].term < term || a->entries[i].term > a->term)
+        if (a->entries[i].term < term || a->entries[i].term > message->term)
             return "entry term out of range";
         term = a->entries[i].term;
     }
     return NULL;
 }
 
-static const char *check_append_result(const struct raft_append_entries_result *r)
+static const char *check_append_result(const struct append_entries_result *r)
 {
     return r->rejected > MESSAGE_INDEX_MAX || r->last_log_index > MESSAGE_INDEX_MAX ? "log index out of range"
                                                                                     : NULL;
 }
 
-static const char *check_vote(const struct raft_request_vote *v, uint64_t sender)
+static const char *check_vote(const struct message *message)
 {
-    if (v->candidate_id != sender)
+    const struct request_vote *v = &message->request_vote;
+    if (v->candidate_id != message->peer)
         return "candidate is not the sender";
-    return check_position(v->last_log_index, v->last_log_term, v->term);
+    return check_position(v->last_log_index, v->last_log_term, message->term);
 }
 
-static const char *check_install(const struct raft_install_snapshot *s)
+static const char *check_install(const struct message *message)
 {
-    if (s->conf_index > s->last_index)
+    const struct install_snapshot *s = &message->install_snapshot;
+    if (s->configuration_index > s->last_index)
         return "configuration index is beyond the snapshot";
-    return check_position(s->last_index, s->last_term, s->term);
+    return check_position(s->last_index, s->last_term, message->term);
 }
 
 const char *message_check(const struct message *message)
 {
-    const struct raft_message *m = &message->m;
-    if (message_term(message) > MESSAGE_TERM_MAX)
+    if (message->term > MESSAGE_TERM_MAX)
         return "term out of range";
-    switch (m->type) {
-    case RAFT_IO_APPEND_ENTRIES:
+    switch (message->type) {
+    case MESSAGE_APPEND_ENTRIES:
         return check_append(message);
-    case RAFT_IO_APPEND_ENTRIES_RESULT:
-        return check_append_result(&m->append_entries_result);
-    case RAFT_IO_REQUEST_VOTE:
-        return check_vote(&m->request_vote, m->server_id);
-    case RAFT_IO_INSTALL_SNAPSHOT:
-        return check_install(&m->install_snapshot);
-    case RAFT_IO_TIMEOUT_NOW:
-        return check_position(m->timeout_now.last_log_index, m->timeout_now.last_log_term,
-                              m->timeout_now.term);
+    case MESSAGE_APPEND_ENTRIES_RESULT:
+        return check_append_result(&message->append_entries_result);
+    case MESSAGE_REQUEST_VOTE:
+        return check_vote(message);
+    case MESSAGE_INSTALL_SNAPSHOT:
+        return check_install(message);
+    case MESSAGE_TIMEOUT_NOW:
+        return check_position(message->timeout_now.last_log_index, message->timeout_now.last_log_term,
+                              message->term);
     case MESSAGE_SURVEY_RESULT:
-        return check_position(message->report.last_index, message->report.last_term, message->read_term);
+        return check_position(message->report.last_index, message->report.last_term, message->term);
     default:
         return NULL;
     }

@@ -1,77 +1,39 @@
 #include "node/consensus/libraft/configuration.h"
+#include "node/consensus/libraft/heap.h"
 #include "node/consensus/wire/message.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>
 
 enum {
-    MAX_ENTRIES = 65536,     /* of one message */
-    MAX_CORE_BYTES = 8192,   /* of a barrier or a configuration */
-    COPY_BELOW_BYTES = 4096, /* a smaller batch is copied, so that it doesn't pin the whole receive buffer */
+    MAX_ENTRIES = 65536,      /* of one message */
+    MAX_CONTROL_BYTES = 8192, /* of a barrier or a configuration */
+    COPY_BELOW_BYTES = 4096,  /* a smaller batch is copied, so that it doesn't pin the whole receive buffer */
 };
-
-uint64_t message_term(const struct message *message)
-{
-    switch (message->m.type) {
-    case RAFT_IO_APPEND_ENTRIES:
-        return message->m.append_entries.term;
-    case RAFT_IO_APPEND_ENTRIES_RESULT:
-        return message->m.append_entries_result.term;
-    case RAFT_IO_REQUEST_VOTE:
-        return message->m.request_vote.term;
-    case RAFT_IO_REQUEST_VOTE_RESULT:
-        return message->m.request_vote_result.term;
-    case RAFT_IO_INSTALL_SNAPSHOT:
-        return message->m.install_snapshot.term;
-    case RAFT_IO_TIMEOUT_NOW:
-        return message->m.timeout_now.term;
-    default:
-        return message->read_term;
-    }
-}
-
-void message_clear(struct message *message)
-{
-    if (message->m.type == RAFT_IO_APPEND_ENTRIES && message->m.append_entries.entries) {
-        raft_free(message->m.append_entries.entries[0].batch);
-        raft_free(message->m.append_entries.entries);
-        message->m.append_entries.entries = NULL;
-    } else if (message->m.type == RAFT_IO_INSTALL_SNAPSHOT && message->m.install_snapshot.data.base) {
-        raft_configuration_close(&message->m.install_snapshot.conf);
-        raft_free(message->m.install_snapshot.data.base);
-        message->m.install_snapshot.data.base = NULL;
-    }
-}
 
 /* ---- entries ---- */
 
 struct entries_decoder {
-    struct raft_entry *entries;
-    struct entry_ref *refs;
-    unsigned char *core_bytes; /* behind the references, for entries of the core's own */
-    int64_t next_offset;       /* -1: no batch seen yet */
-    uint64_t index;            /* of the entry being decoded */
+    int64_t next_offset; /* -1: no batch seen yet */
+    uint64_t index;      /* of the entry being decoded */
     uint32_t max_batch_bytes;
     const char *reason;
 };
 
 /* Sizes and kinds first, so that nothing is allocated for a message that contradicts itself. */
-static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, size_t *core_bytes,
-                       const char **reason)
+static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, const char **reason)
 {
     size_t total = 0;
-    *core_bytes = 0;
     *reason = "entry sizes contradict the payload";
     if (h->n_entries > MAX_ENTRIES)
         return ERR_PROTOCOL;
     for (size_t i = 0; i < h->n_entries; i++) {
         const Flotilla__RaftEntryMeta *meta = h->entries[i];
         total += meta->size;
-        if (meta->kind == RAFT_COMMAND)
+        if (meta->kind == LOG_DATA)
             continue;
-        if ((meta->kind != RAFT_BARRIER && meta->kind != RAFT_CHANGE) || meta->size > MAX_CORE_BYTES)
+        if ((meta->kind != LOG_BARRIER && meta->kind != LOG_CHANGE) || meta->size > MAX_CONTROL_BYTES)
             return ERR_PROTOCOL;
-        *core_bytes += meta->size;
     }
     return total == payload_size ? 0 : ERR_PROTOCOL;
 }
@@ -87,7 +49,7 @@ static bool is_command(const struct entries_decoder *d, const Flotilla__RaftEntr
 }
 
 static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta, struct slice bytes,
-                        struct entry_ref *ref)
+                        struct log_entry *entry)
 {
     struct batch_header header;
     d->reason = "malformed record batch";
@@ -106,76 +68,57 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
         (d->next_offset >= 0 && header.base_offset != d->next_offset))
         return ERR_CORRUPT;
     d->next_offset = batch_next_offset(&header);
-    ref->bytes = bytes.size < COPY_BELOW_BYTES ? slice_copy(bytes.data, bytes.size) : slice_ref(bytes);
-    return 0;
-}
-
-static int decode_core_entry(struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta,
-                             struct slice bytes, struct raft_entry *entry)
-{
-    if (meta->kind == RAFT_CHANGE) {
-        struct raft_configuration configuration;
-        d->reason = "malformed configuration entry";
-        if (configuration_decode(bytes.data, bytes.size, &configuration) != 0)
-            return ERR_CORRUPT;
-        raft_configuration_close(&configuration);
-    }
-    memcpy(d->core_bytes, bytes.data, bytes.size);
-    entry->buf = (struct raft_buffer){d->core_bytes, bytes.size};
-    d->core_bytes += bytes.size;
+    entry->bytes = bytes.size < COPY_BELOW_BYTES ? slice_copy(bytes.data, bytes.size) : slice_ref(bytes);
     return 0;
 }
 
 static int decode_entry(struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta, struct slice bytes,
-                        size_t i)
+                        struct log_entry *entry)
 {
-    struct raft_entry *entry = &d->entries[i];
+    entry->index = d->index;
     entry->term = meta->term;
-    entry->type = (unsigned short)meta->kind;
-    entry->batch = d->refs;
+    entry->kind = (enum log_entry_kind)meta->kind;
     d->reason = "entry without a term";
     if (meta->term == 0)
         return ERR_PROTOCOL;
-    if (meta->kind != RAFT_COMMAND)
-        return decode_core_entry(d, meta, bytes, entry);
-    entry->buf = (struct raft_buffer){&d->refs[i], sizeof d->refs[i]};
-    return decode_batch(d, meta, bytes, &d->refs[i]);
+    if (entry->kind == LOG_DATA)
+        return decode_batch(d, meta, bytes, entry);
+    d->reason = "malformed configuration entry";
+    if (entry->kind == LOG_CHANGE && !configuration_is_well_formed(bytes))
+        return ERR_CORRUPT;
+    entry->bytes = slice_copy(bytes.data, bytes.size);
+    return 0;
 }
 
 static int decode_entries(const Flotilla__RaftMessage *h, const struct slice *payload,
-                          uint32_t max_batch_bytes, struct raft_append_entries *a, const char **reason)
+                          uint32_t max_batch_bytes, struct append_entries *a, const char **reason)
 {
-    size_t core_bytes;
-    int rv = check_metas(h, payload->size, &core_bytes, reason);
+    int rv = check_metas(h, payload->size, reason);
     if (rv != 0 || h->n_entries == 0)
         return rv;
     struct entries_decoder d = {
         .next_offset = -1, .index = h->prev_log_index + 1, .max_batch_bytes = max_batch_bytes};
-    d.refs = heap_batch_create((unsigned)h->n_entries, core_bytes);
-    d.core_bytes = (unsigned char *)(d.refs + h->n_entries);
-    d.entries = raft_calloc(h->n_entries, sizeof *d.entries);
+    struct log_entry *entries = heap_batch_create((unsigned)h->n_entries);
     struct slice at = *payload;
     for (size_t i = 0; i < h->n_entries && rv == 0; i++) {
         at.size = h->entries[i]->size;
-        rv = decode_entry(&d, h->entries[i], at, i);
+        rv = decode_entry(&d, h->entries[i], at, &entries[i]);
         at.data += at.size;
         d.index++;
     }
     if (rv != 0) {
         *reason = d.reason;
-        raft_free(d.refs);
-        raft_free(d.entries);
+        heap_batch_destroy(entries);
         return rv;
     }
-    a->entries = d.entries;
+    a->entries = entries;
     a->n_entries = (unsigned)h->n_entries;
     return 0;
 }
 
 static int decode_append(const Flotilla__RaftMessage *h, const struct slice *payload,
-                         uint32_t max_batch_bytes, struct raft_append_entries *a, const char **reason)
+                         uint32_t max_batch_bytes, struct append_entries *a, const char **reason)
 {
-    a->term = h->term;
     a->prev_log_index = h->prev_log_index;
     a->prev_log_term = h->prev_log_term;
     a->leader_commit = h->leader_commit;
@@ -186,28 +129,25 @@ static int decode_append(const Flotilla__RaftMessage *h, const struct slice *pay
 }
 
 static int decode_install(const Flotilla__RaftMessage *h, const struct slice *payload,
-                          struct raft_install_snapshot *s, const char **reason)
+                          struct install_snapshot *s, const char **reason)
 {
-    const void *state = h->snapshot.len > 0 ? h->snapshot.data : payload->data;
+    struct slice configuration = {NULL, h->configuration.data, h->configuration.len};
     size_t size = h->snapshot.len > 0 ? h->snapshot.len : payload->size;
     *reason = "malformed snapshot";
     if (h->last_log_index == 0 || h->last_log_term == 0 || size == 0 || size > MESSAGE_SNAPSHOT_MAX_BYTES)
         return ERR_PROTOCOL;
-    if (configuration_decode(h->configuration.data, h->configuration.len, &s->conf) != 0)
+    if (!configuration_is_well_formed(configuration))
         return ERR_PROTOCOL;
-    s->term = h->term;
     s->last_index = h->last_log_index;
     s->last_term = h->last_log_term;
-    s->conf_index = h->configuration_index;
-    s->data.len = size;
-    s->data.base = raft_malloc(size);
-    memcpy(s->data.base, state, size);
+    s->configuration_index = h->configuration_index;
+    s->configuration = slice_copy(configuration.data, configuration.size);
+    s->data = h->snapshot.len > 0 ? slice_copy(h->snapshot.data, size) : slice_ref(*payload);
     return 0;
 }
 
-static int decode_vote(const Flotilla__RaftMessage *h, struct raft_request_vote *v)
+static int decode_vote(const Flotilla__RaftMessage *h, struct request_vote *v)
 {
-    v->term = h->term;
     v->candidate_id = h->candidate_id;
     v->last_log_index = h->last_log_index;
     v->last_log_term = h->last_log_term;
@@ -216,24 +156,21 @@ static int decode_vote(const Flotilla__RaftMessage *h, struct raft_request_vote 
     return h->candidate_id != 0 ? 0 : ERR_PROTOCOL;
 }
 
-static int decode_vote_result(const Flotilla__RaftMessage *h, struct raft_request_vote_result *v)
+static int decode_vote_result(const Flotilla__RaftMessage *h, struct request_vote_result *v)
 {
-    v->term = h->term;
     v->vote_granted = h->vote_granted;
-    v->pre_vote = (raft_tribool)h->pre_vote_result;
-    return h->pre_vote_result <= raft_tribool_false ? 0 : ERR_PROTOCOL;
+    v->phase = (enum vote_phase)h->pre_vote_result;
+    return h->pre_vote_result <= VOTE_PHASE_ELECTION ? 0 : ERR_PROTOCOL;
 }
 
-static void decode_append_result(const Flotilla__RaftMessage *h, struct raft_append_entries_result *r)
+static void decode_append_result(const Flotilla__RaftMessage *h, struct append_entries_result *r)
 {
-    r->term = h->term;
     r->rejected = h->rejected;
     r->last_log_index = h->last_log_index;
 }
 
-static void decode_timeout_now(const Flotilla__RaftMessage *h, struct raft_timeout_now *t)
+static void decode_timeout_now(const Flotilla__RaftMessage *h, struct timeout_now *t)
 {
-    t->term = h->term;
     t->last_log_index = h->last_log_index;
     t->last_log_term = h->last_log_term;
 }
@@ -244,41 +181,40 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     memset(message, 0, sizeof *message);
     queue_init(&message->node);
     message->raft_group_id = h->raft_group_id;
-    message->m.type = (unsigned short)h->type;
-    message->m.server_id = from;
+    message->type = (enum message_type)h->type;
+    message->term = h->term;
+    message->peer = from;
     *reason = "malformed message";
     if (h->type > MESSAGE_SURVEY_RESULT || h->term == 0)
         return ERR_PROTOCOL;
     switch (h->type) {
-    case RAFT_IO_APPEND_ENTRIES:
+    case MESSAGE_APPEND_ENTRIES:
         message->commit = h->last_log_index;
         message->prev_digest = h->prev_log_digest;
         message->incarnation = h->incarnation;
         message->founding = h->founding;
-        return decode_append(h, payload, max_batch_bytes, &message->m.append_entries, reason);
-    case RAFT_IO_APPEND_ENTRIES_RESULT:
+        return decode_append(h, payload, max_batch_bytes, &message->append_entries, reason);
+    case MESSAGE_APPEND_ENTRIES_RESULT:
         message->incarnation = h->incarnation;
-        decode_append_result(h, &message->m.append_entries_result);
+        decode_append_result(h, &message->append_entries_result);
         return 0;
-    case RAFT_IO_REQUEST_VOTE:
+    case MESSAGE_REQUEST_VOTE:
         message->forced = h->forced;
-        return decode_vote(h, &message->m.request_vote);
-    case RAFT_IO_REQUEST_VOTE_RESULT:
-        return decode_vote_result(h, &message->m.request_vote_result);
-    case RAFT_IO_INSTALL_SNAPSHOT:
+        return decode_vote(h, &message->request_vote);
+    case MESSAGE_REQUEST_VOTE_RESULT:
+        return decode_vote_result(h, &message->request_vote_result);
+    case MESSAGE_INSTALL_SNAPSHOT:
         message->founding = h->founding;
-        return decode_install(h, payload, &message->m.install_snapshot, reason);
-    case RAFT_IO_TIMEOUT_NOW:
-        decode_timeout_now(h, &message->m.timeout_now);
+        return decode_install(h, payload, &message->install_snapshot, reason);
+    case MESSAGE_TIMEOUT_NOW:
+        decode_timeout_now(h, &message->timeout_now);
         return 0;
     case MESSAGE_READ_INDEX:
     case MESSAGE_READ_INDEX_RESULT:
-        message->read_term = h->term;
         message->read_round = h->last_log_index;
         return 0;
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:
-        message->read_term = h->term;
         message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data};
         return 0;
     default:

@@ -73,7 +73,7 @@ static void look_for_recent_repair(void *data, struct sim_node *node, struct raf
 {
     struct damage_search *search = data;
     (void)node, (void)p;
-    search->found |= journal_durable(search->journal) < g->damaged_sequence;
+    search->found |= journal_durable(search->journal) < g->repair.sequence;
 }
 
 /* As the journals on the disks say, also of replicas that are not open yet.

@@ -8,23 +8,13 @@ struct slice helper_batch(int64_t base_offset, uint32_t epoch, size_t payload)
     return batch;
 }
 
-struct raft_entry *helper_entries(unsigned n, uint64_t term, int64_t first_offset, size_t payload)
+struct log_entry *helper_entries(unsigned n, uint64_t term, int64_t first_offset, size_t payload)
 {
-    struct raft_entry *entries = raft_calloc(n, sizeof *entries);
-    for (unsigned i = 0; i < n; i++) {
-        entries[i].term = term;
-        entries[i].type = RAFT_COMMAND;
-        entries[i].buf.base = heap_entry_create(helper_batch(first_offset + i, (uint32_t)term, payload));
-        entries[i].buf.len = sizeof(struct entry_ref);
-    }
-    return entries;
-}
-
-void helper_entries_free(struct raft_entry *entries, unsigned n)
-{
+    struct log_entry *entries = heap_batch_create(n);
     for (unsigned i = 0; i < n; i++)
-        raft_free(entries[i].buf.base);
-    raft_free(entries);
+        entries[i] = (struct log_entry){
+            .term = term, .kind = LOG_DATA, .bytes = helper_batch(first_offset + i, (uint32_t)term, payload)};
+    return entries;
 }
 
 void helper_pack(const struct message *message, struct bytes *header, struct slice *payload)

@@ -63,7 +63,7 @@ static void fall_behind(void)
     fill_disk((uint64_t)BATCHES * PAYLOAD / 2);
     assert_true(simulated_run_until(&simulated, 20000, is_full, NULL));
     assert_non_null(group()->catchup);
-    assert_int_equal(group()->failed_status, 0);
+    assert_int_equal(group()->life.failed_status, 0);
 }
 
 static void check_that_it_heals(void)
@@ -71,7 +71,7 @@ static void check_that_it_heals(void)
     simulated_propose(&simulated, 5, PAYLOAD);
     make_room();
     simulated_settle(&simulated);
-    assert_int_equal(group()->raft.last_applied, cluster->committed);
+    assert_int_equal(libraft_applied_index(group()->libraft), cluster->committed);
     assert_false(simulated_is_damaged(&simulated, victim));
 }
 

@@ -122,7 +122,7 @@ static void test_slow_syncs_depose_nobody(void **state)
 static bool is_candidate_on_record(const struct test_node *node)
 {
     const struct raft_group *g = node->groups[0].group;
-    return node->up && g->raft.state == RAFT_CANDIDATE && !g->raft.candidate_state.in_pre_vote &&
+    return node->up && libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft) &&
            journal_durable(node->journal) >= g->hard_sequence;
 }
 

@@ -185,10 +185,10 @@ static void test_a_disk_that_was_full_for_long(void **state)
 static uint64_t held_bytes(const struct raft_group *g)
 {
     uint64_t bytes = 0;
-    QUEUE_FOREACH (node, &g->held) {
-        const struct raft_message *m = &QUEUE_ENTRY(node, struct message, node)->m;
-        for (unsigned i = 0; m->type == RAFT_IO_APPEND_ENTRIES && i < m->append_entries.n_entries; i++)
-            bytes += entry_size(&m->append_entries.entries[i]);
+    QUEUE_FOREACH (node, &g->inbox.held) {
+        const struct message *m = QUEUE_ENTRY(node, struct message, node);
+        for (unsigned i = 0; m->type == MESSAGE_APPEND_ENTRIES && i < m->append_entries.n_entries; i++)
+            bytes += m->append_entries.entries[i].bytes.size;
     }
     return bytes;
 }

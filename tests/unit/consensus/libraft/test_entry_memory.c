@@ -1,6 +1,6 @@
 /* What the groups of a node hold in memory together. On simulated hosts. */
 #include "node/consensus/libraft/entry_memory.h"
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,8 @@ static struct test_cluster *const cluster = &simulated.cluster;
 static void test_the_second_half_is_shared(void **state)
 {
     struct consensus consensus;
-    struct raft_group groups[GROUPS];
+    struct raft_group group;
+    struct libraft groups[GROUPS];
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(groups, 0, sizeof groups);
@@ -25,7 +26,7 @@ static void test_the_second_half_is_shared(void **state)
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
     for (unsigned i = 0; i < GROUPS; i++) {
         groups[i].consensus = &consensus;
-        raft_group_map_add(&consensus.groups_by_id, i + 1, &groups[i]);
+        raft_group_map_add(&consensus.groups_by_id, i + 1, &group);
     }
     for (unsigned i = 0; i < 4; i++) {
         entry_memory_add(&groups[i], OWN_BYTES);
@@ -47,7 +48,7 @@ static void test_the_second_half_is_shared(void **state)
 static void test_large_snapshots_are_rarer(void **state)
 {
     struct consensus consensus;
-    struct raft_group group;
+    struct libraft group;
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(&group, 0, sizeof group);
@@ -108,8 +109,9 @@ static uint64_t load_all(unsigned rounds)
 static uint64_t counted_of(const struct raft_group *g)
 {
     uint64_t bytes = 0;
-    for (uint64_t index = g->raft.last_applied; index > g->raft.log.offset; index--)
-        bytes += entry_size(group_entry(g, index));
+    for (uint64_t index = libraft_applied_index(g->libraft); index > libraft_compacted_index(g->libraft);
+         index--)
+        bytes += entry_size(instance_entry(g->libraft, index));
     return bytes;
 }
 

@@ -1,7 +1,7 @@
 /* Each guard as a function, on a group whose core is only a struct: what it lets through, what it changes,
  * and that its switch works. That the defects are real is the simulator's business. */
-#include "node/consensus/raft_group_internal.h"
 #include "node/consensus/libraft/configuration.h"
+#include "node/consensus/libraft/instance.h"
 #include "node/env/env_ops.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <setjmp.h>
@@ -20,6 +20,7 @@ static const struct env_ops clock_only = {.now_ns = now_ns};
 static struct env env = {.ops = &clock_only};
 static struct consensus consensus;
 static struct raft_group group;
+static struct libraft instance;
 static struct raft_progress progress[3];
 static struct raft_transfer transfer;
 
@@ -36,48 +37,49 @@ static int set_up(void **state)
     consensus.options.node_id = 1;
     group.consensus = &consensus;
     group.running = true;
-    group.raft.id = 1;
-    group.raft.current_term = 5;
-    group.raft.state = RAFT_FOLLOWER;
-    configuration_of_voters(&group.raft.configuration, ids, 3);
-    queue_init(&group.held);
-    queue_init(&group.held_results);
-    queue_init(&group.appends);
+    group.libraft = &instance;
+    instance = (struct libraft){.group = &group, .consensus = &consensus, .env = &env};
+    instance.raft.id = 1;
+    instance.raft.current_term = 5;
+    instance.raft.state = RAFT_FOLLOWER;
+    configuration_of_voters(&instance.raft.configuration, ids, 3);
+    raft_inbox_init(&group.inbox);
+    queue_init(&instance.appends);
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    raft_configuration_close(&group.raft.configuration);
+    raft_configuration_close(&instance.raft.configuration);
     return 0;
 }
 
 static void lead(void)
 {
-    group.raft.state = RAFT_LEADER;
-    group.raft.leader_state.progress = progress;
-    group.raft.leader_state.change = NULL;
+    instance.raft.state = RAFT_LEADER;
+    instance.raft.leader_state.progress = progress;
+    instance.raft.leader_state.change = NULL;
 }
 
 static struct message append_of(uint64_t term, uint64_t prev, unsigned n)
 {
     struct message message = {.raft_group_id = 1};
-    message.m.type = RAFT_IO_APPEND_ENTRIES;
-    message.m.server_id = 2;
-    message.m.append_entries.term = term;
-    message.m.append_entries.prev_log_index = prev;
-    message.m.append_entries.n_entries = n;
+    message.type = MESSAGE_APPEND_ENTRIES;
+    message.peer = 2;
+    message.term = term;
+    message.append_entries.prev_log_index = prev;
+    message.append_entries.n_entries = n;
     return message;
 }
 
 static struct message result_of(uint64_t term, uint64_t rejected)
 {
     struct message message = {.raft_group_id = 1};
-    message.m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-    message.m.server_id = 2;
-    message.m.append_entries_result.term = term;
-    message.m.append_entries_result.rejected = rejected;
+    message.type = MESSAGE_APPEND_ENTRIES_RESULT;
+    message.peer = 2;
+    message.term = term;
+    message.append_entries_result.rejected = rejected;
     return message;
 }
 
@@ -87,32 +89,32 @@ static void test_ack_cap(void **state)
     struct message heartbeat = append_of(5, 10, 0);
     struct raft_append_entries_result result = {.term = 5,
                                                 .last_log_index = 15}; /* 11 to 15: a stale suffix */
-    group.raft.last_stored = 15;
-    group.current = &heartbeat;
-    assert_true(guard_ack_cap(&group, &result));
+    instance.raft.last_stored = 15;
+    instance.current = &heartbeat;
+    assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 10);
     /* Later, from an append's completion: what has been accepted in this term still counts. */
-    group.current = NULL;
+    instance.current = NULL;
     result.last_log_index = 15;
-    assert_true(guard_ack_cap(&group, &result));
+    assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 10);
     /* Truncated below. */
-    guard_match_truncate(&group, 8);
+    guard_match_truncate(&instance, 8);
     result.last_log_index = 15;
-    assert_true(guard_ack_cap(&group, &result));
+    assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 7);
     /* A newer term starts from nothing: no acknowledgement at all. */
-    group.raft.current_term = result.term = 6;
-    assert_false(guard_ack_cap(&group, &result));
+    instance.raft.current_term = result.term = 6;
+    assert_false(guard_ack_cap(&instance, &result));
     /* Never more than what is stored. */
     struct message entries = append_of(6, 10, 8);
-    group.current = &entries;
+    instance.current = &entries;
     result.last_log_index = 18;
-    assert_true(guard_ack_cap(&group, &result));
+    assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 15);
     consensus.options.guards = GUARD_ALL & ~(unsigned)GUARD_ACK_CAP;
     result.last_log_index = 99;
-    assert_true(guard_ack_cap(&group, &result));
+    assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 99);
 }
 
@@ -121,21 +123,21 @@ static void test_own_term_commit(void **state)
     (void)state;
     struct message result = result_of(5, 0);
     lead();
-    group.barrier_index = 20;
-    group.raft.last_stored = 19;
-    assert_true(guard_own_term_commit(&group, &result));
-    group.raft.last_stored = 20;
-    assert_false(guard_own_term_commit(&group, &result));
+    group.leader.barrier_index = 20;
+    instance.raft.last_stored = 19;
+    assert_true(guard_own_term_commit(&instance, &result));
+    instance.raft.last_stored = 20;
+    assert_false(guard_own_term_commit(&instance, &result));
     /* A leader whose barrier the core did not take yet, because an earlier transfer is pending there. */
-    group.barrier_index = 0;
-    assert_true(guard_own_term_commit(&group, &result));
-    group.barrier_index = 20;
-    group.raft.last_stored = 19;
-    group.raft.state = RAFT_FOLLOWER;
-    assert_false(guard_own_term_commit(&group, &result));
-    group.raft.state = RAFT_LEADER;
+    group.leader.barrier_index = 0;
+    assert_true(guard_own_term_commit(&instance, &result));
+    group.leader.barrier_index = 20;
+    instance.raft.last_stored = 19;
+    instance.raft.state = RAFT_FOLLOWER;
+    assert_false(guard_own_term_commit(&instance, &result));
+    instance.raft.state = RAFT_LEADER;
     consensus.options.guards = 0;
-    assert_false(guard_own_term_commit(&group, &result));
+    assert_false(guard_own_term_commit(&instance, &result));
 }
 
 static void test_term_hold(void **state)
@@ -143,34 +145,34 @@ static void test_term_hold(void **state)
     (void)state;
     struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.raft_group_id = 1},
                    now = {.raft_group_id = 1};
-    assert_false(guard_term_hold(&group, &newer)); /* the disk is quiet */
-    group.inflight = 1;
-    assert_true(guard_term_hold(&group, &newer));
-    assert_false(guard_term_hold(&group, &same));
-    now.m.type = RAFT_IO_TIMEOUT_NOW;
-    now.m.timeout_now.term = 5;
-    assert_true(guard_term_hold(&group, &now));
-    vote.m.type = RAFT_IO_REQUEST_VOTE;
-    vote.m.request_vote.term = 6;
-    vote.m.request_vote.pre_vote = true;
-    assert_false(guard_term_hold(&group, &vote));
-    vote.m.request_vote.pre_vote = false;
-    assert_true(guard_term_hold(&group, &vote));
+    assert_false(guard_term_hold(&instance, &newer)); /* the disk is quiet */
+    instance.inflight = 1;
+    assert_true(guard_term_hold(&instance, &newer));
+    assert_false(guard_term_hold(&instance, &same));
+    now.type = MESSAGE_TIMEOUT_NOW;
+    now.term = 5;
+    assert_true(guard_term_hold(&instance, &now));
+    vote.type = MESSAGE_REQUEST_VOTE;
+    vote.term = 6;
+    vote.request_vote.pre_vote = true;
+    assert_false(guard_term_hold(&instance, &vote));
+    vote.request_vote.pre_vote = false;
+    assert_true(guard_term_hold(&instance, &vote));
     /* Order is kept: once something waits, all that follows does. */
-    queue_push(&group.held, &newer.node);
-    group.inflight = 0;
-    assert_true(guard_term_hold(&group, &same));
+    queue_push(&group.inbox.held, &newer.node);
+    instance.inflight = 0;
+    assert_true(guard_term_hold(&instance, &same));
     queue_remove(&newer.node);
 }
 
 static void test_tick_gate(void **state)
 {
     (void)state;
-    assert_false(guard_tick_gate(&group));
-    group.inflight = 1;
-    assert_true(guard_tick_gate(&group));
+    assert_false(guard_tick_gate(&instance));
+    instance.inflight = 1;
+    assert_true(guard_tick_gate(&instance));
     lead();
-    assert_false(guard_tick_gate(&group));
+    assert_false(guard_tick_gate(&instance));
 }
 
 static void test_release_step(void **state)
@@ -178,23 +180,23 @@ static void test_release_step(void **state)
     (void)state;
     struct append_op op = {.first = 21, .last = 30, .durable = true};
     lead();
-    group.barrier_index = 20;
-    group.stored_index = 30;
+    group.leader.barrier_index = 20;
+    instance.stored_index = 30;
     progress[1].match_index = 25;
     progress[2].match_index = 10;
-    assert_true(guard_release_step(&group, &op)); /* a majority has up to 25 */
+    assert_true(guard_release_step(&instance, &op)); /* a majority has up to 25 */
     progress[2].match_index = 30;
-    assert_false(guard_release_step(&group, &op));
+    assert_false(guard_release_step(&instance, &op));
     progress[1].match_index = progress[2].match_index = 0;
-    assert_true(guard_release_step(&group, &op));
+    assert_true(guard_release_step(&instance, &op));
     struct append_op barrier = {.first = 20, .last = 20, .durable = true};
-    assert_false(guard_release_step(&group, &barrier));
+    assert_false(guard_release_step(&instance, &barrier));
     struct message waiting;
-    queue_push(&group.held, &waiting.node);
-    assert_false(guard_release_step(&group, &op)); /* a newer term waits for the disk to drain */
+    queue_push(&group.inbox.held, &waiting.node);
+    assert_false(guard_release_step(&instance, &op)); /* a newer term waits for the disk to drain */
     queue_remove(&waiting.node);
-    group.raft.state = RAFT_FOLLOWER;
-    assert_false(guard_release_step(&group, &op));
+    instance.raft.state = RAFT_FOLLOWER;
+    assert_false(guard_release_step(&instance, &op));
 }
 
 static void test_backoff_hint(void **state)
@@ -202,12 +204,12 @@ static void test_backoff_hint(void **state)
     (void)state;
     struct message append = append_of(5, 30, 1);
     struct raft_append_entries_result result = {.term = 5, .rejected = 30, .last_log_index = 40};
-    group.current = &append;
-    group.raft.commit_index = 12;
-    guard_backoff_hint(&group, &result);
+    instance.current = &append;
+    instance.raft.commit_index = 12;
+    guard_backoff_hint(&instance, &result);
     assert_int_equal(result.last_log_index, 12);
     result.last_log_index = 20; /* shorter than the rejected index: the core's own hint is good */
-    guard_backoff_hint(&group, &result);
+    guard_backoff_hint(&instance, &result);
     assert_int_equal(result.last_log_index, 20);
 }
 
@@ -215,39 +217,39 @@ static void test_one_vote(void **state)
 {
     (void)state;
     struct message vote = {.raft_group_id = 1};
-    vote.m.type = RAFT_IO_REQUEST_VOTE;
-    vote.m.request_vote.term = 5;
-    vote.m.request_vote.candidate_id = 3;
-    group.raft.voted_for = 2;
-    assert_false(guard_one_vote(&group, &vote));
-    group.raft.transfer = &transfer;
-    assert_true(guard_one_vote(&group, &vote));
-    vote.m.request_vote.candidate_id = 2;
-    assert_false(guard_one_vote(&group, &vote));
+    vote.type = MESSAGE_REQUEST_VOTE;
+    vote.term = 5;
+    vote.request_vote.candidate_id = 3;
+    instance.raft.voted_for = 2;
+    assert_false(guard_one_vote(&instance, &vote));
+    instance.raft.transfer = &transfer;
+    assert_true(guard_one_vote(&instance, &vote));
+    vote.request_vote.candidate_id = 2;
+    assert_false(guard_one_vote(&instance, &vote));
 }
 
 static void test_configuration(void **state)
 {
     (void)state;
-    group.raft.last_applied = 10;
-    group.raft.configuration_index = 1;
-    assert_false(guard_configuration_snapshot(&group));
-    group.raft.configuration_uncommitted_index = 11;
-    assert_true(guard_configuration_snapshot(&group));
-    guard_configuration_installed(&group, 10);
-    assert_int_equal(group.raft.configuration_uncommitted_index, 11);
-    guard_configuration_installed(&group, 12);
-    assert_int_equal(group.raft.configuration_uncommitted_index, 0);
+    instance.raft.last_applied = 10;
+    instance.raft.configuration_index = 1;
+    assert_false(guard_configuration_snapshot(&instance));
+    instance.raft.configuration_uncommitted_index = 11;
+    assert_true(guard_configuration_snapshot(&instance));
+    guard_configuration_installed(&instance, 10);
+    assert_int_equal(instance.raft.configuration_uncommitted_index, 11);
+    guard_configuration_installed(&instance, 12);
+    assert_int_equal(instance.raft.configuration_uncommitted_index, 0);
 }
 
 static void test_prevote_term(void **state)
 {
     (void)state;
     struct raft_request_vote_result result = {.term = 3, .pre_vote = raft_tribool_true};
-    guard_prevote_term(&group, &result);
+    guard_prevote_term(&instance, &result);
     assert_int_equal(result.term, 5);
     result.term = 6;
-    guard_prevote_term(&group, &result);
+    guard_prevote_term(&instance, &result);
     assert_int_equal(result.term, 6);
 }
 
@@ -256,12 +258,12 @@ static void test_single_voter(void **state)
     (void)state;
     struct raft_configuration single;
     const uint32_t self = 1, other = 2;
-    assert_false(guard_single_voter(&group, &group.raft.configuration));
+    assert_false(guard_single_voter(&instance, &instance.raft.configuration));
     configuration_of_voters(&single, &self, 1);
-    assert_true(guard_single_voter(&group, &single));
+    assert_true(guard_single_voter(&instance, &single));
     raft_configuration_close(&single);
     configuration_of_voters(&single, &other, 1);
-    assert_false(guard_single_voter(&group, &single));
+    assert_false(guard_single_voter(&instance, &single));
     raft_configuration_close(&single);
 }
 
@@ -271,23 +273,22 @@ static void test_retry_at_once(void **state)
     struct message rejected = result_of(5, 7), accepted = result_of(5, 0);
     lead();
     progress[1].last_send = progress[2].last_send = 1000;
-    guard_retry_at_once(&group, &accepted);
+    guard_retry_at_once(&instance, &accepted);
     assert_int_equal(progress[1].last_send, 1000);
-    guard_retry_at_once(&group, &rejected);
+    guard_retry_at_once(&instance, &rejected);
     assert_int_equal(progress[1].last_send, 0);
     assert_int_equal(progress[2].last_send, 1000);
     assert_int_equal(consensus_guard_counts(&consensus)[11], 1);
 }
 
-static struct raft_append_entries *entries_from(struct message *message, uint64_t prev, unsigned n)
+static struct append_entries *entries_from(struct message *message, uint64_t prev, unsigned n)
 {
-    struct raft_append_entries *a = &message->m.append_entries;
+    struct append_entries *a = &message->append_entries;
     *message = append_of(5, prev, n);
     a->prev_log_term = 2;
-    a->entries = n > 0 ? raft_calloc(n, sizeof *a->entries) : NULL;
-    void *batch = n > 0 ? heap_batch_create(n, 0) : NULL;
+    a->entries = n > 0 ? heap_batch_create(n) : NULL;
     for (unsigned i = 0; i < n; i++)
-        a->entries[i] = (struct raft_entry){.term = prev + 1 + i < 20 ? 2 : 3, .batch = batch};
+        a->entries[i] = (struct log_entry){.term = prev + 1 + i < 20 ? 2 : 3};
     return a;
 }
 
@@ -296,13 +297,13 @@ static void test_log_start(void **state)
     (void)state;
     struct message message;
     size_t live = heap_live_blocks();
-    group.raft.log.offset = 15;
-    group.raft.log.snapshot.last_index = 20;
-    group.raft.log.snapshot.last_term = 3;
+    instance.raft.log.offset = 15;
+    instance.raft.log.snapshot.last_index = 20;
+    instance.raft.log.snapshot.last_term = 3;
     /* What goes beyond the snapshot keeps what is new; the term at the snapshot is compared by the core. */
-    struct raft_append_entries *a = entries_from(&message, 0, 22);
+    struct append_entries *a = entries_from(&message, 0, 22);
     a->leader_commit = 22;
-    guard_log_start(&group, &message);
+    guard_log_start(&instance, &message);
     assert_int_equal(a->prev_log_index, 20);
     assert_int_equal(a->prev_log_term, 3);
     assert_int_equal(a->n_entries, 2);
@@ -311,7 +312,7 @@ static void test_log_start(void **state)
     /* What ends before is a heartbeat that proves no more than the snapshot. */
     a = entries_from(&message, 15, 3);
     a->leader_commit = 22;
-    guard_log_start(&group, &message);
+    guard_log_start(&instance, &message);
     assert_int_equal(a->prev_log_index, 20);
     assert_int_equal(a->prev_log_term, 3);
     assert_int_equal(a->n_entries, 0);
@@ -320,21 +321,21 @@ static void test_log_start(void **state)
     /* An entry that can't be there: the core gets to see that it contradicts what is committed. */
     a = entries_from(&message, 14, 2);
     a->entries[1].term = 4;
-    guard_log_start(&group, &message);
+    guard_log_start(&instance, &message);
     assert_int_equal(a->prev_log_index, 20);
     assert_int_equal(a->prev_log_term, 4);
     assert_int_equal(consensus_guard_counts(&consensus)[13], 3);
     /* Left alone: what begins in memory, is of an older term, or finds the whole log in memory. */
     entries_from(&message, 16, 2);
-    guard_log_start(&group, &message);
+    guard_log_start(&instance, &message);
     message_clear(&message);
     entries_from(&message, 0, 2);
-    message.m.append_entries.term = 4;
-    guard_log_start(&group, &message);
+    message.term = 4;
+    guard_log_start(&instance, &message);
     message_clear(&message);
     entries_from(&message, 0, 2);
-    group.raft.log.offset = 0;
-    guard_log_start(&group, &message);
+    instance.raft.log.offset = 0;
+    guard_log_start(&instance, &message);
     message_clear(&message);
     assert_int_equal(consensus_guard_counts(&consensus)[13], 3);
     assert_int_equal(heap_live_blocks(), live);

@@ -1,5 +1,6 @@
 #include "node/consensus/libraft/heap.h"
 #include "tests/unit/consensus/helper_message.h"
+#include <raft.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -18,7 +19,7 @@ static void test_entry_drops_its_slice(void **state)
     (void)state;
     size_t live = heap_live_blocks();
     struct slice bytes = slice_copy("batch", 5);
-    struct entry_ref *ref = heap_entry_create(slice_ref(bytes));
+    struct slice *ref = heap_entry_create(slice_ref(bytes));
     assert_int_equal(bytes.owner->references, 2);
     raft_free(ref);
     assert_int_equal(bytes.owner->references, 1);
@@ -30,10 +31,9 @@ static void test_batch_drops_all(void **state)
 {
     (void)state;
     struct slice bytes = slice_copy("batch", 5);
-    struct entry_ref *refs = heap_batch_create(3, 16);
+    struct log_entry *refs = heap_batch_create(3);
     refs[0].bytes = slice_ref(bytes);
     refs[2].bytes = slice_ref(bytes);
-    memset(refs + 3, 0xff, 16);
     assert_int_equal(bytes.owner->references, 3);
     raft_free(refs);
     assert_int_equal(bytes.owner->references, 1);
@@ -45,15 +45,15 @@ static void test_copies_are_adopted(void **state)
 {
     (void)state;
     struct slice bytes = slice_copy("batch", 5);
-    struct entry_ref *refs = heap_batch_create(1, 0);
+    struct log_entry *refs = heap_batch_create(1);
     refs[0].bytes = slice_ref(bytes);
-    struct entry_ref *copy = raft_malloc(sizeof *copy);
-    memcpy(copy, &refs[0], sizeof *copy);
+    struct slice *copy = raft_malloc(sizeof *copy);
+    memcpy(copy, &refs[0].bytes, sizeof *copy);
     heap_entry_adopt(copy);
     heap_entry_adopt(copy); /* once is enough */
     raft_free(refs);
     assert_int_equal(bytes.owner->references, 2);
-    assert_memory_equal(copy->bytes.data, "batch", 5);
+    assert_memory_equal(copy->data, "batch", 5);
     raft_free(copy);
     assert_int_equal(bytes.owner->references, 1);
     slice_unref(&bytes);

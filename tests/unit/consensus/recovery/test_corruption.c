@@ -158,10 +158,10 @@ static void test_who_has_failed_is_not_repaired(void **state)
     struct test_node *node = &cluster->nodes[victim];
     struct raft_group *g = node->groups[0].group;
     repair_note_end(g, log_last_term(g->log), log_last_index(g->log));
-    g->repair_term = g->raft.current_term;
-    g->repair_commit = g->raft.commit_index;
+    g->repair.target_term = libraft_term(g->libraft);
+    g->repair.target_commit = libraft_commit_index(g->libraft);
     raft_group_fail(g, ERR_CORRUPT, "a read has found damage");
-    raft_group_after(g);
+    raft_group_advance(g);
     sim_run_for(simulated.sim, 1000ull * MS);
     assert_true(node->groups[0].failed);
     assert_true(simulated_is_damaged(&simulated, victim));

@@ -1,6 +1,6 @@
 /* A replica dies while it is being sent files: what it has fetched is much more than its core may hold in
  * memory, and is not the core's yet. On simulated disks. */
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -46,15 +46,16 @@ static size_t bytes_in_memory(void)
 {
     const struct raft_group *g = group();
     size_t bytes = 0;
-    for (uint64_t index = g->raft.log.offset + 1; group_entry(g, index); index++)
-        bytes += entry_size(group_entry(g, index));
+    for (uint64_t index = libraft_compacted_index(g->libraft) + 1; instance_entry(g->libraft, index); index++)
+        bytes += entry_size(instance_entry(g->libraft, index));
     return bytes;
 }
 
 static bool has_fetched(void *data)
 {
     return node_is_open(&cluster->nodes[behind]) &&
-           log_durable_index(raft_group_log(group())) > raft_last_index(&group()->raft) + *(unsigned *)data;
+           log_durable_index(raft_group_log(group())) >
+               libraft_last_index(group()->libraft) + *(unsigned *)data;
 }
 
 static bool is_open(void *data)
@@ -82,7 +83,7 @@ static void test_what_was_fetched_is_not_loaded(void **state)
     restart();
     assert_true(bytes_in_memory() < BUDGET);
     simulated_settle(&simulated);
-    assert_int_equal(group()->raft.last_applied, cluster->committed);
+    assert_int_equal(libraft_applied_index(group()->libraft), cluster->committed);
 }
 
 /* Nor is it fetched again: the catch-up goes on where it stood. */
@@ -115,12 +116,12 @@ static void check_that_all_is_its_own(void)
     simulated_propose(&simulated, 5, 1000);
     sim_run_for(simulated.sim, 500ull * MS);
     assert_int_equal(fetched_from(), 0);
-    uint64_t last = raft_last_index(&group()->raft);
-    assert_int_equal(last, raft_last_index(&cluster_leader(cluster, 0)->groups[0].group->raft));
+    uint64_t last = libraft_last_index(group()->libraft);
+    assert_int_equal(last, libraft_last_index(cluster_leader(cluster, 0)->groups[0].group->libraft));
     simulated_kill_all(&simulated);
     simulated_start_all(&simulated);
     assert_true(simulated_run_until(&simulated, 5000, is_open, NULL));
-    assert_true(raft_last_index(&group()->raft) >= last);
+    assert_true(libraft_last_index(group()->libraft) >= last);
     simulated_settle(&simulated);
 }
 
@@ -143,7 +144,7 @@ static void test_what_replaces_it_is_its_own(void **state)
     simulated_kill(&simulated, leader->id - 1);
     simulated_propose(&simulated, 5, 1000);
     assert_ptr_equal(cluster_leader(cluster, 0), third());
-    assert_true(raft_last_index(&group()->raft) > had);
+    assert_true(libraft_last_index(group()->libraft) > had);
     assert_int_equal(group()->consensus->counts.catchups_done, 0);
     check_that_all_is_its_own();
 }
@@ -169,12 +170,12 @@ static void test_it_does_not_keep_asking_a_journal_without_room(void **state)
     (void)state;
     enum { SECONDS = 3, TURNS_PER_S = 500 }; /* for heartbeats and the like */
     assert_true(simulated_run_until(&simulated, 5000, is_fetching, NULL));
-    group()->fetched_sequence = UINT64_MAX; /* never on record */
+    group()->fetched.sequence = UINT64_MAX; /* never on record */
     uint64_t turns = sim_host_turns(simulated.hosts[behind]);
     sim_run_for(simulated.sim, SECONDS * 1000ull * MS);
     assert_true(sim_host_turns(simulated.hosts[behind]) - turns < SECONDS * TURNS_PER_S);
     assert_non_null(group()->catchup);
-    group()->fetched_sequence = 0;
+    group()->fetched.sequence = 0;
     journal_put_floor(cluster->nodes[behind].journal, GROUP_ID, 0);
     simulated_settle(&simulated);
 }

@@ -1,6 +1,6 @@
 /* A state machine whose state is large: a snapshot of it must reach a replica that is behind, and disturb no
  * other group on the way. On simulated disks. */
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -56,8 +56,8 @@ static void test_it_is_not_read_for_a_dead_replica(void **state)
     struct raft_group *g = cluster_leader(cluster, 0)->groups[0].group;
     int status = 0;
     struct raft_io_snapshot_get req = {.data = &status};
-    g->io.snapshot_get(&g->io, &req, on_snapshot);
-    raft_group_after(g);
+    g->libraft->io.snapshot_get(&g->libraft->io, &req, on_snapshot);
+    raft_group_advance(g);
     assert_int_equal(status, RAFT_NOCONNECTION);
 }
 

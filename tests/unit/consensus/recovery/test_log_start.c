@@ -1,6 +1,6 @@
 /* Leaders keep more of the log in memory than some of their followers, and messages are repeated: what a
  * follower gets may begin before what it has kept. On simulated disks. */
-#include "node/consensus/raft_group_internal.h"
+#include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -38,20 +38,21 @@ static void grow_apart(void)
     cluster_leader(cluster, 0)->consensus->options.entry_memory_bytes = 1 << 30;
     simulated_propose(&simulated, 300, 1000);
     simulated_settle(&simulated);
-    assert_int_equal(leader_group()->raft.log.offset, 0);
-    assert_true(a_follower()->group->raft.log.offset > 0);
+    assert_int_equal(libraft_compacted_index(leader_group()->libraft), 0);
+    assert_true(libraft_compacted_index(a_follower()->group->libraft) > 0);
 }
 
 static bool has_sent(void *data)
 {
-    return raft_group_progress(leader_group(), a_follower()->node->id)->last_send != *(raft_time *)data;
+    return instance_progress(leader_group()->libraft, a_follower()->node->id)->last_send !=
+           *(raft_time *)data;
 }
 
 /* As after answers of a process that had nothing, or were late. Between two heartbeats, when no answer is
  * under way that would mend it at once. */
 static void step_back_to(uint64_t next_index)
 {
-    struct raft_progress *progress = raft_group_progress(leader_group(), a_follower()->node->id);
+    struct raft_progress *progress = instance_progress(leader_group()->libraft, a_follower()->node->id);
     assert_non_null(progress);
     raft_time last_send = progress->last_send;
     assert_true(simulated_run_until(&simulated, 100, has_sent, &last_send));
@@ -62,22 +63,23 @@ static void step_back_to(uint64_t next_index)
 
 static bool follower_matches(void *data)
 {
-    const struct raft_progress *progress = raft_group_progress(leader_group(), a_follower()->node->id);
+    const struct raft_progress *progress = instance_progress(leader_group()->libraft, a_follower()->node->id);
     (void)data;
-    return progress && progress->match_index == raft_last_index(&leader_group()->raft);
+    return progress && progress->match_index == libraft_last_index(leader_group()->libraft);
 }
 
 static void follower_survives_from(uint64_t next_index)
 {
     struct test_group *follower = a_follower();
-    uint64_t term = follower->group->raft.current_term;
+    uint64_t term = libraft_term(follower->group->libraft);
     step_back_to(next_index);
     assert_true(simulated_run_until(&simulated, 5000, follower_matches, NULL));
     simulated_propose(&simulated, 20, 1000);
     simulated_settle(&simulated);
     assert_false(follower->failed);
-    assert_int_equal(follower->group->raft.current_term, term);
-    assert_int_equal(follower->group->raft.last_applied, leader_group()->raft.last_applied);
+    assert_int_equal(libraft_term(follower->group->libraft), term);
+    assert_int_equal(libraft_applied_index(follower->group->libraft),
+                     libraft_applied_index(leader_group()->libraft));
 }
 
 static void test_from_the_first_entry(void **state)
@@ -91,11 +93,11 @@ static void test_from_compacted_entries(void **state)
 {
     (void)state;
     grow_apart();
-    uint64_t offset = a_follower()->group->raft.log.offset;
+    uint64_t offset = libraft_compacted_index(a_follower()->group->libraft);
     follower_survives_from(2);
     follower_survives_from(offset);
     follower_survives_from(offset + 1);
-    follower_survives_from(a_follower()->group->raft.log.snapshot.last_index);
+    follower_survives_from(libraft_snapshot_index(a_follower()->group->libraft));
 }
 
 /* All of it at once, and only a part that ends before the follower's snapshot. */
@@ -113,19 +115,17 @@ static void test_in_small_pieces(void **state)
 static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
 {
     struct test_group *follower = a_follower();
-    struct message message = {.raft_group_id = follower->group->id, .m = {.type = RAFT_IO_APPEND_ENTRIES}};
-    struct raft_append_entries *a = &message.m.append_entries;
+    struct message message = {.raft_group_id = follower->group->id,
+                              .type = MESSAGE_APPEND_ENTRIES,
+                              .term = raft_group_term(follower->group)};
+    struct append_entries *a = &message.append_entries;
     queue_init(&message.node);
-    message.m.server_id = cluster_leader(cluster, 0)->id;
-    *a = (struct raft_append_entries){.term = follower->group->raft.current_term,
-                                      .prev_log_index = prev,
-                                      .prev_log_term = prev_term,
-                                      .n_entries = n};
-    a->entries = n > 0 ? raft_calloc(n, sizeof *a->entries) : NULL;
-    void *batch = n > 0 ? heap_batch_create(n, 0) : NULL;
+    message.peer = cluster_leader(cluster, 0)->id;
+    *a = (struct append_entries){.prev_log_index = prev, .prev_log_term = prev_term, .n_entries = n};
+    a->entries = n > 0 ? heap_batch_create(n) : NULL;
     for (unsigned i = 0; i < n; i++)
-        a->entries[i] = (struct raft_entry){.term = a->term + 1, .type = RAFT_COMMAND, .batch = batch};
-    raft_group_receive(follower->group, &message);
+        a->entries[i] = (struct log_entry){.term = message.term + 1, .kind = LOG_DATA};
+    raft_inbox_receive(follower->group, &message);
     sim_run_for(simulated.sim, 100ull * MS);
 }
 
@@ -143,21 +143,21 @@ static void test_a_contradiction_in_compacted_entries(void **state)
 {
     (void)state;
     grow_apart();
-    contradict(1, a_follower()->group->raft.current_term + 1, 0);
+    contradict(1, libraft_term(a_follower()->group->libraft) + 1, 0);
 }
 
 static void test_a_contradiction_up_to_the_snapshot(void **state)
 {
     (void)state;
     grow_apart();
-    contradict(1, 1, (unsigned)a_follower()->group->raft.log.snapshot.last_index);
+    contradict(1, 1, (unsigned)libraft_snapshot_index(a_follower()->group->libraft));
 }
 
 static void test_a_contradiction_in_memory(void **state)
 {
     (void)state;
     grow_apart();
-    const struct raft *raft = &a_follower()->group->raft;
+    const struct raft *raft = &a_follower()->group->libraft->raft;
     contradict(raft->commit_index - 2, raft->current_term, 2);
 }
 

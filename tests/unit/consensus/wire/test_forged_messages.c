@@ -91,12 +91,12 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
     for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++)
         for (unsigned to = 0; to < NODES; to++) {
             uint32_t sender = (to == leader ? follower : leader) + 1;
-            assert_true(REJECTS(to, .type = RAFT_IO_APPEND_ENTRIES, .term = terms[i]));
-            assert_true(REJECTS(to, .type = RAFT_IO_APPEND_ENTRIES_RESULT, .term = terms[i]));
-            assert_true(REJECTS(to, .type = RAFT_IO_REQUEST_VOTE, .term = terms[i], .candidate_id = sender,
+            assert_true(REJECTS(to, .type = MESSAGE_APPEND_ENTRIES, .term = terms[i]));
+            assert_true(REJECTS(to, .type = MESSAGE_APPEND_ENTRIES_RESULT, .term = terms[i]));
+            assert_true(REJECTS(to, .type = MESSAGE_REQUEST_VOTE, .term = terms[i], .candidate_id = sender,
                                 .disrupt_leader = true));
-            assert_true(REJECTS(to, .type = RAFT_IO_REQUEST_VOTE_RESULT, .term = terms[i]));
-            assert_true(REJECTS(to, .type = RAFT_IO_TIMEOUT_NOW, .term = terms[i]));
+            assert_true(REJECTS(to, .type = MESSAGE_REQUEST_VOTE_RESULT, .term = terms[i]));
+            assert_true(REJECTS(to, .type = MESSAGE_TIMEOUT_NOW, .term = terms[i]));
             assert_int_equal(raft_group_term(group_of(to)), term);
         }
     assert_true(REJECTS(follower, .type = MESSAGE_READ_INDEX, .term = UINT64_MAX));
@@ -105,10 +105,10 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
 
 static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
 {
-    struct message beat = {.raft_group_id = GROUP_ID, .m.type = RAFT_IO_APPEND_ENTRIES};
+    struct message beat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
     unsigned char encoded[BEAT_MAX_SIZE];
     (void)state;
-    beat.m.append_entries.term = UINT64_MAX;
+    beat.term = UINT64_MAX;
     const struct bytes header = {.data = encoded, .size = beat_encode(&beat, encoded)};
     assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_BEATS}, &header));
     assert_int_equal(raft_group_term(group_of(follower)), term);
@@ -117,7 +117,7 @@ static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
 static void test_term_at_jump_limit_costs_one_election(void **state)
 {
     (void)state;
-    assert_false(REJECTS(follower, .type = RAFT_IO_APPEND_ENTRIES, .term = term + MESSAGE_TERM_JUMP_MAX));
+    assert_false(REJECTS(follower, .type = MESSAGE_APPEND_ENTRIES, .term = term + MESSAGE_TERM_JUMP_MAX));
     sim_run_for(simulated.sim, 1000ull * MS);
     assert_elects_and_commits();
 }
@@ -163,7 +163,7 @@ static void test_replica_many_terms_ahead_rejoins(void **state)
 static void test_append_field_out_of_range_is_rejected(void **state)
 {
     (void)state;
-#define APPEND .type = RAFT_IO_APPEND_ENTRIES, .term = term
+#define APPEND .type = MESSAGE_APPEND_ENTRIES, .term = term
     assert_false(REJECTS(follower, APPEND, .prev_log_index = 1, .prev_log_term = 1));
     assert_true(REJECTS(follower, APPEND, .prev_log_index = UINT64_MAX, .prev_log_term = 1));
     assert_true(REJECTS(follower, APPEND, .prev_log_index = 1, .prev_log_term = term + 1));
@@ -182,7 +182,7 @@ static bool rejects_entry(uint64_t entry_term, unsigned kind, struct slice bytes
     bool rejected =
         rejects_with_payload(follower,
                              MESSAGE(APPEND, .prev_log_term = term, .n_entries = 1, .entries = &metas,
-                                     .prev_log_index = raft_last_index(&group_of(follower)->raft)),
+                                     .prev_log_index = libraft_last_index(group_of(follower)->libraft)),
                              bytes);
     slice_unref(&bytes);
     return rejected;
@@ -191,24 +191,18 @@ static bool rejects_entry(uint64_t entry_term, unsigned kind, struct slice bytes
 static struct slice encoded_voters(uint32_t third)
 {
     const uint32_t ids[] = {1, 2, third};
-    struct raft_configuration configuration;
-    configuration_of_voters(&configuration, ids, NODES);
-    struct raft_buffer encoded = configuration_encode(&configuration);
-    struct slice bytes = slice_copy(encoded.base, encoded.len);
-    raft_free(encoded.base);
-    raft_configuration_close(&configuration);
-    return bytes;
+    return configuration_encode_voters(ids, NODES);
 }
 
 static void test_entry_out_of_range_is_rejected(void **state)
 {
     (void)state;
-    assert_true(rejects_entry(UINT64_MAX, RAFT_BARRIER, slice_copy("barrier!", 8)));
-    assert_true(rejects_entry(term + 1, RAFT_BARRIER, slice_copy("barrier!", 8)));
-    assert_true(rejects_entry(term - 1, RAFT_BARRIER, slice_copy("barrier!", 8)));
-    assert_true(rejects_entry(term + (UINT64_C(1) << 32), RAFT_COMMAND, helper_batch(10, (uint32_t)term, 1)));
-    assert_true(rejects_entry(term, RAFT_COMMAND, helper_batch(INT64_MAX, (uint32_t)term, 1)));
-    assert_true(rejects_entry(term, RAFT_CHANGE, encoded_voters(9)));
+    assert_true(rejects_entry(UINT64_MAX, LOG_BARRIER, slice_copy("barrier!", 8)));
+    assert_true(rejects_entry(term + 1, LOG_BARRIER, slice_copy("barrier!", 8)));
+    assert_true(rejects_entry(term - 1, LOG_BARRIER, slice_copy("barrier!", 8)));
+    assert_true(rejects_entry(term + (UINT64_C(1) << 32), LOG_DATA, helper_batch(10, (uint32_t)term, 1)));
+    assert_true(rejects_entry(term, LOG_DATA, helper_batch(INT64_MAX, (uint32_t)term, 1)));
+    assert_true(rejects_entry(term, LOG_CHANGE, encoded_voters(9)));
     assert_elects_and_commits();
 }
 
@@ -237,9 +231,9 @@ static void test_false_commit_index_is_replaced_by_next_heartbeat(void **state)
 
 static void test_result_out_of_range_is_rejected(void **state)
 {
-    uint64_t last = raft_last_index(&group_of(leader)->raft);
+    uint64_t last = libraft_last_index(group_of(leader)->libraft);
     (void)state;
-#define RESULT .type = RAFT_IO_APPEND_ENTRIES_RESULT, .term = term
+#define RESULT .type = MESSAGE_APPEND_ENTRIES_RESULT, .term = term
     assert_false(REJECTS(leader, RESULT, .last_log_index = last));
     assert_true(REJECTS(leader, RESULT, .last_log_index = last + 1));
     assert_true(REJECTS(leader, RESULT, .rejected = UINT64_MAX));
@@ -250,13 +244,13 @@ static void test_result_out_of_range_is_rejected(void **state)
 static void test_election_field_out_of_range_is_rejected(void **state)
 {
     (void)state;
-#define VOTE        .type = RAFT_IO_REQUEST_VOTE, .term = term, .candidate_id = leader + 1
-#define TIMEOUT_NOW .type = RAFT_IO_TIMEOUT_NOW, .term = term
+#define VOTE        .type = MESSAGE_REQUEST_VOTE, .term = term, .candidate_id = leader + 1
+#define TIMEOUT_NOW .type = MESSAGE_TIMEOUT_NOW, .term = term
     assert_false(REJECTS(follower, VOTE, .last_log_index = 1, .last_log_term = 1));
     assert_true(REJECTS(follower, VOTE, .last_log_index = UINT64_MAX, .last_log_term = 1));
     assert_true(REJECTS(follower, VOTE, .last_log_index = 1, .last_log_term = term + 1));
-    assert_true(REJECTS(follower, .type = RAFT_IO_REQUEST_VOTE, .term = term, .candidate_id = 9));
-    assert_true(REJECTS(follower, .type = RAFT_IO_REQUEST_VOTE_RESULT, .term = term, .pre_vote_result = 3));
+    assert_true(REJECTS(follower, .type = MESSAGE_REQUEST_VOTE, .term = term, .candidate_id = 9));
+    assert_true(REJECTS(follower, .type = MESSAGE_REQUEST_VOTE_RESULT, .term = term, .pre_vote_result = 3));
     assert_false(REJECTS(follower, TIMEOUT_NOW, .last_log_index = 1, .last_log_term = 1));
     assert_true(REJECTS(follower, TIMEOUT_NOW, .last_log_index = UINT64_MAX, .last_log_term = 1));
     assert_true(REJECTS(follower, TIMEOUT_NOW, .last_log_index = 1, .last_log_term = term + 1));
@@ -277,7 +271,7 @@ static bool rejects_install(unsigned to, struct install i)
     struct slice voters = encoded_voters(i.third_voter);
     record.next_offset = i.next_offset;
     record.log_start_offset = i.log_start_offset;
-    bool rejected = REJECTS(to, .type = RAFT_IO_INSTALL_SNAPSHOT, .term = term, .last_log_index = i.index,
+    bool rejected = REJECTS(to, .type = MESSAGE_INSTALL_SNAPSHOT, .term = term, .last_log_index = i.index,
                             .last_log_term = i.last_term, .configuration_index = i.configuration_index,
                             .configuration = {voters.size, voters.data},
                             .snapshot = {flotilla__snapshot_record__pack(&record, packed), packed});

@@ -9,19 +9,19 @@
 
 static struct message append_of(uint64_t prev, uint64_t prev_term)
 {
-    struct message message = {.raft_group_id = 4711, .commit = 1u << 20};
-    message.m.type = RAFT_IO_APPEND_ENTRIES;
-    message.m.append_entries = (struct raft_append_entries){
-        .term = 3, .prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = 300};
+    struct message message = {.raft_group_id = 4711, .term = 3, .commit = 1u << 20};
+    message.type = MESSAGE_APPEND_ENTRIES;
+    message.append_entries =
+        (struct append_entries){.prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = 300};
     return message;
 }
 
 static struct message result_of(uint64_t rejected, uint64_t last)
 {
-    struct message message = {.raft_group_id = UINT64_MAX};
-    message.m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-    message.m.append_entries_result =
-        (struct raft_append_entries_result){.term = 1, .rejected = rejected, .last_log_index = last};
+    struct message message = {.raft_group_id = UINT64_MAX, .term = 1};
+    message.type = MESSAGE_APPEND_ENTRIES_RESULT;
+    message.append_entries_result =
+        (struct append_entries_result){.rejected = rejected, .last_log_index = last};
     return message;
 }
 
@@ -30,11 +30,11 @@ static void test_only_what_carries_nothing(void **state)
     (void)state;
     struct message message = append_of(1, 1);
     assert_true(beat_is(&message));
-    message.m.append_entries.n_entries = 1;
+    message.append_entries.n_entries = 1;
     assert_false(beat_is(&message));
     message = result_of(0, 1);
     assert_true(beat_is(&message));
-    message.m.type = RAFT_IO_REQUEST_VOTE;
+    message.type = MESSAGE_REQUEST_VOTE;
     assert_false(beat_is(&message));
 }
 
@@ -53,16 +53,17 @@ static void test_several_in_a_row(void **state)
     for (unsigned i = 0; i < N; i++) {
         struct message decoded;
         assert_int_equal(beat_decode(&r, 9, &decoded), 0);
-        assert_int_equal(decoded.m.server_id, 9);
-        assert_int_equal(decoded.m.type, messages[i].m.type);
+        assert_int_equal(decoded.peer, 9);
+        assert_int_equal(decoded.type, messages[i].type);
         assert_int_equal(decoded.raft_group_id, messages[i].raft_group_id);
+        assert_int_equal(decoded.term, messages[i].term);
         assert_int_equal(decoded.commit, messages[i].commit);
-        if (decoded.m.type == RAFT_IO_APPEND_ENTRIES)
-            assert_memory_equal(&decoded.m.append_entries, &messages[i].m.append_entries,
-                                sizeof decoded.m.append_entries);
+        if (decoded.type == MESSAGE_APPEND_ENTRIES)
+            assert_memory_equal(&decoded.append_entries, &messages[i].append_entries,
+                                sizeof decoded.append_entries);
         else
-            assert_memory_equal(&decoded.m.append_entries_result, &messages[i].m.append_entries_result,
-                                sizeof decoded.m.append_entries_result);
+            assert_memory_equal(&decoded.append_entries_result, &messages[i].append_entries_result,
+                                sizeof decoded.append_entries_result);
     }
     assert_int_equal(reader_left(&r), 0);
 }
@@ -81,7 +82,7 @@ static void test_what_is_refused(void **state)
     unsigned char bytes[BEAT_MAX_SIZE];
     const struct message good = append_of(1000, 2), no_previous_term = append_of(1000, 0);
     struct message no_term = result_of(0, 1);
-    no_term.m.append_entries_result.term = 0;
+    no_term.term = 0;
     size_t size = beat_encode(&good, bytes);
     for (size_t i = 0; i < size; i++)
         assert_int_equal(decode(bytes, i), ERR_PROTOCOL); /* cut short */

@@ -15,16 +15,12 @@ static int set_up(void **state)
     return 0;
 }
 
-static struct message append_message(struct raft_entry *entries, unsigned n)
+static struct message append_message(struct log_entry *entries, unsigned n)
 {
-    struct message message = {.raft_group_id = 77, .commit = 1234};
-    message.m.type = RAFT_IO_APPEND_ENTRIES;
-    message.m.append_entries = (struct raft_append_entries){.term = 5,
-                                                            .prev_log_index = 9,
-                                                            .prev_log_term = 4,
-                                                            .leader_commit = 8,
-                                                            .entries = entries,
-                                                            .n_entries = n};
+    struct message message = {.raft_group_id = 77, .term = 5, .commit = 1234};
+    message.type = MESSAGE_APPEND_ENTRIES;
+    message.append_entries = (struct append_entries){
+        .prev_log_index = 9, .prev_log_term = 4, .leader_commit = 8, .entries = entries, .n_entries = n};
     return message;
 }
 
@@ -35,10 +31,10 @@ static void round_trip(const struct message *message, struct message *decoded)
     bytes_init(&header);
     helper_pack(message, &header, &payload);
     assert_int_equal(helper_unpack(&header, &payload, decoded), 0);
-    assert_int_equal(decoded->m.type, message->m.type);
+    assert_int_equal(decoded->type, message->type);
     assert_int_equal(decoded->raft_group_id, message->raft_group_id);
-    assert_int_equal(decoded->m.server_id, 2);
-    assert_int_equal(message_term(decoded), message_term(message));
+    assert_int_equal(decoded->peer, 2);
+    assert_int_equal(decoded->term, message->term);
     slice_unref(&payload);
     bytes_close(&header);
 }
@@ -47,75 +43,71 @@ static void test_append_round_trip(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
-    struct raft_entry *entries = helper_entries(3, 5, 100, 5000);
+    struct log_entry *entries = helper_entries(3, 5, 100, 5000);
     /* One of the core's own in the middle: takes no offset. */
-    raft_free(entries[1].buf.base);
-    entries[1].type = RAFT_BARRIER;
-    entries[1].buf = (struct raft_buffer){raft_malloc(8), 8};
-    memcpy(entries[1].buf.base, "barrier!", 8);
-    batch_stamp(entry_bytes(&entries[2]).data, 101, 5);
+    slice_unref(&entries[1].bytes);
+    entries[1].kind = LOG_BARRIER;
+    entries[1].bytes = slice_copy("barrier!", 8);
+    batch_stamp(entries[2].bytes.data, 101, 5);
     struct message message = append_message(entries, 3), decoded;
     round_trip(&message, &decoded);
-    const struct raft_append_entries *a = &decoded.m.append_entries;
+    const struct append_entries *a = &decoded.append_entries;
     assert_int_equal(a->prev_log_index, 9);
     assert_int_equal(a->prev_log_term, 4);
     assert_int_equal(a->leader_commit, 8);
     assert_int_equal(decoded.commit, 1234);
     assert_int_equal(a->n_entries, 3);
-    assert_memory_equal(a->entries[1].buf.base, "barrier!", 8);
+    assert_memory_equal(a->entries[1].bytes.data, "barrier!", 8);
     for (unsigned i = 0; i < 3; i += 2) {
         assert_int_equal(a->entries[i].term, 5);
-        assert_int_equal(entry_bytes(&a->entries[i]).size, entry_bytes(&entries[i]).size);
-        assert_memory_equal(entry_bytes(&a->entries[i]).data, entry_bytes(&entries[i]).data,
-                            entry_bytes(&entries[i]).size);
+        assert_int_equal(a->entries[i].bytes.size, entries[i].bytes.size);
+        assert_memory_equal(a->entries[i].bytes.data, entries[i].bytes.data, entries[i].bytes.size);
     }
     message_clear(&decoded);
-    helper_entries_free(entries, 3);
+    heap_batch_destroy(entries);
     assert_int_equal(heap_live_blocks(), live);
 }
 
 static void test_small_messages_round_trip(void **state)
 {
     (void)state;
-    struct message message = {.raft_group_id = 1}, decoded;
-    message.m.type = RAFT_IO_REQUEST_VOTE;
-    message.m.request_vote = (struct raft_request_vote){.term = 3,
-                                                        .candidate_id = 2,
-                                                        .last_log_index = 10,
-                                                        .last_log_term = 2,
-                                                        .disrupt_leader = true,
-                                                        .pre_vote = true};
+    struct message message = {.raft_group_id = 1, .term = 6}, decoded;
+    message.type = MESSAGE_REQUEST_VOTE;
+    message.request_vote = (struct request_vote){.candidate_id = 2,
+                                                 .last_log_index = 10,
+                                                 .last_log_term = 2,
+                                                 .disrupt_leader = true,
+                                                 .pre_vote = true};
     round_trip(&message, &decoded);
-    assert_int_equal(decoded.m.request_vote.candidate_id, 2);
-    assert_int_equal(decoded.m.request_vote.last_log_index, 10);
-    assert_int_equal(decoded.m.request_vote.last_log_term, 2);
-    assert_true(decoded.m.request_vote.disrupt_leader && decoded.m.request_vote.pre_vote);
+    assert_int_equal(decoded.request_vote.candidate_id, 2);
+    assert_int_equal(decoded.request_vote.last_log_index, 10);
+    assert_int_equal(decoded.request_vote.last_log_term, 2);
+    assert_true(decoded.request_vote.disrupt_leader && decoded.request_vote.pre_vote);
 
-    message.m.type = RAFT_IO_REQUEST_VOTE_RESULT;
-    message.m.request_vote_result =
-        (struct raft_request_vote_result){.term = 3, .vote_granted = true, .pre_vote = raft_tribool_false};
+    message.type = MESSAGE_REQUEST_VOTE_RESULT;
+    message.request_vote_result =
+        (struct request_vote_result){.vote_granted = true, .phase = VOTE_PHASE_ELECTION};
     round_trip(&message, &decoded);
-    assert_true(decoded.m.request_vote_result.vote_granted);
-    assert_int_equal(decoded.m.request_vote_result.pre_vote, raft_tribool_false);
+    assert_true(decoded.request_vote_result.vote_granted);
+    assert_int_equal(decoded.request_vote_result.phase, VOTE_PHASE_ELECTION);
 
-    message.m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-    message.m.append_entries_result =
-        (struct raft_append_entries_result){.term = 3, .rejected = 7, .last_log_index = 6};
+    message.type = MESSAGE_APPEND_ENTRIES_RESULT;
+    message.append_entries_result = (struct append_entries_result){.rejected = 7, .last_log_index = 6};
     round_trip(&message, &decoded);
-    assert_int_equal(decoded.m.append_entries_result.rejected, 7);
-    assert_int_equal(decoded.m.append_entries_result.last_log_index, 6);
+    assert_int_equal(decoded.append_entries_result.rejected, 7);
+    assert_int_equal(decoded.append_entries_result.last_log_index, 6);
 
-    message.m.type = RAFT_IO_TIMEOUT_NOW;
-    message.m.timeout_now = (struct raft_timeout_now){.term = 3, .last_log_index = 7, .last_log_term = 2};
+    message.type = MESSAGE_TIMEOUT_NOW;
+    message.timeout_now = (struct timeout_now){.last_log_index = 7, .last_log_term = 2};
     round_trip(&message, &decoded);
-    assert_int_equal(decoded.m.timeout_now.last_log_index, 7);
-    assert_int_equal(decoded.m.timeout_now.last_log_term, 2);
+    assert_int_equal(decoded.timeout_now.last_log_index, 7);
+    assert_int_equal(decoded.timeout_now.last_log_term, 2);
 
-    message.m.type = MESSAGE_READ_INDEX_RESULT;
-    message.read_term = 9;
+    message.type = MESSAGE_READ_INDEX_RESULT;
+    message.term = 9;
     message.read_round = 4;
     round_trip(&message, &decoded);
-    assert_int_equal(decoded.read_term, 9);
+    assert_int_equal(decoded.term, 9);
     assert_int_equal(decoded.read_round, 4);
 }
 
@@ -124,18 +116,17 @@ static void test_install_round_trip(void **state)
     (void)state;
     size_t live = heap_live_blocks();
     const uint32_t ids[] = {1, 2, 3};
-    struct message message = {.raft_group_id = 1}, decoded;
-    message.m.type = RAFT_IO_INSTALL_SNAPSHOT;
-    struct raft_install_snapshot *s = &message.m.install_snapshot;
-    *s = (struct raft_install_snapshot){.term = 6, .last_index = 50, .last_term = 5, .conf_index = 1};
-    configuration_of_voters(&s->conf, ids, 3);
-    s->data = (struct raft_buffer){raft_malloc(5), 5};
-    memcpy(s->data.base, "state", 5);
+    struct message message = {.raft_group_id = 1, .term = 6}, decoded;
+    message.type = MESSAGE_INSTALL_SNAPSHOT;
+    struct install_snapshot *s = &message.install_snapshot;
+    *s = (struct install_snapshot){.last_index = 50, .last_term = 5, .configuration_index = 1};
+    s->configuration = configuration_encode_voters(ids, 3);
+    s->data = slice_copy("state", 5);
     round_trip(&message, &decoded);
-    assert_int_equal(decoded.m.install_snapshot.last_index, 50);
-    assert_int_equal(decoded.m.install_snapshot.last_term, 5);
-    assert_int_equal(decoded.m.install_snapshot.conf.n, 3);
-    assert_memory_equal(decoded.m.install_snapshot.data.base, "state", 5);
+    assert_int_equal(decoded.install_snapshot.last_index, 50);
+    assert_int_equal(decoded.install_snapshot.last_term, 5);
+    assert_true(configuration_has_voters(decoded.install_snapshot.configuration, ids, 3));
+    assert_memory_equal(decoded.install_snapshot.data.data, "state", 5);
     message_clear(&decoded);
     message_clear(&message);
     assert_int_equal(heap_live_blocks(), live);
@@ -144,19 +135,19 @@ static void test_install_round_trip(void **state)
 /* Each way in which a batch can be wrong is refused. */
 static int decode_damaged(void (*damage)(struct slice *payload, size_t first))
 {
-    struct raft_entry *entries = helper_entries(2, 5, 100, 100);
+    struct log_entry *entries = helper_entries(2, 5, 100, 100);
     struct message message = append_message(entries, 2), decoded;
     struct bytes header;
     struct slice payload;
     bytes_init(&header);
     helper_pack(&message, &header, &payload);
-    damage(&payload, entry_size(&entries[0]));
+    damage(&payload, entries[0].bytes.size);
     int rv = helper_unpack(&header, &payload, &decoded);
     if (rv == 0)
         message_clear(&decoded);
     slice_unref(&payload);
     bytes_close(&header);
-    helper_entries_free(entries, 2);
+    heap_batch_destroy(entries);
     return rv;
 }
 
@@ -208,7 +199,7 @@ static void test_damaged_batches_are_refused(void **state)
 /* A start in the middle, which takes no offset; the entries begin at index 10. */
 static int decode_start(struct batch_control control)
 {
-    struct raft_entry *entries = helper_entries(3, 5, 100, 500);
+    struct log_entry *entries = helper_entries(3, 5, 100, 500);
     struct message message = append_message(entries, 3), decoded;
     struct bytes header, start;
     struct slice payload;
@@ -218,22 +209,22 @@ static int decode_start(struct batch_control control)
     control.payload = offset;
     control.payload_size = sizeof offset;
     batch_control_encode(&start, &control);
-    raft_free(entries[1].buf.base);
-    entries[1].buf.base = heap_entry_create(slice_copy(start.data, start.size));
-    batch_stamp(entry_bytes(&entries[2]).data, 101, 5);
+    slice_unref(&entries[1].bytes);
+    entries[1].bytes = slice_copy(start.data, start.size);
+    batch_stamp(entries[2].bytes.data, 101, 5);
     helper_pack(&message, &header, &payload);
     int rv = helper_unpack(&header, &payload, &decoded);
     if (rv == 0) {
-        const struct raft_entry *entry = &decoded.m.append_entries.entries[1];
-        assert_int_equal(entry->type, RAFT_COMMAND);
-        assert_int_equal(entry_bytes(entry).size, start.size);
-        assert_memory_equal(entry_bytes(entry).data, start.data, start.size);
+        const struct log_entry *entry = &decoded.append_entries.entries[1];
+        assert_int_equal(entry->kind, LOG_DATA);
+        assert_int_equal(entry->bytes.size, start.size);
+        assert_memory_equal(entry->bytes.data, start.data, start.size);
         message_clear(&decoded);
     }
     slice_unref(&payload);
     bytes_close(&header);
     bytes_close(&start);
-    helper_entries_free(entries, 3);
+    heap_batch_destroy(entries);
     return rv;
 }
 
@@ -268,7 +259,7 @@ static void test_random_bytes(void **state)
     prng_init(&random, seed);
     size_t live = heap_live_blocks();
     for (int i = 0; i < 20000; i++) {
-        struct raft_entry *entries = helper_entries(2, 5, 100, 20);
+        struct log_entry *entries = helper_entries(2, 5, 100, 20);
         struct message message = append_message(entries, 2), decoded;
         struct bytes header;
         struct slice payload;
@@ -282,18 +273,41 @@ static void test_random_bytes(void **state)
             message_clear(&decoded);
         slice_unref(&payload);
         bytes_close(&header);
-        helper_entries_free(entries, 2);
+        heap_batch_destroy(entries);
     }
     if (heap_live_blocks() != live)
         fail_msg("leak with seed %llu", (unsigned long long)seed);
 }
 
+static void test_drop_entries_keeps_the_rest_and_releases_each_slice_once(void **state)
+{
+    (void)state;
+    struct message message = append_message(helper_entries(3, 5, 100, 20), 3);
+    struct slice first = slice_ref(message.append_entries.entries[0].bytes);
+    struct slice last = slice_ref(message.append_entries.entries[2].bytes);
+    message_drop_entries(&message, 2);
+    assert_int_equal(first.owner->references, 1);
+    assert_int_equal(message.append_entries.n_entries, 1);
+    assert_ptr_equal(message.append_entries.entries[0].bytes.data, last.data);
+    struct message moved = message_move(&message);
+    message_clear(&message);
+    assert_int_equal(last.owner->references, 2);
+    message_clear(&moved);
+    assert_int_equal(last.owner->references, 1);
+    slice_unref(&first);
+    slice_unref(&last);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_append_round_trip),  cmocka_unit_test(test_small_messages_round_trip),
-        cmocka_unit_test(test_install_round_trip), cmocka_unit_test(test_damaged_batches_are_refused),
-        cmocka_unit_test(test_starts_are_checked), cmocka_unit_test(test_random_bytes),
+        cmocka_unit_test(test_append_round_trip),
+        cmocka_unit_test(test_small_messages_round_trip),
+        cmocka_unit_test(test_install_round_trip),
+        cmocka_unit_test(test_damaged_batches_are_refused),
+        cmocka_unit_test(test_starts_are_checked),
+        cmocka_unit_test(test_random_bytes),
+        cmocka_unit_test(test_drop_entries_keeps_the_rest_and_releases_each_slice_once),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);
 }

@@ -1,0 +1,32 @@
+/* Early elections: a replica campaigns before its election timeout when the leader's process is known to be
+ * dead, or when it is the preferred leader of a new Raft group. election.c describes the method.
+ *
+ * Invariant: this module only shortens libraft's timeouts and injects TimeoutNow, which Raft allows at any
+ * time. A wrong guess costs an election and never affects safety. */
+#ifndef CONSENSUS_ELECTION_H
+#define CONSENSUS_ELECTION_H
+
+#include "node/base/queue.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+struct raft_group;
+
+struct election {
+    bool is_preferred;          /* this node is to be the first leader of a new Raft group */
+    uint64_t campaign_until_ms; /* how long it keeps trying; 0: it does not */
+
+    struct queue node; /* in consensus.early_elections while one is scheduled */
+    uint64_t due_ms;
+    uint32_t dead_leader;
+    uint64_t retry_term; /* the latest term of the early election; 0: none has started */
+    unsigned retries;    /* each one doubles the candidate's timeout */
+};
+
+void election_init(struct election *election, bool is_preferred);
+void election_close(struct election *election);
+void election_tick(struct raft_group *g);
+/* Starts to campaign if this node is the preferred leader of a new Raft group. libraft must be running. */
+void election_campaign_if_preferred(struct raft_group *g);
+
+#endif

@@ -1,0 +1,149 @@
+#include "node/consensus/inbox.h"
+#include "node/consensus/libraft/guards.h"
+#include "node/consensus/raft_group_internal.h"
+#include <stdlib.h>
+
+enum { MAX_HELD = 64 };
+
+void raft_inbox_init(struct raft_inbox *inbox)
+{
+    queue_init(&inbox->held);
+    queue_init(&inbox->held_results);
+}
+
+/* ---- delayed messages ---- */
+
+static void enqueue(struct queue *queue, struct message *message)
+{
+    struct message *copy = memory_alloc(sizeof *copy);
+    *copy = message_move(message);
+    queue_push(queue, &copy->node);
+}
+
+/* The caller frees the result. */
+static struct message *dequeue(struct queue *queue)
+{
+    struct message *message = QUEUE_ENTRY(queue_first(queue), struct message, node);
+    queue_remove(&message->node);
+    return message;
+}
+
+static void drop_all(struct queue *queue)
+{
+    while (!queue_empty(queue)) {
+        struct message *message = dequeue(queue);
+        message_clear(message);
+        free(message);
+    }
+}
+
+void raft_inbox_clear(struct raft_inbox *inbox)
+{
+    drop_all(&inbox->held);
+    drop_all(&inbox->held_results);
+    inbox->held_count = 0;
+}
+
+static bool is_large(const struct message *message)
+{
+    return message->type == MESSAGE_INSTALL_SNAPSHOT ||
+           (message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries > 0);
+}
+
+/* Keeps at most one message with entries or a snapshot, because the leader resends those anyway. */
+static void hold(struct raft_inbox *inbox, struct message *message)
+{
+    bool has_large = false;
+    QUEUE_FOREACH (node, &inbox->held)
+        has_large = has_large || is_large(QUEUE_ENTRY(node, struct message, node));
+    if (inbox->held_count >= MAX_HELD || (has_large && is_large(message)))
+        return;
+    enqueue(&inbox->held, message);
+    inbox->held_count++;
+}
+
+/* ---- delivery ---- */
+
+static void deliver_result(struct raft_group *g, struct message *message)
+{
+    struct follower *f = followers_find(&g->followers, message->peer);
+    f->last_response_ms = env_now_ms(raft_group_env(g));
+    repair_note_rejection(g, message);
+    uninitialized_filter_result(g, f, message);
+    libraft_receive(g->libraft, message);
+    in_sync_note_response(g, f);
+}
+
+/* Runs the checks that follow G3. The caller clears the message, which is a no-op if it was moved. */
+static void deliver(struct raft_group *g, struct message *message)
+{
+    struct libraft *lr = g->libraft;
+    const char *reason = admission_check_as_leader(g, message);
+    if (reason) {
+        consensus_reject(g->consensus, message->peer, g->name, reason);
+        return;
+    }
+    if (contradiction_rejects(g, message))
+        return;
+    guard_window(lr, message);
+    guard_log_start(lr, message);
+    uint64_t rollback_index = guard_configuration_rollback(lr, message);
+    if (rollback_index != 0) {
+        g->reload.from_index = rollback_index;
+        hold(&g->inbox, message);
+        return;
+    }
+    if (guard_own_term_commit(lr, message)) {
+        enqueue(&g->inbox.held_results, message);
+        return;
+    }
+    if (guard_one_vote(lr, message) || guard_during_install(lr, message) || catchup_intercept(g, message))
+        return;
+    if (message->type == MESSAGE_APPEND_ENTRIES_RESULT) {
+        deliver_result(g, message);
+        return;
+    }
+    if (message->type == MESSAGE_APPEND_ENTRIES && message->commit != 0 &&
+        message->term >= libraft_term(lr)) {
+        g->inbox.leader_commit = message->commit;
+        repair_note_commit(g, message);
+    }
+    libraft_receive(lr, message);
+}
+
+void raft_inbox_receive(struct raft_group *g, struct message *message)
+{
+    if (!g->running || !followers_find(&g->followers, message->peer) || uninitialized_rejects(g, message) ||
+        repair_rejects(g, message)) {
+        message_clear(message);
+        return;
+    }
+    if (message->type == MESSAGE_READ_INDEX || message->type == MESSAGE_READ_INDEX_RESULT)
+        read_index_receive(g, message);
+    else if (message->type == MESSAGE_SURVEY || message->type == MESSAGE_SURVEY_RESULT)
+        survey_receive(g, message);
+    else if (guard_term_hold(g->libraft, message))
+        hold(&g->inbox, message);
+    else
+        deliver(g, message);
+    message_clear(message);
+    raft_group_advance(g);
+}
+
+bool raft_inbox_deliver_held(struct raft_group *g)
+{
+    struct raft_inbox *inbox = &g->inbox;
+    struct message *message;
+    if (!queue_empty(&inbox->held_results) && guard_releases_results(g->libraft)) {
+        message = dequeue(&inbox->held_results);
+    } else if (raft_inbox_is_holding(inbox) && !libraft_is_writing(g->libraft) && g->reload.from_index == 0) {
+        message = dequeue(&inbox->held);
+        inbox->held_count--;
+    } else {
+        return false;
+    }
+    deliver(g, message);
+    message_clear(message);
+    free(message);
+    return true;
+}

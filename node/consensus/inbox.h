@@ -1,0 +1,32 @@
+/* The path of an admitted message to libraft, or to the module that handles its type. The recovery modules
+ * and the guards (libraft/guards.h) may drop, shorten or delay it on the way.
+ *
+ * Invariants: once a message is in `held`, all later Raft messages queue behind it, so their order is kept.
+ * `held` has a fixed limit. Both queues are empty while the replica is stopped. */
+#ifndef CONSENSUS_INBOX_H
+#define CONSENSUS_INBOX_H
+
+#include "node/consensus/admission.h"
+
+struct raft_inbox {
+    struct queue held; /* struct message: waiting for pending writes (G3) or for a reload (G9) */
+    unsigned held_count;
+    struct queue held_results; /* struct message: waiting until a new leader has stored its barrier (G2) */
+    uint64_t leader_commit;    /* the commit index that a ready leader last sent */
+    struct streak term_jumps;  /* for admission.c */
+};
+
+void raft_inbox_init(struct raft_inbox *inbox);
+/* Drops all delayed messages. */
+void raft_inbox_clear(struct raft_inbox *inbox);
+/* Takes over the message, processes it and calls raft_group_advance. */
+void raft_inbox_receive(struct raft_group *g, struct message *message);
+/* Delivers the oldest delayed message that need not wait any longer. Returns false if there is none. */
+bool raft_inbox_deliver_held(struct raft_group *g);
+
+static inline bool raft_inbox_is_holding(const struct raft_inbox *inbox)
+{
+    return !queue_empty(&inbox->held);
+}
+
+#endif

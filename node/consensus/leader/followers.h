@@ -1,0 +1,61 @@
+/* Everything that a replica records about each of the other replicas of its Raft group, in one array keyed by
+ * node id. libraft keeps the match and next indexes itself (libraft_match_index).
+ *
+ * Invariants: the array has one element per replica except this node, in replica order, in every role. Code
+ * identifies a follower by its node id and never stores a position. followers_rebuild invalidates all
+ * pointers into the array. */
+#ifndef CONSENSUS_LEADER_FOLLOWERS_H
+#define CONSENSUS_LEADER_FOLLOWERS_H
+
+#include "node/consensus/wire/message.h"
+
+/* The entries that the leader keeps sending while it searches for the end of a follower's log. */
+struct follower_probe {
+    uint64_t first_index; /* 0: none were sent yet */
+    uint64_t first_sent_ms;
+    uint64_t last_sent_ms;
+};
+
+/* How well a follower keeps up: in_sync.h. */
+struct follower_lag {
+    uint64_t target_index; /* that it must reach next */
+    uint64_t target_ms;    /* when the target was set */
+    bool is_in_sync;
+    bool is_inherited; /* in sync under the previous leader, and not yet confirmed by this one */
+};
+
+struct follower {
+    uint32_t node_id;
+
+    /* Reset when this node becomes the leader. */
+    uint64_t last_response_ms; /* to an AppendEntries; 0: none yet */
+    struct follower_probe probe;
+    struct follower_lag lag;
+    bool has_acknowledged; /* more than the first entry; this and the next two: recovery/uninitialized.h */
+    uint64_t incarnation;  /* nonzero while it reports a wiped disk */
+    uint64_t proof_index;  /* an entry appended after that report; 0: none yet */
+
+    /* Kept across terms. */
+    uint64_t pushed_commit;       /* the commit index last sent by leader_push_commit */
+    uint64_t read_round;          /* the last ReadIndex round that it confirmed */
+    struct replica_report report; /* its last response to a survey: recovery/survey.h */
+    uint64_t report_expires_ms;
+};
+
+/* All zeros is an empty set. */
+struct followers {
+    struct follower *array;
+    unsigned count;
+};
+
+#define FOLLOWERS_FOREACH(f, followers)                                                                      \
+    for (struct follower *f = (followers)->array; f && f < (followers)->array + (followers)->count; f++)
+
+/* Makes the set match a new list of replicas, without `self`. A node that remains keeps its state, and a new
+ * one starts with zeros. */
+void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count, uint32_t self);
+void followers_close(struct followers *followers);
+/* Returns NULL for this node and for a node without a replica. */
+struct follower *followers_find(const struct followers *followers, uint32_t node_id);
+
+#endif

@@ -1,0 +1,108 @@
+#include "node/consensus/leader/leader.h"
+#include "node/consensus/raft_group_internal.h"
+
+static void on_barrier_applied(struct raft_group *g, uint64_t index)
+{
+    if (index == g->leader.barrier_index)
+        g->leader.is_ready = true;
+}
+
+/* libraft rejects the barrier while a transfer from an earlier term is pending; leader_advance retries. */
+static void append_barrier(struct raft_group *g)
+{
+    /* libraft has just sent its first heartbeat, and would not send the barrier before a response or the next
+     * heartbeat. G2 delays those responses until the barrier is on this node's disk. */
+    FOLLOWERS_FOREACH (f, &g->followers)
+        libraft_expedite_heartbeat(g->libraft, f->node_id);
+    g->leader.barrier_index = libraft_last_index(g->libraft) + 1;
+    if (!libraft_append_barrier(g->libraft, on_barrier_applied))
+        g->leader.barrier_index = 0;
+}
+
+static void begin_term(struct raft_group *g)
+{
+    g->consensus->counts.elections_won++;
+    g->leader.term = libraft_term(g->libraft);
+    g->leader.since_ms = env_now_ms(raft_group_env(g));
+    g->leader.is_ready = false;
+    g->leader.bootstraps = libraft_last_index(g->libraft) <= FIRST_INDEX;
+    g->election.campaign_until_ms = 0;
+    FOLLOWERS_FOREACH (f, &g->followers) {
+        f->last_response_ms = 0;
+        f->probe = (struct follower_probe){0};
+        f->has_acknowledged = false;
+        f->incarnation = f->proof_index = 0;
+    }
+    catchup_abort(g, "became leader");
+    in_sync_reset(g);
+    append_barrier(g);
+}
+
+static void clear_term(struct leader *leader)
+{
+    leader->term = 0;
+    leader->barrier_index = 0;
+    leader->is_ready = false;
+}
+
+static void step_down(struct raft_group *g)
+{
+    struct leader former = g->leader;
+    clear_term(&g->leader); /* first, because the callbacks below may check it */
+    proposals_fail(g);
+    read_index_fail(g);
+    if (former.is_ready)
+        leaders_resign(g->consensus, g->id, former.term);
+}
+
+void leader_resign(struct raft_group *g)
+{
+    if (g->leader.is_ready)
+        leaders_resign(g->consensus, g->id, g->leader.term);
+    clear_term(&g->leader);
+}
+
+bool leader_advance(struct raft_group *g)
+{
+    bool leads = raft_group_leads(g);
+    if (g->leader.term != 0 && (!leads || g->leader.term != libraft_term(g->libraft))) {
+        step_down(g);
+        return true;
+    }
+    if (leads && g->leader.term == 0) {
+        begin_term(g);
+        return true;
+    }
+    if (leads && g->leader.barrier_index == 0 && !libraft_is_transferring(g->libraft)) {
+        append_barrier(g);
+        return g->leader.barrier_index != 0;
+    }
+    return false;
+}
+
+void leader_push_commit(struct raft_group *g)
+{
+    if (!g->leader.pushes_commits || !g->leader.is_ready || !raft_group_leads(g))
+        return;
+    uint64_t commit = libraft_commit_index(g->libraft);
+    bool is_due = false;
+    FOLLOWERS_FOREACH (f, &g->followers) {
+        uint64_t match = libraft_match_index(g->libraft, f->node_id);
+        uint64_t committable = match < commit ? match : commit;
+        if (committable == f->pushed_commit)
+            continue;
+        f->pushed_commit = committable;
+        libraft_expedite_heartbeat(g->libraft, f->node_id);
+        is_due = true;
+    }
+    if (is_due) {
+        libraft_tick(g->libraft);
+        g->drive.needs_pass = true;
+    }
+}
+
+void leader_reset_follower(struct raft_group *g, uint32_t node_id)
+{
+    if (libraft_reset_progress(g->libraft, node_id))
+        ticks_soon(&g->consensus->ticks, g);
+}

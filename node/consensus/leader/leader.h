@@ -1,0 +1,36 @@
+/* One term of leadership, from the election until this node steps down.
+ *
+ * A new leader appends a barrier, an entry without data. It is ready once the barrier is applied: all entries
+ * of earlier terms are then committed and applied too (thesis 3.6.2), and it may serve proposals and reads.
+ *
+ * Invariants: `is_ready` implies a nonzero `barrier_index`, which implies a nonzero `term`. These fields
+ * follow libraft's state in raft_group_advance, so inside a libraft callback they may still describe the old
+ * term. */
+#ifndef CONSENSUS_LEADER_LEADER_H
+#define CONSENSUS_LEADER_LEADER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct raft_group;
+
+struct leader {
+    uint64_t term; /* 0: this node does not lead */
+    uint64_t since_ms;
+    uint64_t barrier_index; /* 0: libraft has not accepted the barrier yet */
+    bool is_ready;
+    bool bootstraps;     /* its log had no more than the first entry when it was elected */
+    bool pushes_commits; /* raft_group_options.tells_commits */
+};
+
+/* Begins or ends a term of leadership to match libraft's state. Returns true if it changed anything. */
+bool leader_advance(struct raft_group *g);
+/* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */
+void leader_resign(struct raft_group *g);
+/* With `pushes_commits`: sends a heartbeat to each follower that could commit more entries. */
+void leader_push_commit(struct raft_group *g);
+/* Discards what the follower has acknowledged, because it may have lost entries. Has no effect unless this
+ * node leads. */
+void leader_reset_follower(struct raft_group *g, uint32_t node_id);
+
+#endif

@@ -1,0 +1,31 @@
+/* The proposals of a leader, from raft_group_propose to their callbacks. All proposals of one loop iteration
+ * become one append and one message per follower.
+ *
+ *   batched -> unstored -> stored -> applied (callback)
+ *
+ * A proposal skips `stored` if a majority commits it before this node's disk has it.
+ *
+ * Invariants: stored, unstored and batched, read in that order, are sorted by index. A batched proposal
+ * already has its index and offset, so no other entry may be appended while `batched_count` is nonzero. */
+#ifndef CONSENSUS_LEADER_PROPOSALS_H
+#define CONSENSUS_LEADER_PROPOSALS_H
+
+#include "node/consensus/raft_group.h"
+
+struct proposals {
+    struct queue batched;  /* struct proposal: not yet passed to libraft */
+    struct queue unstored; /* appended, and not yet durable here */
+    struct queue stored;   /* durable here, and not yet applied */
+    unsigned batched_count;
+    int64_t next_offset;   /* of the next proposal; valid while batched_count > 0 */
+    size_t inflight_bytes; /* of all three queues */
+    struct env_task append_task;
+};
+
+void proposals_init(struct proposals *proposals);
+/* Calls back the proposals that have become durable or applied. */
+void proposals_settle(struct raft_group *g);
+/* Completes all proposals after leadership was lost. Those that were applied before still succeed. */
+void proposals_fail(struct raft_group *g);
+
+#endif

@@ -1,0 +1,25 @@
+/* ReadIndex (thesis 6.4): a leader confirms with one round of messages that it has not been replaced. A
+ * follower responds only if the leader's term is its own. If a majority does, no newer leader can exist yet.
+ *
+ * Invariants: at most one round is running. A read is confirmed only by a round that started after the read
+ * arrived. Round numbers are never reused, so a late response cannot confirm a later round. */
+#ifndef CONSENSUS_LEADER_READ_INDEX_H
+#define CONSENSUS_LEADER_READ_INDEX_H
+
+#include "node/consensus/raft_group.h"
+#include "node/consensus/wire/message.h"
+
+struct reads {
+    struct queue current; /* struct read_index_req: waiting for the running round */
+    struct queue next;    /* arrived after that round started */
+    uint64_t round;       /* a follower has confirmed it if its read_round is equal */
+    struct env_task start_task;
+};
+
+void read_index_init(struct reads *reads);
+/* Handles MESSAGE_READ_INDEX and its result. */
+void read_index_receive(struct raft_group *g, const struct message *message);
+/* Fails all reads with ERR_NOT_LEADER. */
+void read_index_fail(struct raft_group *g);
+
+#endif

@@ -1,0 +1,31 @@
+/* Leadership transfer (thesis 3.10). The leader rejects proposals until the target has every entry and every
+ * entry is applied, and then sends TimeoutNow. If the transfer fails, this node continues to lead.
+ *
+ * Invariants: at most one transfer is running. Each phase is limited to an election timeout. The callback
+ * runs exactly once. */
+#ifndef CONSENSUS_LEADER_TRANSFER_H
+#define CONSENSUS_LEADER_TRANSFER_H
+
+#include "node/consensus/raft_group.h"
+
+enum transfer_state {
+    TRANSFER_NONE,
+    TRANSFER_DRAINING, /* waiting for the target to catch up */
+    TRANSFER_SENT,     /* libraft is sending TimeoutNow and waiting for the new leader */
+    TRANSFER_ENDED,    /* libraft has finished; the callback is due */
+};
+
+struct transfer {
+    enum transfer_state state;
+    uint32_t target;
+    struct env_timer timer;
+    struct env_task start_task;
+    void (*cb)(void *data, int status);
+    void *data;
+};
+
+void transfer_advance(struct raft_group *g);
+/* Completes the running transfer, if there is one, with `status`. */
+void transfer_cancel(struct raft_group *g, int status);
+
+#endif

@@ -1,0 +1,184 @@
+/* The private header of libraft/: the definition of `struct libraft`, and the functions that the files of
+ * this folder share. It includes <raft.h>, so the rest of the node must use libraft.h instead.
+ *
+ *   instance.c   lifecycle, accessors and operations
+ *   load.c       raft_io.load
+ *   raft_io.c    raft_io's appends, truncation, term and vote
+ *   snapshot.c   raft_io's snapshots
+ *   send.c       raft_io.send: converts libraft's messages to ours
+ *   receive.c    converts our messages to libraft's
+ *   fsm.c        raft_fsm
+ *   guards.c     workarounds for libraft's defects
+ *   quorum.c     commits that do not wait for the leader's disk */
+#ifndef CONSENSUS_LIBRAFT_INSTANCE_H
+#define CONSENSUS_LIBRAFT_INSTANCE_H
+
+#include "node/consensus/libraft/configuration.h"
+#include "node/consensus/libraft/guards.h"
+#include "node/consensus/libraft/heap.h"
+#include "node/consensus/libraft/libraft.h"
+#include "node/consensus/raft_group_internal.h"
+#include <raft.h>
+
+/* One raft_io.append. It is reported to libraft as complete, in order, once it is durable here, or earlier if
+ * a majority has stored it (quorum.c). */
+struct append_op {
+    struct queue node; /* in libraft.appends, then in libraft.ahead if it completes before it is durable */
+    struct libraft *libraft; /* NULL after the instance was closed */
+    struct log_append_req req;
+    struct raft_io_append *core; /* NULL once it is reported as complete */
+    raft_io_append_cb cb;
+    uint64_t first;
+    uint64_t last;
+    uint64_t began_ns; /* when it was submitted */
+    size_t bytes;
+    bool submitted; /* the log has it and will call back */
+    bool durable;
+};
+
+/* A finished raft_io.send. Its callback must not run inside the call. */
+struct send_done {
+    struct raft_io_send *req;
+    raft_io_send_cb cb;
+    int status;
+};
+
+struct libraft {
+    struct raft_group *group;
+    struct consensus *consensus;
+    struct env *env;
+
+    /* ---- instance.c ---- */
+    struct raft raft;
+    struct raft_io io;
+    struct raft_fsm fsm;
+    raft_io_tick_cb tick;
+    raft_io_recv_cb recv;
+    struct raft_transfer transfer_req;
+    void (*transfer_ended)(struct raft_group *g);
+
+    /* ---- receive.c ---- */
+    const struct message *current; /* that libraft is processing, or NULL; its entries have been moved out */
+
+    /* ---- send.c ---- */
+    struct send_done *sends;
+    unsigned n_sends;
+    unsigned send_capacity;
+
+    /* ---- raft_io.c ---- */
+    uint64_t next_index;   /* of the next append; raft_io.append has no index argument */
+    uint64_t stored_index; /* the last durable one */
+    uint64_t hard_term;    /* the last term written to the journal */
+    unsigned inflight;     /* appends that are not both durable and complete, plus a snapshot put */
+    struct queue appends;  /* struct append_op that are not complete, in index order */
+    struct queue ahead;    /* struct append_op that are complete but not durable */
+
+    /* ---- snapshot.c ---- */
+    struct {
+        struct raft_io_snapshot_put *req; /* NULL: none is pending */
+        raft_io_snapshot_put_cb cb;
+        bool install;
+        uint64_t index;
+        uint64_t sequence;   /* journal position to wait for, or 0 */
+        struct slice record; /* kept here until the log is durable up to `index` */
+    } put;
+    struct {
+        struct raft_io_snapshot_get *req;
+        raft_io_snapshot_get_cb cb;
+    } * gets;
+    unsigned n_gets;
+    uint64_t snapshot_index;    /* of the newest snapshot in the journal */
+    uint64_t snapshot_sequence; /* its journal position */
+    uint64_t snapshot_durable_index;
+
+    /* ---- fsm.c, entry_memory.c ---- */
+    uint64_t apply_floor;    /* see libraft_apply_floor */
+    uint64_t applied_bytes;  /* since the last snapshot */
+    uint64_t snapshot_bytes; /* the size of that snapshot */
+    int64_t applied_offset;  /* the offset after that snapshot */
+    uint64_t entry_bytes;    /* of applied entries that are still in memory */
+
+    /* ---- guards.c ---- */
+    uint64_t match; /* G1: the last index that the leader of `match_term` has verified */
+    uint64_t match_term;
+};
+
+/* ---- instance.c ---- */
+
+/* libraft does not export the names of raft_progress.state. */
+enum { PROGRESS_PROBE = 0, PROGRESS_PIPELINE = 1, PROGRESS_SNAPSHOT = 2 };
+
+/* Returns the entry, or NULL if it is not in memory. */
+const struct raft_entry *instance_entry(const struct libraft *lr, uint64_t index);
+/* Returns the node's replication progress, or NULL if this node does not lead it. */
+struct raft_progress *instance_progress(const struct libraft *lr, uint64_t node_id);
+
+/* Returns the entry's bytes, borrowed. Only the slice of a RAFT_COMMAND has an owner. */
+static inline struct slice entry_bytes(const struct raft_entry *entry)
+{
+    if (entry->type == RAFT_COMMAND)
+        return *(const struct slice *)entry->buf.base;
+    return (struct slice){NULL, entry->buf.base, entry->buf.len};
+}
+
+static inline size_t entry_size(const struct raft_entry *entry)
+{
+    return entry_bytes(entry).size;
+}
+
+/* Converts an entry to our form. The bytes are borrowed. */
+static inline struct log_entry entry_view(const struct raft_entry *entry, uint64_t index)
+{
+    return (struct log_entry){index, entry->term, (enum log_entry_kind)entry->type, entry_bytes(entry)};
+}
+
+/* ---- configuration.c ---- */
+
+/* Initializes `configuration`. Returns 0, or ERR_CORRUPT, after which it needs no closing. */
+int configuration_decode(const void *data, size_t size, struct raft_configuration *configuration);
+/* Returns the encoding with zeroed padding; libraft leaves that uninitialized. The caller owns the result. */
+struct slice configuration_encode(const struct raft_configuration *configuration);
+/* Initializes `configuration` with the given nodes as voters, in this order. */
+void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n);
+
+/* ---- raft_io.c, load.c, send.c, fsm.c ---- */
+
+void raft_io_init(struct libraft *lr);
+int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
+                 raft_index *start_index, struct raft_entry *entries[], size_t *n_entries);
+int raft_io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+                 raft_io_send_cb cb);
+void fsm_init(struct libraft *lr);
+
+/* ---- snapshot.c ---- */
+
+/* Returns the journal's snapshot, or NULL if there is none or it is unreadable. */
+struct raft_snapshot *snapshot_from_journal(struct libraft *lr);
+void snapshot_destroy(struct raft_snapshot *snapshot);
+int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+                 const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
+int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
+void snapshot_cancel(struct libraft *lr);
+
+/* ---- quorum.c ---- */
+
+/* Returns the last index that a majority of the voters has, counting this node's log up to `self`. */
+uint64_t quorum_match(const struct libraft *lr, uint64_t self);
+/* Returns true if the append may complete before it is durable on this leader. */
+bool quorum_is_elsewhere(const struct libraft *lr, const struct append_op *op);
+
+/* ---- guards.c: those that act inside libraft's calls; see also guards.h ---- */
+
+void guard_match_accept(struct libraft *lr);
+void guard_match_truncate(struct libraft *lr, uint64_t index);
+bool guard_ack_cap(struct libraft *lr, struct raft_append_entries_result *result);
+bool guard_tick_gate(struct libraft *lr);
+bool guard_release_step(struct libraft *lr, const struct append_op *op);
+void guard_backoff_hint(struct libraft *lr, struct raft_append_entries_result *result);
+bool guard_configuration_snapshot(struct libraft *lr);
+void guard_configuration_installed(struct libraft *lr, uint64_t index);
+void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *result);
+bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration);
+void guard_retry_at_once(struct libraft *lr, const struct message *message);
+
+#endif

@@ -1,0 +1,36 @@
+/* Elections that need a response from every replica, not from a majority (decision 28). The replica polls its
+ * peers and keeps their reports in `struct follower`.
+ *
+ * Bootstrap: a majority of empty nodes is either a new cluster or one that has lost those disks. An empty
+ * node therefore campaigns only while every peer reports that it is empty too.
+ *
+ * Forced recovery: after a majority of disks is lost, the operator marks the surviving replicas. A marked
+ * replica whose log is at least as long as every other one campaigns with a flag that makes wiped and corrupt
+ * replicas vote, and as the leader it counts their acknowledgements immediately. The mark is cleared once the
+ * Raft group has an intact majority again. */
+#ifndef CONSENSUS_RECOVERY_SURVEY_H
+#define CONSENSUS_RECOVERY_SURVEY_H
+
+#include "node/consensus/wire/message.h"
+#include "node/storage/journal/journal.h"
+
+struct raft_group;
+
+struct survey {
+    enum journal_mark mark; /* mirrors the journal */
+    bool is_unanimous;      /* at the last tick, or at the election if this replica leads */
+    uint64_t began_ms;      /* when the replica was opened */
+    uint64_t log_ms;        /* no log line about waiting before then */
+};
+
+/* Returns true if the replica needs reports from its peers, and therefore every tick. */
+bool survey_is_active(const struct raft_group *g);
+void survey_tick(struct raft_group *g);
+/* Handles MESSAGE_SURVEY and its result. */
+void survey_receive(struct raft_group *g, const struct message *message);
+/* Returns true if the replica is uninitialized and may not bootstrap a cluster yet. */
+bool survey_blocks_campaign(const struct raft_group *g);
+/* Returns true if the replica campaigns or leads in a forced recovery. */
+bool survey_forces(const struct raft_group *g);
+
+#endif

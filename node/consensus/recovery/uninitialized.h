@@ -1,0 +1,40 @@
+/* An uninitialized replica is an empty replica on an empty node. It is either a bootstrap member of a new
+ * cluster or a wiped replica, whose disk was replaced. Only a leader can tell which (decision 15).
+ * uninitialized.c describes the protocol; the leader's part of the state is in `struct follower`.
+ *
+ * Invariants: a wiped replica is also corrupt (repair.h), and stores no entry before its flag is durable. A
+ * leader ignores its acknowledgements until an entry appended after its first response is committed. */
+#ifndef CONSENSUS_RECOVERY_UNINITIALIZED_H
+#define CONSENSUS_RECOVERY_UNINITIALIZED_H
+
+#include "node/consensus/wire/message.h"
+
+struct follower;
+struct raft_group;
+
+struct uninitialized {
+    bool is_joining; /* opened empty or wiped, and not yet a bootstrap member or repaired */
+    bool is_wiped;   /* mirrors a flag in the journal */
+};
+
+/* Returns true if the node's journal knows another Raft group than this one. */
+bool uninitialized_node_has_other_groups(const struct raft_group *g);
+/* Classifies the replica. Call it when its log is open. */
+void uninitialized_note_opened(struct raft_group *g, bool has_snapshot);
+/* Returns true if the message must be dropped. An uninitialized replica does not vote for a candidate with a
+ * longer log (unless there are only two replicas), and it appends nothing until it is known to be a bootstrap
+ * member or its wiped flag is durable. */
+bool uninitialized_rejects(struct raft_group *g, const struct message *message);
+/* Returns true if the commit index in this AppendEntries may end a repair. A wiped replica requires the
+ * leader to have proven that it still leads. */
+bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message);
+/* Call it before the end of the repair is written to the journal. */
+void uninitialized_note_repaired(struct raft_group *g);
+void uninitialized_advance(struct raft_group *g);
+
+/* Records a follower's AppendEntries result, and caps what an unproven wiped follower acknowledges. */
+void uninitialized_filter_result(struct raft_group *g, struct follower *f, struct message *message);
+/* Sets `founding` and `incarnation` in an outgoing message. */
+void uninitialized_annotate(const struct raft_group *g, struct message *message);
+
+#endif

@@ -1,0 +1,47 @@
+#include "node/consensus/leader/followers.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SELF = 2 };
+
+static void test_followers_first_build_lists_other_replicas_in_order(void **state)
+{
+    (void)state;
+    struct followers followers = {0};
+    followers_rebuild(&followers, (const uint32_t[]){3, SELF, 1}, 3, SELF);
+    assert_int_equal(followers.count, 2);
+    assert_ptr_equal(followers_find(&followers, 3), &followers.array[0]);
+    assert_ptr_equal(followers_find(&followers, 1), &followers.array[1]);
+    assert_null(followers_find(&followers, SELF));
+    assert_null(followers_find(&followers, 4));
+    followers_close(&followers);
+}
+
+static void test_followers_rebuild_keeps_state_by_node_id(void **state)
+{
+    (void)state;
+    struct followers followers = {0};
+    followers_rebuild(&followers, (const uint32_t[]){1, SELF, 3}, 3, SELF);
+    followers_find(&followers, 1)->last_response_ms = 100;
+    followers_find(&followers, 3)->last_response_ms = 300;
+
+    followers_rebuild(&followers, (const uint32_t[]){SELF, 3, 4}, 3, SELF);
+    assert_null(followers_find(&followers, 1));
+    assert_int_equal(followers_find(&followers, 3)->last_response_ms, 300);
+    assert_int_equal(followers_find(&followers, 4)->last_response_ms, 0);
+
+    followers_rebuild(&followers, (const uint32_t[]){SELF, 1}, 2, SELF);
+    assert_int_equal(followers_find(&followers, 1)->last_response_ms, 0);
+    followers_close(&followers);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_followers_first_build_lists_other_replicas_in_order),
+        cmocka_unit_test(test_followers_rebuild_keeps_state_by_node_id),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
