@@ -28,6 +28,17 @@ only() {
     done < <(matching "$regex" node proto client tests)
 }
 
+# including REGEX: prints a regex for the includes that match REGEX or reach one through any chain of headers.
+including() {
+    local regex=$1 previous= headers
+    while [ "$regex" != "$previous" ]; do
+        previous=$regex
+        headers=$(matching "$regex" node tests | sed -n '/\.h$/p' | sort | paste -sd'|')
+        [ -z "$headers" ] || regex="$1|#include \"($headers)\""
+    done
+    echo "$regex"
+}
+
 for directory in node/*/; do
     [[ " ${layers[*]} " == *" $(basename "$directory") "* ]] || fail "$directory: add this layer to $0"
 done
@@ -47,7 +58,7 @@ for frontend in common $frontends; do
 done
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
-only libraft '#include <raft(\.h|/)' node/consensus/libraft/ tests/unit/consensus/
+only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/
 only "the client's driver" '#include "client/driver/' client/driver/ client/api/
