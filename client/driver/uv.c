@@ -92,7 +92,6 @@ static void *driver_main(void *data)
 {
     struct driver *driver = data;
 
-    thread_turns_short();
     uv_run(&driver->loop, UV_RUN_DEFAULT);
     return NULL;
 }

@@ -9,6 +9,10 @@ int posix_dir_create(struct env *env, const char *path);
 int posix_dir_sync(struct env *env, const char *path);
 int posix_dir_list(struct env *env, const char *path, void (*each)(void *data, const char *name), void *data);
 int posix_rename(struct env *env, const char *from, const char *to);
+/* Asks the scheduler for short time slices, which lowers wake-up latency without raising the CPU share.
+ * Threads started afterwards inherit it. Has no effect before Linux 6.12. */
+void posix_shorten_time_slice(void);
+
 uint64_t posix_clock_ns(void); /* monotonic */
 int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 void posix_process_usage(struct env *env, struct env_process_usage *usage);

@@ -3,7 +3,6 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_posix.h"
-#include "proto/util/thread.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <signal.h>
@@ -165,7 +164,7 @@ static void run(struct env *env)
 {
     struct env_uv *e = env_uv_of(env);
     e->stopping = false;
-    thread_turns_short(); /* and so for the workers */
+    posix_shorten_time_slice();
     while (!e->stopping && alive(e))
         turn(e, true);
 }

@@ -63,7 +63,6 @@ static void test_start_and_find(void **state)
     assert_null(partition_state(p));
 }
 
-/* Creations give way to producers, and not to what replicas find when they start. */
 static void test_stop_and_start_again(void **state)
 {
     struct fixture *f = *state;

@@ -1,0 +1,69 @@
+#include "node/env/env_posix.h"
+#include <linux/sched.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#define sched_param kernel_sched_param /* the C library has its own */
+#include <linux/sched/types.h>
+#undef sched_param
+
+#include <cmocka.h>
+
+static bool kernel_supports_time_slices(void)
+{
+    struct utsname name;
+    int major = 0, minor = 0;
+    assert_int_equal(uname(&name), 0);
+    return sscanf(name.release, "%d.%d", &major, &minor) == 2 && (major > 6 || (major == 6 && minor >= 12));
+}
+
+static struct sched_attr attributes_now(void)
+{
+    struct sched_attr attributes = {0};
+    if (syscall(SYS_sched_getattr, 0, &attributes, sizeof(attributes), 0) != 0)
+        skip(); /* a sandbox without it */
+    return attributes;
+}
+
+static void test_time_slice_under_normal_policy_is_the_only_change(void **state)
+{
+    (void)state;
+    struct sched_attr before = attributes_now();
+    if (before.sched_policy != SCHED_NORMAL)
+        skip();
+    posix_shorten_time_slice();
+    struct sched_attr after = attributes_now();
+    assert_int_equal(after.sched_policy, before.sched_policy);
+    assert_int_equal(after.sched_nice, before.sched_nice);
+    if (kernel_supports_time_slices())
+        assert_int_equal(after.sched_runtime, 100 * 1000);
+}
+
+static void test_time_slice_under_other_policy_is_unchanged(void **state)
+{
+    (void)state;
+    struct sched_attr batch = {.size = sizeof(batch), .sched_policy = SCHED_BATCH};
+    batch.sched_nice = attributes_now().sched_nice;
+    if (syscall(SYS_sched_setattr, 0, &batch, 0) != 0)
+        skip();
+    struct sched_attr before = attributes_now();
+    posix_shorten_time_slice();
+    assert_int_equal(attributes_now().sched_policy, SCHED_BATCH);
+    assert_int_equal(attributes_now().sched_runtime, before.sched_runtime);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_time_slice_under_normal_policy_is_the_only_change),
+        cmocka_unit_test(test_time_slice_under_other_policy_is_unchanged),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
