@@ -67,8 +67,7 @@ const char *cli_option_default(const struct cli_option *option, char *out, size_
 extern const struct cli_command *const cli_commands[]; /* NULL at the end */
 void cli_list_free(struct cli_list *list);
 
-/* "64KiB" -> 65536, "10s" -> 10000; false when the text is none. */
-bool cli_parse_size(const char *text, int64_t *bytes);
+/* Converts "10s" to 10000. Returns false if the text is not a duration. */
 bool cli_parse_duration(const char *text, int64_t *milliseconds);
 
 /* ---- output ---- */

@@ -1,5 +1,6 @@
 #include "client/core/options.h"
 #include "proto/util/nearest.h"
+#include "proto/util/units.h"
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -70,26 +71,15 @@ struct flotilla_options {
     char text[OPTION_COUNT][OPTION_TEXT_SIZE];
 };
 
-/* A decimal with an optional suffix k, m or g. */
 static bool parse_number(const char *text, bool is_size, int64_t *value)
 {
     char *end;
 
-    if (!isdigit((unsigned char)text[0]))
-        return false;
+    if (is_size)
+        return units_parse_size(text, value);
     errno = 0;
-    long long number = strtoll(text, &end, 10);
-    if (errno != 0)
-        return false;
-    int shift = 0;
-    if (is_size && *end != '\0') {
-        int suffix = tolower((unsigned char)*end++);
-        shift = suffix == 'k' ? 10 : suffix == 'm' ? 20 : suffix == 'g' ? 30 : -1;
-    }
-    if (shift < 0 || *end != '\0' || number > INT64_MAX >> shift)
-        return false;
-    *value = (int64_t)number << shift;
-    return true;
+    *value = strtoll(text, &end, 10);
+    return isdigit((unsigned char)text[0]) && errno == 0 && *end == '\0';
 }
 
 static bool parse_choice(const char *text, const char *choices, int64_t *value)

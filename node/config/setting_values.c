@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -14,6 +15,7 @@ struct unit {
     uint64_t factor;
 };
 
+/* For printing only; units_parse_size parses sizes. */
 static const struct unit size_units[] = {{"GiB", (uint64_t)1 << 30},
                                          {"MiB", (uint64_t)1 << 20},
                                          {"KiB", (uint64_t)1 << 10},
@@ -232,13 +234,24 @@ static void store_number(const struct setting *s, void *field, uint64_t value)
         *(uint64_t *)field = value;
 }
 
+static bool parse_value(enum setting_kind kind, const char *text, uint64_t *value)
+{
+    int64_t bytes;
+    if (kind != SETTING_SIZE)
+        return parse_quantity(text, units_of(kind), value);
+    if (!units_parse_size(text, &bytes))
+        return false;
+    *value = (uint64_t)bytes;
+    return true;
+}
+
 static int set_number(const struct setting *s, void *field, const char *text, char *message,
                       size_t message_size)
 {
     char range[64];
     uint64_t value;
     setting_range(s, range, sizeof(range));
-    if (!parse_quantity(text, units_of(s->kind), &value)) {
+    if (!parse_value(s->kind, text, &value)) {
         snprintf(message, message_size, "\"%.40s\" is not %s; allowed: %s", text, expected_form(s->kind),
                  range);
         return ERR_INVALID_CONFIG;

@@ -1,10 +1,16 @@
-/* Times are in nanoseconds where their names end in _ns. */
+/* Units of time and size. A time is in nanoseconds if its name ends in _ns. */
 #ifndef PROTO_UTIL_UNITS_H
 #define PROTO_UTIL_UNITS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #define NS_PER_MS UINT64_C(1000000)
 #define NS_PER_S  UINT64_C(1000000000)
+
+/* Parses a size such as "4096", "64k", "1.5MiB" or "10 MB", in any locale. K, M, G, KiB, MiB and GiB are
+ * powers of 1024, and KB, MB and GB are powers of 1000; case is ignored. A fraction of a byte is dropped.
+ * Returns false and leaves `bytes` unchanged if the text is not a size or exceeds INT64_MAX. */
+bool units_parse_size(const char *text, int64_t *bytes);
 
 #endif

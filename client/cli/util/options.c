@@ -2,6 +2,7 @@
 #include "client/cli/util/man.h"
 
 #include "proto/util/nearest.h"
+#include "proto/util/units.h"
 #include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
@@ -36,16 +37,6 @@ static bool parse_with_units(const char *text, const struct unit *units, size_t 
         }
     }
     return false;
-}
-
-bool cli_parse_size(const char *text, int64_t *bytes)
-{
-    static const struct unit units[] = {
-        {"", 1},          {"B", 1},         {"KiB", 1 << 10},   {"K", 1 << 10},
-        {"KB", 1000},     {"MiB", 1 << 20}, {"M", 1 << 20},     {"MB", 1000000},
-        {"GiB", 1 << 30}, {"G", 1 << 30},   {"GB", 1000000000},
-    };
-    return parse_with_units(text, units, sizeof(units) / sizeof(units[0]), bytes);
 }
 
 bool cli_parse_duration(const char *text, int64_t *milliseconds)
@@ -123,7 +114,7 @@ static bool parse_bounded(const struct cli_command *command, const struct cli_op
 {
     int64_t value = 0;
     bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
-              : option->kind == CLI_SIZE ? cli_parse_size(text, &value)
+              : option->kind == CLI_SIZE ? units_parse_size(text, &value)
                                          : cli_parse_duration(text, &value);
     if (!ok) {
         cli_error(command, "--%s takes %s, not \"%s\"", option->name, kind_hint(option->kind), text);

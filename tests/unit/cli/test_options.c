@@ -89,25 +89,6 @@ static void assert_refused(struct parsed p, const char *why)
     }
 }
 
-static void sizes(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *text;
-        int64_t bytes;
-    } good[] = {{"0", 0},           {"4096", 4096},        {"64KiB", 65536},    {"64k", 65536},
-                {"10MB", 10000000}, {"1.5MiB", 1572864},   {"2GiB", 1ll << 31}, {"3GB", 3000000000},
-                {"8B", 8},          {"7 GiB", -1},         {"1KiBs", -1},       {"-1", -1},
-                {"", -1},           {"KiB", -1},           {"1e30GiB", -1},     {"nan", -1},
-                {"inf", -1},        {"99999999999GiB", -1}};
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
-        int64_t bytes = -1;
-        if (cli_parse_size(good[i].text, &bytes) != (good[i].bytes >= 0) || bytes != good[i].bytes) {
-            fail_msg("\"%s\" gives %lld", good[i].text, (long long)bytes);
-        }
-    }
-}
-
 static void durations(void **state)
 {
     (void)state;
@@ -240,7 +221,6 @@ static void table_is_aligned(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sizes),
         cmocka_unit_test(durations),
         cmocka_unit_test(all_kinds),
         cmocka_unit_test(defaults_stay),

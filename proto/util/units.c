@@ -1,0 +1,61 @@
+#include "proto/util/units.h"
+#include <stddef.h>
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+/* Unlike strcasecmp, this does not depend on the locale. `lower` consists of lowercase letters. */
+static bool equals_ignoring_case(const char *text, const char *lower)
+{
+    for (; *lower != '\0'; text++, lower++)
+        if (*text != *lower && *text != *lower - 'a' + 'A')
+            return false;
+    return *text == '\0';
+}
+
+/* Returns 0 for an unknown unit. */
+static int64_t unit_bytes(const char *name)
+{
+    static const struct {
+        const char *name;
+        int64_t bytes;
+    } units[] = {
+        {"", 1},        {"b", 1},         {"k", 1 << 10},     {"kib", 1 << 10},
+        {"kb", 1000},   {"m", 1 << 20},   {"mib", 1 << 20},   {"mb", 1000000},
+        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000},
+    };
+    for (size_t i = 0; i < sizeof units / sizeof *units; i++)
+        if (equals_ignoring_case(name, units[i].name))
+            return units[i].bytes;
+    return 0;
+}
+
+bool units_parse_size(const char *text, int64_t *bytes)
+{
+    enum { DENOMINATOR_MAX = 1000000000 }; /* keeps numerator * unit within 63 bits */
+    int64_t total = 0, numerator = 0, denominator = 1;
+
+    if (!is_digit(*text))
+        return false;
+    for (; is_digit(*text); text++)
+        if (__builtin_mul_overflow(total, 10, &total) || __builtin_add_overflow(total, *text - '0', &total))
+            return false;
+    if (text[0] == '.' && is_digit(text[1])) {
+        for (text++; is_digit(*text); text++) {
+            if (denominator < DENOMINATOR_MAX) {
+                numerator = numerator * 10 + (*text - '0');
+                denominator *= 10;
+            }
+        }
+    }
+    while (*text == ' ')
+        text++;
+    int64_t unit = unit_bytes(text);
+    if (unit == 0 || __builtin_mul_overflow(total, unit, &total) ||
+        __builtin_add_overflow(total, numerator * unit / denominator, &total))
+        return false;
+    *bytes = total;
+    return true;
+}
