@@ -207,6 +207,14 @@ add_executable(bench_groups bench/bench_groups.c)
 target_link_libraries(bench_groups PRIVATE test_support)
 add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
 
+# ./run bench; it finds flotillad in its own directory.
+file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
+add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES})
+target_link_libraries(bench_cluster PRIVATE cli)
+set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
+set_tests_properties(bench/background PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+
 # ./run bench kafka; it is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(kafka_meter bench/kafka_meter.c bench/kafka_meter_client.c bench/kafka_meter_read.c

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# flotilla bench instructions: its figures are counts of what the loads cost, and a count that fails is no figure.
+# ./run bench instructions: its figures are counts of what the loads cost, and a count that fails is no figure.
 set -euo pipefail
 build=$1
 command -v valgrind >/dev/null || { echo "skipped: no valgrind"; exit 77; }
@@ -10,7 +10,7 @@ mkdir "$directory/bin" "$directory/scratch"
 unset FLOTILLA_BOOTSTRAP
 fail() { echo "FAILED: $*" >&2; cat "$directory/out" >&2; exit 1; }
 # count PATH
-count() { TMPDIR=$directory/scratch PATH=$1 "$build/flotilla" bench instructions --duration 1s --json >"$directory/out" 2>&1; }
+count() { TMPDIR=$directory/scratch PATH=$1 "$build/bench_cluster" instructions --duration 1s --json >"$directory/out" 2>&1; }
 figure() { sed -n "s/^{\"name\":\"$1[^\"]*\",\"figure\":\([^,]*\),.*/\1/p" "$directory/out"; }
 
 count "$PATH" || fail "no count"

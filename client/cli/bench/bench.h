@@ -22,7 +22,7 @@ struct bench_figure {
 };
 
 struct bench_report {
-    struct bench_figure figures[128];
+    struct bench_figure figures[256];
     size_t count;
 };
 
@@ -43,12 +43,7 @@ struct samples {
     bool sorted;
 };
 void samples_add(struct samples *s, uint64_t ns);
-void samples_join(struct samples *s, const struct samples *more);
 double samples_ms(struct samples *s, double quantile);
-/* The median of the quantiles of every `window` samples in a row, as they came: what a few bad moments of the
- * machine do not change. Asked before samples_ms(), which sorts them; -1 after it, and of fewer samples than
- * a window. */
-double samples_windows_ms(const struct samples *s, size_t window, double quantile);
 void samples_close(struct samples *s);
 
 /* This machine's own disk, in `directory`: appends of `size` bytes to a preallocated file with fdatasync
@@ -56,9 +51,6 @@ void samples_close(struct samples *s);
  * second. */
 bool bench_disk_latency(const char *directory, size_t size, unsigned count, struct samples *s);
 double bench_disk_throughput(const char *directory, unsigned files, uint64_t bytes);
-/* Until the disk has done with what was written and removed before: seconds after gigabytes of that, single
- * syncs still take a tenth of one. Gives up after a minute. */
-void bench_disk_settle(const char *directory);
 
 /* An open file of that size, preallocated, without a name: it goes with its descriptor. -1: not possible. */
 int bench_scratch_file(const char *directory, uint64_t size);
@@ -174,24 +166,12 @@ void bench_load_close(struct bench_load_result *result);
 struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,
                                          size_t error_size);
 
-/* The p99 of an open loop beside what disturbs it, against the same loop just before: a node that was away
- * catches up with `bytes`, all of that is read, a topic of many partitions is created. */
-bool bench_disturbances(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
-                        uint64_t bytes, uint32_t partitions);
-/* 100,000 records/s for so many seconds, and a worker that takes 10,000. */
-bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
-                      double seconds);
-/* A node with so many bytes of data is started after kill -9 and after a clean stop. */
-bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
-                 uint64_t bytes);
+/* Waits until every partition has a leader and all replicas are in sync; or, with `in_sync` false, until
+ * every partition has a leader and some replica is out of sync. On a timeout, sets b->local.error. */
+bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync);
 /* Sends the signal (0: it has been) and starts the node when it is gone: how long until all is ready and in
  * sync. Says what fails. */
 bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms);
-
-/* Instructions per record outside the kernel: one in flight, sustained, and sustained with small records. The
- * scratch cluster's nodes run under valgrind from then on; without that there is no figure, and no failure.
- */
-bool bench_instructions(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load);
 
 /* Processor time of this process when it sends 100,000 small records/s. */
 bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
@@ -200,8 +180,9 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
 double bench_resident_mib(const struct bench_cluster *b);
 /* The largest that any of them ever had. */
 double bench_peak_resident_mib(const struct bench_cluster *b);
-/* Start-up, memory, and a topic with so many partitions. */
-bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions);
+/* Creates a topic and writes a record to each partition. Returns the milliseconds from the start until all
+ * partitions had a leader, and until all had acknowledged their record. */
+bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *led_ms, double *written_ms);
 /* So many `times` a node of a scratch cluster dies that leads `led` partitions, and follows twice as many. */
 bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times);
 

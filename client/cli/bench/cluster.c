@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { NODES = 3, DISK_SAMPLES = 1000, PATH_SAMPLES = 3000 };
+enum { NODES = 3, DISK_SAMPLES = 1000, PATH_SAMPLES = 3000, RESTART_TIMEOUT_MS = 600000 };
 
 /* ---- yardsticks ---- */
 
@@ -105,9 +105,6 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
     b->command = command;
     b->target = *target;
     b->scratch = target->bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
-    if (b->scratch) {
-        bench_disk_settle(bench_disk_directory(b));
-    }
     if (!bench_look_at_disk(b)) {
         return false;
     }
@@ -172,5 +169,38 @@ bool bench_topic(struct bench_cluster *b, const char *purpose, uint32_t partitio
         note_topic(b, name);
     }
     pthread_mutex_unlock(&b->lock);
+    return ok;
+}
+
+bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync)
+{
+    uint64_t deadline = cli_now_ns() + RESTART_TIMEOUT_MS * 1000000ull;
+    while (cli_now_ns() < deadline) {
+        const struct flotilla_cluster_info *info = NULL;
+        if (flotilla_cluster_status(b->client, 1000, &info, NULL, 0) == 0) {
+            bool done = info->leaderless == 0 && (info->under_replicated == 0) == in_sync;
+            flotilla_result_free(info);
+            if (done) {
+                return true;
+            }
+        }
+        cli_sleep_ms(2);
+    }
+    snprintf(b->local.error, sizeof(b->local.error), "%s replicas were in sync after %d ms",
+             in_sync ? "not all" : "all", RESTART_TIMEOUT_MS);
+    return false;
+}
+
+bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms)
+{
+    bool ok = (signal == 0 || local_signal(&b->local, node, signal)) &&
+              local_wait_down(&b->local, node, RESTART_TIMEOUT_MS);
+    uint64_t began = cli_now_ns();
+    ok = ok && local_start_node(&b->local, node) && local_wait_ready(&b->local, RESTART_TIMEOUT_MS) &&
+         bench_wait_for_replicas(b, true);
+    *ms = (double)(cli_now_ns() - began) / 1e6;
+    if (!ok) {
+        cli_error(b->command, "%s", b->local.error);
+    }
     return ok;
 }

@@ -10,10 +10,6 @@
 enum {
     THROUGHPUT_WRITE = 256 * 1024,
     FILES_MAX = 64,
-    SETTLE_EVERY_MS = 5,
-    SETTLE_SAMPLES = 1900, /* in a row: ten seconds, for it may begin seven after the last gigabyte */
-    SETTLED_SYNC_MS = 20,
-    SETTLE_MOST_MS = 60000,
 };
 
 int bench_scratch_file(const char *directory, uint64_t size)
@@ -50,26 +46,6 @@ bool bench_disk_latency(const char *directory, size_t size, unsigned count, stru
         close(fd);
     }
     return ok;
-}
-
-void bench_disk_settle(const char *directory)
-{
-    char data[1024] = {0};
-    int fd = bench_scratch_file(directory, sizeof(data));
-    uint64_t deadline = cli_now_ns() + SETTLE_MOST_MS * 1000000ull;
-    for (unsigned calm = 0; fd >= 0 && calm < SETTLE_SAMPLES && cli_now_ns() < deadline; calm++) {
-        uint64_t began = cli_now_ns();
-        if (pwrite(fd, data, sizeof(data), 0) != (ssize_t)sizeof(data) || fdatasync(fd) != 0) {
-            break;
-        }
-        if (cli_now_ns() - began > SETTLED_SYNC_MS * 1000000ull) {
-            calm = 0;
-        }
-        cli_sleep_ms(SETTLE_EVERY_MS);
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
 }
 
 struct stream {

@@ -4,8 +4,6 @@ enum { LOOPBACK_SAMPLES = 5000, READ_FILL_SECONDS = 60, FILL_SECONDS = 600 };
 static const uint64_t DISK_BYTES = 256ull << 20;
 static const uint64_t LIMIT_BYTES = 512ull << 20;
 enum { LIMIT_FRAME = 256 * 1024 }; /* the client's default batch.bytes */
-enum { ATTEMPTS = 3 };
-static const double STOLEN_MOST = 0.004; /* seconds of processor per second */
 /* What the best of the others reach on such a machine, measured once beside an earlier version: see
  * docs/performance.md. */
 static const double KAFKA_BYTES_PER_S = 48e6;
@@ -57,7 +55,6 @@ bool measure_one_in_flight(struct bench_cluster *b, struct bench_report *r, cons
     struct bench_figure *f =
         bench_add(r, p50, "ms", "one in flight, %zu B, acks=%s, p50", one.record_size, one.acks);
     bench_against(f, p50 / b->disk.p50_ms, "the disk's p50");
-    bench_target_at_most(f, 2.5);
     f = bench_add(r, p99, "ms", "one in flight, %zu B, acks=%s, p99", one.record_size, one.acks);
     bench_against(f, p99 / b->disk.p99_ms, "the disk's p99");
     bench_target_at_most(f, 4);
@@ -173,58 +170,16 @@ bool measure_read_back(struct bench_cluster *b, struct bench_report *r, const st
     return measure_consume(b, r, topic);
 }
 
-/* A host that gives its virtual machines a share of its processors takes some away after a load that had
- * more, for 30 ms at a time: that would be the p99 of whatever is measured next. So such an attempt is
- * repeated. */
-struct attempt {
-    int number;
-    uint64_t began_ns;
-    double stolen; /* before it; then during it */
-};
-
-static void attempt_begin(struct attempt *a)
-{
-    a->number++;
-    a->began_ns = cli_now_ns();
-    a->stolen = bench_stolen_seconds();
-}
-
-/* False: it should be made once more. */
-static bool attempt_counts(struct attempt *a)
-{
-    double seconds = (double)(cli_now_ns() - a->began_ns) / 1e9;
-    a->stolen = bench_stolen_seconds() - a->stolen;
-    if (a->stolen <= STOLEN_MOST * seconds || a->number == ATTEMPTS) {
-        return true;
-    }
-    fprintf(stderr, "the host took %.0f ms of the processors away: once more\n", a->stolen * 1e3);
-    return false;
-}
-
-static bool run_e2e(struct bench_cluster *b, const struct bench_load *load, struct bench_load_result *result,
-                    struct attempt *attempt)
-{
-    char topic[64];
-    for (;;) {
-        attempt_begin(attempt);
-        if (!bench_topic(b, "e2e", load->partitions, topic, sizeof(topic)) ||
-            !bench_e2e(b, topic, load, result)) {
-            return load_failed(b, "e2e", result);
-        }
-        if (attempt_counts(attempt)) {
-            return true;
-        }
-        bench_load_close(result);
-    }
-}
-
 bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load)
 {
-    struct bench_load_result result;
-    struct attempt attempt = {.number = 0};
-    if (!run_e2e(b, load, &result, &attempt)) {
-        return false;
+    struct bench_load_result result = {0};
+    char topic[64];
+    double stolen = bench_stolen_seconds();
+    if (!bench_topic(b, "e2e", load->partitions, topic, sizeof(topic)) ||
+        !bench_e2e(b, topic, load, &result)) {
+        return load_failed(b, "e2e", &result);
     }
+    stolen = bench_stolen_seconds() - stolen;
     static const struct {
         double quantile;
         const char *name;
@@ -246,8 +201,7 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
                   "open loop, %llu/s of %zu B, to the consumer, %s", (unsigned long long)load->rate,
                   load->record_size, quantiles[i].name);
     }
-    bench_add(r, attempt.stolen * 1e3, "ms",
-              "open loop, %llu/s: taken from the processors by the host meanwhile",
+    bench_add(r, stolen * 1e3, "ms", "open loop, %llu/s: taken from the processors by the host meanwhile",
               (unsigned long long)load->rate);
     bench_load_close(&result);
     return true;
@@ -259,25 +213,6 @@ static const char *const fault_names[] = {[BENCH_KILL] = "kill -9 of the leader 
                                               "planned stop of the leader, longest gap between acks",
                                           [BENCH_DRAIN] = "drain of the leader, longest gap between acks"};
 
-static bool run_failover(struct bench_cluster *b, enum bench_fault fault, unsigned times, struct samples *s,
-                         uint64_t *failed)
-{
-    struct attempt attempt = {.number = 0};
-    char error[512] = "";
-    for (;;) {
-        fprintf(stderr, "failover: %u times %s\n", times, fault_names[fault]);
-        attempt_begin(&attempt);
-        if (!bench_failover(b, fault, times, s, failed, error, sizeof(error))) {
-            cli_error(b->command, "%s: %s", fault_names[fault], error);
-            return false;
-        }
-        if (*failed > 0 || attempt_counts(&attempt)) {
-            return true;
-        }
-        s->count = 0;
-    }
-}
-
 bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum bench_fault fault, unsigned times)
 {
     static const double bounds[][2] = {[BENCH_KILL] = {50, 300},
@@ -287,8 +222,12 @@ bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum benc
     const char *name = fault_names[fault];
     struct samples s = {NULL, 0, 0, false};
     uint64_t failed = 0;
-    bool ok = run_failover(b, fault, times, &s, &failed);
-    if (ok) {
+    char error[512] = "";
+    fprintf(stderr, "failover: %u times %s\n", times, name);
+    bool ok = bench_failover(b, fault, times, &s, &failed, error, sizeof(error));
+    if (!ok) {
+        cli_error(b->command, "%s: %s", name, error);
+    } else {
         bench_target_at_most(bench_add(r, samples_ms(&s, 0.5), "ms", "%s, p50 of %u", name, times),
                              bounds[fault][0]);
         bench_target_at_most(bench_add(r, samples_ms(&s, 0.99), "ms", "%s, p99 of %u", name, times),
@@ -315,6 +254,5 @@ bool measure_fill(struct bench_cluster *b, const struct bench_load *load, uint64
         return load_failed(b, "filling", &result);
     }
     bench_load_close(&result);
-    bench_disk_settle(bench_disk_directory(b));
     return true;
 }

@@ -19,8 +19,7 @@ bool measure_read_back(struct bench_cluster *b, struct bench_report *r, const st
 bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load);
 bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum bench_fault fault,
                       unsigned times);
-/* Makes the nodes' logs and caches as full as a day's work would, before something is measured, and waits
- * until the disk has done with that. */
+/* Makes the nodes' logs and caches as full as a day's work would, before something is measured. */
 bool measure_fill(struct bench_cluster *b, const struct bench_load *load, uint64_t bytes);
 
 #endif

@@ -121,13 +121,6 @@ void samples_add(struct samples *s, uint64_t ns)
     s->sorted = false;
 }
 
-void samples_join(struct samples *s, const struct samples *more)
-{
-    for (size_t i = 0; i < more->count; i++) {
-        samples_add(s, more->values[i]);
-    }
-}
-
 static int compare(const void *a, const void *b)
 {
     uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
@@ -145,25 +138,6 @@ double samples_ms(struct samples *s, double quantile)
     }
     size_t at = (size_t)(quantile * (double)s->count);
     return (double)s->values[at < s->count ? at : s->count - 1] / 1e6;
-}
-
-double samples_windows_ms(const struct samples *s, size_t window, double quantile)
-{
-    struct samples one = {NULL, 0, 0, false}, all = {NULL, 0, 0, false};
-    if (s->sorted || window == 0) {
-        return -1;
-    }
-    for (size_t from = 0; window <= s->count - from; from += window) {
-        one.count = 0;
-        for (size_t i = from; i < from + window; i++) {
-            samples_add(&one, s->values[i]);
-        }
-        samples_add(&all, (uint64_t)(samples_ms(&one, quantile) * 1e6));
-    }
-    double median = samples_ms(&all, 0.5);
-    samples_close(&one);
-    samples_close(&all);
-    return median;
 }
 
 void samples_close(struct samples *s)

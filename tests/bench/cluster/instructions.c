@@ -1,7 +1,7 @@
 /* The nodes' instructions per record, counted by valgrind's callgrind: most virtual machines have no counter
  * for work.c to read. The kernel's are not among them. Commands and file format: the Valgrind manual,
  * "Callgrind Monitor Commands" and "Callgrind Format Specification". */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/cluster/benchmarks.h"
 
 #include <fcntl.h>
 #include <math.h>

@@ -1,6 +1,6 @@
 /* A flash sale: for some seconds records come ten times as fast as a worker takes them. Nobody may be refused
  * or made to wait, memory must stay where it is, and in the end everything has been worked off. */
-#include "client/cli/bench/bench.h"
+#include "tests/bench/cluster/benchmarks.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

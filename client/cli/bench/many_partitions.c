@@ -1,5 +1,4 @@
-/* What a node needs to begin and to hold much: start-up, memory, a topic with many partitions, and the death
- * of a node that leads many of them. */
+/* Measurements on a topic with many partitions: its creation, and the death of a node that leads many. */
 #include "client/cli/bench/bench.h"
 
 #include <signal.h>
@@ -7,12 +6,6 @@
 #include <stdlib.h>
 
 enum { TIMEOUT_MS = 60000, POLL_MS = 10 };
-
-static void report_memory(struct bench_report *r, double mib, const char *when, double target)
-{
-    struct bench_figure *f = bench_add(r, mib, "MiB", "resident memory per node, %s", when);
-    bench_target_at_most(f, target);
-}
 
 static double ms_since(uint64_t began_ns)
 {
@@ -100,26 +93,19 @@ static const struct flotilla_topic_info *wait_for_leaders(struct bench_cluster *
 
 /* ---- the measurements ---- */
 
-static bool measure_topic(struct bench_cluster *b, struct bench_report *r, struct flotilla_producer *producer,
-                          uint32_t partitions)
+bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *led_ms, double *written_ms)
 {
     char topic[64];
+    _Atomic unsigned failed = 0;
+    struct flotilla_producer *producer = open_producer(b, &failed);
     uint64_t began = cli_now_ns();
-    const struct flotilla_topic_info *info =
-        bench_topic(b, "scale", partitions, topic, sizeof(topic)) ? wait_for_leaders(b, topic, 0, 0) : NULL;
-    if (info == NULL) {
-        return false;
-    }
+    bool ok = producer != NULL && bench_topic(b, "scale", partitions, topic, sizeof(topic));
+    const struct flotilla_topic_info *info = ok ? wait_for_leaders(b, topic, 0, 0) : NULL;
+    *led_ms = ms_since(began);
+    ok = info != NULL && all_accept(producer, topic, partitions);
+    *written_ms = ms_since(began);
     flotilla_result_free(info);
-    bench_add(r, ms_since(began), "ms", "a topic with %u partitions until all have leaders", partitions);
-    if (!all_accept(producer, topic, partitions)) {
-        return false;
-    }
-    struct bench_figure *f =
-        bench_add(r, ms_since(began), "ms", "a topic with %u partitions until all have accepted", partitions);
-    bench_target_at_most(f, 1000);
-    report_memory(r, bench_resident_mib(b), "with these partitions", 64);
-    return true;
+    return close_producer(b, producer, &failed) && ok;
 }
 
 /* Until each partition that the node had led has acknowledged a record. */
@@ -160,32 +146,4 @@ bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32
     }
     samples_close(&s);
     return close_producer(b, producer, &failed) && ok;
-}
-
-/* The node as the bench's load left it, then once more after a clean stop. */
-static bool measure_restarts(struct bench_cluster *b, struct bench_report *r)
-{
-    unsigned node = b->local.nodes[0].id;
-    double after_kill = 0, after_stop = 0;
-    if (!bench_stop_and_start(b, node, SIGKILL, &after_kill) ||
-        !bench_stop_and_start(b, node, SIGTERM, &after_stop)) {
-        return false;
-    }
-    bench_target_at_most(
-        bench_add(r, after_kill, "ms", "start of a node with them after kill -9 until all is ready"), 2000);
-    bench_target_at_most(bench_add(r, after_stop, "ms", "the same after a clean stop"), 500);
-    return true;
-}
-
-bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions)
-{
-    _Atomic unsigned failed = 0;
-    if (!bench_may_kill(b)) {
-        return false;
-    }
-    bench_target_at_most(bench_add(r, b->start_ms, "ms", "three nodes from nothing until all is ready"), 500);
-    report_memory(r, b->idle_mib, "idle", 12);
-    struct flotilla_producer *producer = open_producer(b, &failed);
-    bool ok = producer != NULL && measure_topic(b, r, producer, partitions);
-    return close_producer(b, producer, &failed) && ok && measure_restarts(b, r);
 }

@@ -1,0 +1,205 @@
+/* Both sides of background work: how much a light producer slows it down, and what it does to that producer's
+ * latency. Idle and busy runs alternate, and every run is reported. */
+#include "tests/bench/cluster/benchmarks.h"
+
+#include <ftw.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+
+enum { RUNS = 3, CREATED_PARTITIONS = 300, SLOWDOWN_MAX = 2 };
+/* The producer runs for this long before the operation starts. Its latency until then is not counted. */
+enum { LEAD_IN_SECONDS = 1 };
+enum { ALONE_SECONDS = 5, TIMEOUT_SECONDS = 600 };
+
+struct background {
+    struct bench_cluster *cluster;
+    struct bench_report *report;
+    const struct bench_load *light; /* the light producer's load */
+    char live_topic[64];            /* written by the light producer */
+    char old_topic[64];             /* filled once, then replayed and caught up */
+};
+
+/* Both functions return false after printing an error. */
+struct operation {
+    const char *name;
+    bool (*prepare)(struct background *bg); /* not timed; may be NULL */
+    bool (*run)(struct background *bg);
+};
+
+/* ---- the operations ---- */
+
+/* Uses a client of its own, so that the producer does not share connections and a thread with the replay. */
+static bool replay(struct background *bg)
+{
+    struct bench_load_result result;
+    struct bench_cluster reader = *bg->cluster;
+    reader.client = cli_connect(reader.command, &reader.target, NULL);
+    if (reader.client == NULL) {
+        return false;
+    }
+    bool ok = bench_consume(&reader, bg->old_topic, 0, &result);
+    if (!ok) {
+        cli_error(reader.command, "replay: %s", result.error);
+    }
+    bench_load_close(&result);
+    flotilla_client_destroy(reader.client);
+    return ok;
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position)
+{
+    (void)status;
+    (void)type;
+    (void)position;
+    return remove(path);
+}
+
+/* Kills the last node and deletes its data, as if its disk were replaced. */
+static bool wipe_node(struct background *bg)
+{
+    enum { OPEN_DIRECTORIES = 8 };
+    struct bench_cluster *b = bg->cluster;
+    unsigned node = b->local.count;
+    char path[sizeof(b->local.directory) + 64];
+    if (!local_signal(&b->local, node, SIGKILL) ||
+        !local_wait_down(&b->local, node, TIMEOUT_SECONDS * 1000) || !bench_wait_for_replicas(b, false)) {
+        cli_error(b->command, "%s", b->local.error);
+        return false;
+    }
+    local_node_path(&b->local, node, "data", path, sizeof(path));
+    if (nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) != 0) {
+        cli_error(b->command, "cannot delete %s", path);
+        return false;
+    }
+    return true;
+}
+
+static bool catch_up(struct background *bg)
+{
+    double ms;
+    return bench_stop_and_start(bg->cluster, bg->cluster->local.count, 0, &ms);
+}
+
+static bool create_topic(struct background *bg)
+{
+    double led_ms, written_ms;
+    return bench_create_topic(bg->cluster, CREATED_PARTITIONS, &led_ms, &written_ms);
+}
+
+/* ---- timing ---- */
+
+struct producer {
+    struct background *bg;
+    struct bench_load load;
+    bool ok;
+    double p99_ms;
+};
+
+/* Produces, and returns the p99 latency of the records after the first `skipped`. */
+static bool produce(struct background *bg, const char *topic, const struct bench_load *load, size_t skipped,
+                    double *p99_ms)
+{
+    struct bench_load_result result;
+    struct samples counted = {0};
+    bool ok = bench_produce(bg->cluster, topic, load, &result);
+    if (!ok) {
+        cli_error(bg->cluster->command, "producing to %s: %s", topic, result.error);
+    }
+    for (size_t i = skipped; i < result.acknowledged.count; i++) {
+        samples_add(&counted, result.acknowledged.values[i]);
+    }
+    *p99_ms = samples_ms(&counted, 0.99);
+    samples_close(&counted);
+    bench_load_close(&result);
+    return ok;
+}
+
+static void *producer_main(void *data)
+{
+    struct producer *p = data;
+    p->ok = produce(p->bg, p->bg->live_topic, &p->load, p->load.rate * LEAD_IN_SECONDS, &p->p99_ms);
+    return NULL;
+}
+
+/* Times the operation, beside the light producer if `p99_ms` is not NULL. The operation runs on the calling
+ * thread, because the nodes of a scratch cluster die with the thread that starts them. */
+static bool time_operation(struct background *bg, const struct operation *operation, double *seconds,
+                           double *p99_ms)
+{
+    _Atomic bool done = false;
+    struct producer producer = {.bg = bg, .load = *bg->light};
+    pthread_t thread;
+    producer.load.seconds = TIMEOUT_SECONDS;
+    producer.load.until = &done;
+    if (operation->prepare != NULL && !operation->prepare(bg)) {
+        return false;
+    }
+    if (p99_ms != NULL && pthread_create(&thread, NULL, producer_main, &producer) != 0) {
+        cli_error(bg->cluster->command, "cannot start a thread");
+        return false;
+    }
+    cli_sleep_ms(LEAD_IN_SECONDS * 1000);
+    uint64_t began = cli_now_ns();
+    bool ok = operation->run(bg);
+    *seconds = (double)(cli_now_ns() - began) / 1e9;
+    if (p99_ms == NULL) {
+        return ok;
+    }
+    done = true;
+    pthread_join(thread, NULL);
+    *p99_ms = producer.p99_ms;
+    return ok && producer.ok;
+}
+
+static bool measure(struct background *bg, const struct operation *operation, double alone_p99_ms)
+{
+    for (unsigned run = 1; run <= RUNS; run++) {
+        double idle_s, busy_s, p99_ms;
+        fprintf(stderr, "%s, run %u of %d\n", operation->name, run, RUNS);
+        if (!time_operation(bg, operation, &idle_s, NULL) ||
+            !time_operation(bg, operation, &busy_s, &p99_ms)) {
+            return false;
+        }
+        bench_add(bg->report, idle_s, "s", "%s, run %u: idle", operation->name, run);
+        struct bench_figure *f =
+            bench_add(bg->report, busy_s, "s", "%s, run %u: beside the producer", operation->name, run);
+        bench_against(f, busy_s / idle_s, "the idle time");
+        bench_target_at_most(f, SLOWDOWN_MAX);
+        f = bench_add(bg->report, p99_ms, "ms", "%s, run %u: the producer's p99", operation->name, run);
+        bench_against(f, p99_ms / alone_p99_ms, "its p99 alone");
+    }
+    return true;
+}
+
+bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
+                      uint64_t bytes)
+{
+    /* Replay comes first, because a catch-up changes which data is in the page cache. */
+    static const struct operation operations[] = {
+        {"replay", NULL, replay},
+        {"catch-up of a wiped node", wipe_node, catch_up},
+        {"creation of 300 partitions", NULL, create_topic},
+    };
+    struct background bg = {.cluster = b, .report = r, .light = load};
+    struct bench_load alone = *load, fill = *load;
+    double alone_p99_ms, unused;
+    alone.seconds = LEAD_IN_SECONDS + ALONE_SECONDS;
+    fill.rate = 0;
+    fill.bytes = bytes;
+    fill.seconds = TIMEOUT_SECONDS;
+    bool ok = bench_may_kill(b) &&
+              bench_topic(b, "live", load->partitions, bg.live_topic, sizeof(bg.live_topic)) &&
+              bench_topic(b, "old", load->partitions, bg.old_topic, sizeof(bg.old_topic)) &&
+              produce(&bg, bg.live_topic, &alone, load->rate * LEAD_IN_SECONDS, &alone_p99_ms) &&
+              produce(&bg, bg.old_topic, &fill, 0, &unused);
+    if (ok) {
+        bench_add(r, (double)bytes / 1e6, "MB", "data to replay and to catch up");
+        bench_add(r, alone_p99_ms, "ms", "producer of %llu records/s alone, p99",
+                  (unsigned long long)load->rate);
+    }
+    for (size_t i = 0; ok && i < CLI_COUNT(operations); i++) {
+        ok = measure(&bg, &operations[i], alone_p99_ms);
+    }
+    return ok;
+}

@@ -1,0 +1,203 @@
+/* The program behind `./run bench`: all cluster benchmarks, including those of `flotilla bench`. */
+#include "client/cli/bench/groups.h"
+#include "client/cli/bench/measure.h"
+#include "client/cli/bench/runner.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/util/interrupt.h"
+#include "tests/bench/cluster/benchmarks.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { SALE_SECONDS = 10, LIGHT_RATE = 100, SCALE_PARTITIONS = 1000 };
+#define BACKGROUND_BYTES ((int64_t)1 << 30)
+#define START_BYTES      ((int64_t)10 << 30)
+
+/* ---- steps ---- */
+
+static bool background_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    return bench_background(b, r, &load, (uint64_t)o->fill_bytes);
+}
+
+static bool sale_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    return bench_flash_sale(b, r, &load, SALE_SECONDS);
+}
+
+static bool groups_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    (void)o;
+    return bench_groups(b, r, NULL, 1);
+}
+
+static bool start_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    return bench_start(b, r, &load, (uint64_t)o->fill_bytes);
+}
+
+static bool instructions_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    return bench_instructions(b, r, &load);
+}
+
+static bool scale_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    return bench_scale(b, r, (uint32_t)o->partitions);
+}
+
+/* Everything that one cluster can serve, one after the other; latencies first: after gigabytes of load some
+ * take a tenth of a second and more. */
+static bool loads(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o), small = load, open = load;
+    small.record_size = 100;
+    open.rate = 10000;
+    return measure_one_in_flight(b, r, &load) && measure_e2e(b, r, &open) && measure_sustained(b, r, &load) &&
+           measure_read_back(b, r, &load) && measure_sustained(b, r, &small);
+}
+
+/* Of faults that take long. */
+static unsigned few_of(const struct bench_options *o)
+{
+    return (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
+}
+
+/* On a cluster that comes out of gigabytes of load. */
+static bool faults(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    unsigned few = few_of(o);
+    return measure_fill(b, &load, MEASURE_READ_BYTES) && measure_failover(b, r, BENCH_DRAIN, few) &&
+           measure_failover(b, r, BENCH_PLANNED, few) &&
+           measure_failover(b, r, BENCH_KILL, (unsigned)o->kills) && measure_failover(b, r, BENCH_PAUSE, few);
+}
+
+static bool standard_scale(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    (void)o;
+    return bench_scale(b, r, SCALE_PARTITIONS);
+}
+
+static bool mass_failover(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    return bench_mass_failover(b, r, SCALE_PARTITIONS, few_of(o));
+}
+
+static bool standard_background(struct bench_cluster *b, const struct bench_options *o,
+                                struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    load.rate = LIGHT_RATE;
+    return bench_background(b, r, &load, BACKGROUND_BYTES);
+}
+
+/* ---- commands ---- */
+
+static int run_all(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    o.fill_bytes = START_BYTES;
+    int status = bench_parse(self, &o, "psdaKkD", argc, argv);
+    bool scratch = o.target.bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
+    /* The two that time the creation of many files are far apart: ext4 without a journal looks for a minute
+     * at every inode that has been deleted when it needs a new one. */
+    const struct bench_step steps[] = {
+        {"latency, throughput, reading", loads},
+        {"drain, stop, kill -9 and SIGSTOP of leaders", faults},
+        {"flash sale", sale_only},
+        {"a thousand partitions", standard_scale},
+        {"the client, and consumer groups", groups_only},
+        {"replay, catch-up and topic creation, idle and beside a producer", standard_background},
+        {"kill -9 of a node that leads a thousand partitions", mass_failover},
+        {"start with much data", start_only},
+        {"instructions per record", instructions_only}};
+    return status >= 0 ? status
+                       : bench_run_steps(self, &o, steps, scratch ? sizeof(steps) / sizeof(steps[0]) : 1);
+}
+
+static int run_background(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    o.rate = LIGHT_RATE;
+    o.fill_bytes = BACKGROUND_BYTES;
+    return bench_run(self, o, "psraF", background_only, argc, argv);
+}
+
+static int run_sale(const struct cli_command *self, int argc, char **argv)
+{
+    return bench_run(self, bench_default_options(), "paK", sale_only, argc, argv);
+}
+
+static int run_start(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    o.fill_bytes = START_BYTES;
+    return bench_run(self, o, "psaKF", start_only, argc, argv);
+}
+
+static int run_scale(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    o.partitions = SCALE_PARTITIONS;
+    return bench_run(self, o, "p", scale_only, argc, argv);
+}
+
+static int run_instructions(const struct cli_command *self, int argc, char **argv)
+{
+    return bench_run(self, bench_default_options(), "psdaK", instructions_only, argc, argv);
+}
+
+static const struct cli_command cmd_all = {"bench all", "", "Every benchmark; the default",
+                                           "  ./run bench all\n  ./run bench all --json --kills 10", run_all};
+static const struct cli_command cmd_background = {
+    "bench background", "", "Replay, catch-up and topic creation, idle and beside a light producer",
+    "  ./run bench background\n  ./run bench background --fill 200MiB --rate 1000", run_background};
+static const struct cli_command cmd_sale = {
+    "bench sale", "", "100,000 records/s for 10 s, and a consumer that processes 10,000/s",
+    "  ./run bench sale", run_sale};
+static const struct cli_command cmd_start = {
+    "bench start", "", "Start of a node with much data, after kill -9 and after a clean stop",
+    "  ./run bench start\n  ./run bench start --fill 1GiB", run_start};
+static const struct cli_command cmd_scale = {
+    "bench scale", "", "Start-up, memory, and a topic with a thousand partitions",
+    "  ./run bench scale\n  ./run bench scale --partitions 3000 --json", run_scale};
+static const struct cli_command cmd_instructions = {
+    "bench instructions", "", "The nodes' instructions per record, counted by valgrind, to compare builds",
+    "  ./run bench instructions\n  ./run bench instructions --duration 20s --json", run_instructions};
+
+static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,
+                                                     &cmd_bench_e2e,  &cmd_bench_failover, &cmd_bench_groups,
+                                                     &cmd_background, &cmd_sale,           &cmd_start,
+                                                     &cmd_scale,      &cmd_instructions};
+
+static const char *short_name(const struct cli_command *command)
+{
+    return command->name + strlen("bench ");
+}
+
+int main(int argc, char **argv)
+{
+    signal(SIGPIPE, SIG_IGN);
+    interrupt_init();
+    if (argc < 2 || argv[1][0] == '-') {
+        return run_all(&cmd_all, argc, argv);
+    }
+    for (size_t i = 0; i < CLI_COUNT(commands); i++) {
+        if (strcmp(argv[1], short_name(commands[i])) == 0) {
+            return commands[i]->run(commands[i], argc - 1, argv + 1);
+        }
+    }
+    bool wants_help = strcmp(argv[1], "help") == 0;
+    FILE *out = wants_help ? stdout : stderr;
+    fprintf(out, "Usage: ./run bench [NAME] [OPTIONS]\n\n");
+    for (size_t i = 0; i < CLI_COUNT(commands); i++) {
+        fprintf(out, "  %-14s %s\n", short_name(commands[i]), commands[i]->summary);
+    }
+    return wants_help ? CLI_OK : CLI_USAGE;
+}
