@@ -1,85 +1,223 @@
 #include "node/net/frame_reader.h"
+#include "node/base/assert.h"
+#include "proto/error.h"
 #include <string.h>
 
 enum {
-    CHUNK_SIZE = 128 * 1024,
-    MIN_READ = 2048,
-    LARGE_FRAME = 64 * 1024,
-    PEEK_SIZE =
-        4096, /* after a large frame: reads the next one's head and hardly more, as that has to be moved */
+    POOL_CHUNK_SIZE = 256 * 1024,
+    POOLED_MIN_SIZE = 16 * 1024,
+    DEDICATED_CHUNK_SIZE = 128 * 1024,
+    DEDICATED_MIN_READ = 2048,
+    /* A pooled reader's slice may keep this many times its own size alive. */
+    PIN_FACTOR = 4,
+    GROWTH_FACTOR = 4,
+    /* A large frame is usually followed by another, whose start must be copied to its own buffer. A short
+     * read keeps that copy small. */
+    LARGE_FRAME_SIZE = 64 * 1024,
+    PEEK_SIZE = 4096,
 };
 
-void frame_reader_init(struct frame_reader *r, size_t max_size)
+static size_t min_size(size_t a, size_t b)
 {
-    *r = (struct frame_reader){.max_size = max_size};
+    return a < b ? a : b;
+}
+
+static size_t max_size(size_t a, size_t b)
+{
+    return a > b ? a : b;
+}
+
+/* ---- the pool ---- */
+
+void read_pool_init(struct read_pool *pool)
+{
+    *pool = (struct read_pool){0};
+}
+
+void read_pool_close(struct read_pool *pool)
+{
+    buf_unref(pool->chunk);
+    pool->chunk = NULL;
+}
+
+/* Returns a chunk that no slice references. */
+static struct buf *read_pool_chunk(struct read_pool *pool)
+{
+    if (pool->chunk == NULL || pool->chunk->references > 1) {
+        buf_unref(pool->chunk);
+        pool->chunk = buf_create(POOL_CHUNK_SIZE);
+    }
+    return pool->chunk;
+}
+
+/* ---- the window ---- */
+
+void frame_reader_init(struct frame_reader *r, struct read_pool *pool, frame_end_fn find_end,
+                       size_t max_frame_size)
+{
+    *r = (struct frame_reader){.find_end = find_end,
+                               .max_frame_size = max_frame_size,
+                               .max_header_size = max_frame_size,
+                               .pool = pool};
+}
+
+static size_t unparsed(const struct frame_reader *r)
+{
+    return (size_t)(r->end - r->at);
+}
+
+static size_t free_space(const struct frame_reader *r)
+{
+    return (size_t)(r->source->data + r->source->capacity - r->end);
+}
+
+size_t frame_reader_held(const struct frame_reader *r)
+{
+    return r->own != NULL ? r->own->capacity : 0;
+}
+
+static void set_own(struct frame_reader *r, struct buf *own)
+{
+    size_t held_before = frame_reader_held(r);
+    buf_unref(r->own);
+    r->own = r->source = own;
+    if (r->pool != NULL)
+        r->pool->held_bytes = r->pool->held_bytes - held_before + frame_reader_held(r);
 }
 
 void frame_reader_close(struct frame_reader *r)
 {
-    buf_unref(r->chunk);
-    r->chunk = NULL;
+    set_own(r, NULL);
+    r->at = r->end = NULL;
+    r->next_size = r->scanned = 0;
 }
 
-/* Goes on in a fresh buffer, which begins with what is not parsed yet. */
-static void change_chunk(struct frame_reader *r, size_t capacity)
+/* Moves the window to the start of a new buffer. */
+static void move_window(struct frame_reader *r, size_t capacity)
 {
-    struct buf *old = r->chunk;
-    size_t left = r->end - r->start;
-    r->chunk = buf_create(capacity);
-    if (old && left > 0)
-        memcpy(r->chunk->data, old->data + r->start, left);
-    r->start = 0;
-    r->end = left;
-    buf_unref(old);
+    size_t size = unparsed(r);
+    ASSERT(capacity > size);
+    struct buf *own = buf_create(capacity);
+    if (size > 0)
+        memcpy(own->data, r->at, size);
+    set_own(r, own);
+    r->at = own->data;
+    r->end = own->data + size;
 }
 
-void frame_reader_alloc(struct frame_reader *r, unsigned char **into, size_t *size)
+void frame_reader_space(struct frame_reader *r, unsigned char **into, size_t *size)
 {
-    if (!r->chunk || (r->start == r->end && r->chunk->capacity - r->end < MIN_READ))
-        change_chunk(r, r->last_size > LARGE_FRAME ? PEEK_SIZE : CHUNK_SIZE);
-    *into = r->chunk->data + r->end;
-    *size = r->chunk->capacity - r->end;
-}
-
-/* Makes room for the rest of a frame that has begun. */
-static int make_room(struct frame_reader *r)
-{
-    size_t left = r->end - r->start;
-    size_t need = MIN_READ;
-    if (left >= FRAME_HEAD_SIZE) {
-        struct frame_head head;
-        int rv = frame_head_decode(r->chunk->data + r->start, r->max_size, &head);
-        if (rv != 0)
-            return rv;
-        need = frame_size(&head);
+    bool should_peek = r->own == NULL && r->last_size > LARGE_FRAME_SIZE;
+    if (r->own == NULL && r->pool != NULL) {
+        r->source = read_pool_chunk(r->pool);
+        r->at = r->end = r->source->data;
+    } else if (r->own == NULL) {
+        move_window(r, should_peek ? PEEK_SIZE : DEDICATED_CHUNK_SIZE);
     }
-    if (left > 0 && r->start + need > r->chunk->capacity)
-        change_chunk(r, need > CHUNK_SIZE / 2 ? need : CHUNK_SIZE);
-    return 0;
+    *into = r->end;
+    *size = should_peek ? PEEK_SIZE : free_space(r);
+    ASSERT(*size > 0);
 }
 
-int frame_reader_feed(struct frame_reader *r, size_t n, int (*each)(void *data, const struct frame *frame),
-                      void *data)
+void frame_reader_filled(struct frame_reader *r, size_t size)
 {
-    r->end += n;
-    while (r->end - r->start >= FRAME_HEAD_SIZE) {
-        unsigned char *at = r->chunk->data + r->start;
-        struct frame frame;
-        int rv = frame_head_decode(at, r->max_size, &frame.head);
-        if (rv != 0)
-            return rv;
-        size_t size = frame_size(&frame.head);
-        if (r->end - r->start < size)
-            break;
-        frame.header = at + FRAME_HEAD_SIZE;
-        frame.payload.owner = r->chunk;
-        frame.payload.data = at + FRAME_HEAD_SIZE + frame.head.header_length;
-        frame.payload.size = frame_payload_size(&frame.head);
-        r->start += size;
-        r->last_size = size;
-        rv = each(data, &frame);
-        if (rv != 0)
-            return rv;
+    ASSERT(size <= free_space(r));
+    r->end += size;
+}
+
+/* ---- frames ---- */
+
+/* Determines `next_size` if the window allows it. Returns 0 or an error. An error is not stored, because the
+ * owner may raise the limits before it asks for the frame. */
+static int measure(struct frame_reader *r)
+{
+    size_t available = unparsed(r);
+    if (r->next_size == 0 && available > r->scanned) {
+        ssize_t size = r->find_end(r, r->at, available, r->scanned);
+        if (size < 0)
+            return (int)size;
+        r->next_size = (size_t)size;
+        r->scanned = available;
     }
-    return make_room(r);
+    size_t least_size = r->next_size != 0 ? r->next_size : available + 1;
+    return least_size > r->max_frame_size ? ERR_TOO_LARGE : 0;
+}
+
+static bool is_complete(const struct frame_reader *r)
+{
+    return r->next_size != 0 && r->next_size <= unparsed(r);
+}
+
+bool frame_reader_has_frame(struct frame_reader *r)
+{
+    return measure(r) == 0 && is_complete(r);
+}
+
+int frame_reader_next(struct frame_reader *r, unsigned char **frame, size_t *size)
+{
+    int rv = measure(r);
+    if (rv != 0 || !is_complete(r))
+        return rv;
+    *frame = r->at;
+    *size = r->last_size = r->next_size;
+    r->at += r->next_size;
+    r->next_size = r->scanned = 0;
+    return 1;
+}
+
+struct slice frame_reader_take(struct frame_reader *r, unsigned char *data, size_t size)
+{
+    if (r->pool == NULL || size >= r->source->capacity / PIN_FACTOR)
+        return slice_of(r->source, data, size);
+    return size > 0 ? slice_copy(data, size) : slice_none();
+}
+
+const void *frame_reader_first(const struct frame_reader *r)
+{
+    return r->last_size == 0 && unparsed(r) >= FRAME_SNIFF_SIZE ? r->at : NULL;
+}
+
+/* ---- buffers for the unparsed bytes ---- */
+
+/* Returns the size that the next frame needs. While its end is unknown, the result grows geometrically, which
+ * keeps the copying linear. An invalid frame needs no space. */
+static size_t expected_size(struct frame_reader *r)
+{
+    if (measure(r) != 0)
+        return 0;
+    return r->next_size != 0 ? r->next_size : min_size(unparsed(r) * GROWTH_FACTOR, r->max_frame_size);
+}
+
+static void settle_pooled(struct frame_reader *r)
+{
+    size_t size = unparsed(r);
+    if (size == 0) {
+        frame_reader_close(r);
+    } else if (r->own == NULL || free_space(r) == 0) {
+        size_t justified = max_size(size * GROWTH_FACTOR, READ_FIRST_GROWTH);
+        size_t wanted = min_size(expected_size(r), justified);
+        move_window(r, max_size(wanted, max_size(size + 1, POOLED_MIN_SIZE)));
+    }
+}
+
+static void settle_dedicated(struct frame_reader *r)
+{
+    size_t size = unparsed(r);
+    if (size == 0) {
+        if (r->own != NULL && free_space(r) < DEDICATED_MIN_READ)
+            frame_reader_close(r);
+        return;
+    }
+    size_t wanted = max_size(expected_size(r), size + 1);
+    bool is_known = r->next_size != 0;
+    if (is_known ? wanted > size + free_space(r) : free_space(r) == 0)
+        move_window(r, wanted > DEDICATED_CHUNK_SIZE / 2 ? wanted : DEDICATED_CHUNK_SIZE);
+}
+
+void frame_reader_settle(struct frame_reader *r)
+{
+    if (r->pool != NULL)
+        settle_pooled(r);
+    else
+        settle_dedicated(r);
 }

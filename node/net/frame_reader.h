@@ -1,33 +1,92 @@
-/* Cuts a stream of bytes into frames without copying: payloads are slices of the receive buffer, which goes
- * on as long as anybody holds one. A frame that does not fit into the rest of the buffer gets a buffer of its
- * own. */
+/* The frame reader splits a byte stream into frames, for clients and peers alike. The socket reads directly
+ * into reference-counted buffers, so a payload can go on to the log and to other sockets as a slice. The
+ * protocol supplies the function that finds a frame's end, by a length prefix or by a delimiter.
+ *
+ * A reader is a window of unparsed bytes in one buffer. It gets its buffers in one of two ways:
+ *
+ *   pooled      For many untrusted, mostly idle connections. All readers of a pool read into one shared
+ *               chunk, so an idle reader holds no memory. The start of an incomplete frame moves to a buffer
+ *               of the reader's own, which grows with the bytes received and not with the size announced.
+ *   dedicated   For a few busy connections. The reader keeps a buffer of its own and allocates a large
+ *               frame's buffer in one step. It never copies a payload out of the buffer.
+ *
+ * Invariants: a frame is contiguous in memory; no buffer is allocated for a frame beyond `max_frame_size`;
+ * bytes that a slice references are never overwritten; the work is linear in the length of the stream.
+ *
+ * For each read from the socket, call frame_reader_space, frame_reader_filled, frame_reader_next any number
+ * of times, and frame_reader_settle. Event loop only. */
 #ifndef NET_FRAME_READER_H
 #define NET_FRAME_READER_H
 
 #include "node/base/buf.h"
-#include "proto/frame.h"
+#include <stdbool.h>
+#include <sys/types.h>
+
+enum {
+    /* The most that a pooled reader allocates because of an announced size alone. */
+    READ_FIRST_GROWTH = 1024 * 1024,
+    /* The number of bytes at the start of a stream that identify its protocol. */
+    FRAME_SNIFF_SIZE = 8,
+};
+
+struct read_pool {
+    struct buf *chunk; /* private */
+    size_t held_bytes; /* read-only: the sum of frame_reader_held over the pool's readers */
+};
+void read_pool_init(struct read_pool *pool);
+void read_pool_close(struct read_pool *pool);
+
+struct frame_reader;
+
+/* Finds the end of the frame that starts at `data`, of which `available` bytes, at least one, have arrived.
+ * An earlier call for the same frame returned 0 for the first `scanned` bytes, so a search for a delimiter
+ * resumes there. Returns the frame's total size, which may exceed `available`; 0 if more bytes are needed to
+ * determine it; or ERR_PROTOCOL or ERR_TOO_LARGE. The reader enforces `max_frame_size` itself. */
+typedef ssize_t (*frame_end_fn)(const struct frame_reader *reader, const unsigned char *data,
+                                size_t available, size_t scanned);
 
 struct frame_reader {
-    struct buf *chunk; /* private */
-    size_t start;      /* first byte that is not parsed yet */
-    size_t end;        /* where the next bytes go */
-    size_t last_size;  /* of the last whole frame */
-    size_t max_size;   /* of a frame; may be changed at any time */
+    /* The owner may change these between frames, for example after a handshake. */
+    frame_end_fn find_end;
+    size_t max_frame_size;  /* including any length prefix or delimiter */
+    size_t max_header_size; /* for `find_end` to enforce, if its frames have a header */
+
+    /* Private. */
+    struct read_pool *pool;
+    struct buf *own;         /* NULL if the reader holds no memory */
+    struct buf *source;      /* the buffer that contains the window: `own` or the pool's chunk */
+    unsigned char *at, *end; /* the window */
+    size_t next_size;        /* of the frame at `at`; 0 while unknown */
+    size_t scanned;          /* see frame_end_fn */
+    size_t last_size;        /* of the previous frame; 0 before the first */
 };
 
-struct frame {
-    struct frame_head head;
-    const unsigned char *header; /* valid during the callback */
-    struct slice payload;        /* without a reference of its own; slice_ref to keep it */
-};
-
-void frame_reader_init(struct frame_reader *r, size_t max_size);
+/* `pool` must outlive the reader. With NULL, the reader is dedicated. */
+void frame_reader_init(struct frame_reader *r, struct read_pool *pool, frame_end_fn find_end,
+                       size_t max_frame_size);
+/* Discards the unparsed bytes and releases the reader's memory. The reader may be used again. */
 void frame_reader_close(struct frame_reader *r);
-/* For env_stream_callbacks.alloc. */
-void frame_reader_alloc(struct frame_reader *r, unsigned char **into, size_t *size);
-/* `n` bytes arrived. Calls `each` per whole frame until it returns nonzero, which is then returned: the
- * reader may be gone by then and is not touched any more. Negative: the bytes are no frame. */
-int frame_reader_feed(struct frame_reader *r, size_t n, int (*each)(void *data, const struct frame *frame),
-                      void *data);
+
+/* Returns the space, at least one byte, for the next read. */
+void frame_reader_space(struct frame_reader *r, unsigned char **into, size_t *size);
+/* Reports that `size` bytes were read into that space. */
+void frame_reader_filled(struct frame_reader *r, size_t size);
+/* Returns 1 and the next frame, which is valid until the next settle or close; 0 if more bytes are needed; or
+ * ERR_TOO_LARGE or ERR_PROTOCOL, after which the stream cannot be parsed further. */
+int frame_reader_next(struct frame_reader *r, unsigned char **frame, size_t *size);
+/* Returns a part of the last frame as a slice that the caller owns. A pooled reader copies a part that is
+ * much smaller than its buffer, because a log's tail cache would otherwise keep the whole buffer alive. */
+struct slice frame_reader_take(struct frame_reader *r, unsigned char *data, size_t size);
+/* Secures the unparsed bytes, which may include complete frames, and makes space for more. Must be called
+ * before this or any other reader of the pool is asked for space again. */
+void frame_reader_settle(struct frame_reader *r);
+
+/* Returns the stream's first FRAME_SNIFF_SIZE bytes; NULL before they arrive and after the first frame. */
+const void *frame_reader_first(const struct frame_reader *r);
+/* Returns true if frame_reader_next would return a frame. */
+bool frame_reader_has_frame(struct frame_reader *r);
+/* Returns the capacity of the reader's own buffer. For a pooled reader it is 0 while no bytes are unparsed.
+ */
+size_t frame_reader_held(const struct frame_reader *r);
 
 #endif

@@ -162,7 +162,8 @@ static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t sess
     end_handshake(in);
     in->peer = p;
     in->session = session;
-    in->reader.max_size = FRAME_MAX_SIZE;
+    in->reader.max_frame_size = FRAME_MAX_SIZE;
+    in->reader.max_header_size = FRAME_MAX_HEADER_SIZE;
 }
 
 static int on_hello(struct inbound *in, const struct frame *frame)
@@ -205,9 +206,8 @@ static void on_ping(struct inbound *in, const struct frame *frame)
 }
 
 /* Returns 0, or the error for which the connection must be closed. */
-static int on_frame(void *data, const struct frame *frame)
+static int on_frame(struct inbound *in, const struct frame *frame)
 {
-    struct inbound *in = data;
     if (in->unwritten_responses == UNWRITTEN_RESPONSES_MAX)
         return ERR_OVERLOADED;
     if (in->peer == NULL)
@@ -219,6 +219,19 @@ static int on_frame(void *data, const struct frame *frame)
     else
         rpc_dispatch(in->peer, in->session, frame);
     return 0;
+}
+
+static int read_frames(struct inbound *in)
+{
+    struct frame frame;
+    int rv;
+    while ((rv = native_frame_next(&in->reader, &frame)) == 1) {
+        rv = on_frame(in, &frame);
+        slice_unref(&frame.payload);
+        if (rv != 0)
+            break;
+    }
+    return rv;
 }
 
 static void on_disconnected(struct inbound *in, int status)
@@ -234,7 +247,7 @@ static void on_disconnected(struct inbound *in, int status)
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct inbound *in = data;
-    frame_reader_alloc(&in->reader, into, size);
+    frame_reader_space(&in->reader, into, size);
 }
 
 static void on_read(void *data, ssize_t n)
@@ -244,9 +257,12 @@ static void on_read(void *data, ssize_t n)
         on_disconnected(in, (int)n);
         return;
     }
-    int rv = frame_reader_feed(&in->reader, (size_t)n, on_frame, in);
-    if (rv >= 0)
+    frame_reader_filled(&in->reader, (size_t)n);
+    int rv = read_frames(in);
+    if (rv == 0) {
+        frame_reader_settle(&in->reader);
         return;
+    }
     struct rpc *rpc = in->rpc;
     LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
                 rpc->options.logger, LOG_WARN, "closing a peer connection that sent no valid frame",
@@ -271,7 +287,7 @@ void inbound_accept(struct rpc *rpc, struct env_stream *stream)
     struct inbound *in = memory_zalloc(sizeof *in);
     in->rpc = rpc;
     in->stream = stream;
-    frame_reader_init(&in->reader, HANDSHAKE_FRAME_SIZE_MAX);
+    frame_reader_init(&in->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
     queue_push(&rpc->inbounds, &in->node);
     rpc->open_streams++;
     rpc->handshakes++;

@@ -49,7 +49,7 @@ static struct rpc_peer *peer_create(struct rpc *rpc, uint32_t id)
     struct rpc_peer *p = memory_zalloc(sizeof *p);
     p->rpc = rpc;
     p->id = id;
-    frame_reader_init(&p->reader, FRAME_MAX_SIZE);
+    frame_reader_init(&p->reader, NULL, native_frame_end, FRAME_MAX_SIZE);
     queue_init(&p->sent.requests);
     queue_init(&p->received.requests);
     queue_push(&rpc->peers, &p->node);
@@ -254,21 +254,26 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
 
 /* ---- the stream ---- */
 
-static int on_frame(void *data, const struct frame *frame)
+/* Returns 0, or the error for which the link must be closed. A failed handshake closes the reader, which ends
+ * the loop. */
+static int read_frames(struct rpc_peer *p)
 {
-    struct rpc_peer *p = data;
-    const struct env_stream *stream = p->stream;
-    if (frame->head.type == FRAME_PEER_HELLO && p->state == PEER_HANDSHAKING)
-        on_hello_response(p, frame);
-    else if (frame->head.type == FRAME_PEER_PING)
-        on_ping_response(p, frame);
-    return p->stream == stream ? 0 : 1;
+    struct frame frame;
+    int rv;
+    while ((rv = native_frame_next(&p->reader, &frame)) == 1) {
+        if (frame.head.type == FRAME_PEER_HELLO && p->state == PEER_HANDSHAKING)
+            on_hello_response(p, &frame);
+        else if (frame.head.type == FRAME_PEER_PING)
+            on_ping_response(p, &frame);
+        slice_unref(&frame.payload);
+    }
+    return rv;
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct rpc_peer *p = data;
-    frame_reader_alloc(&p->reader, into, size);
+    frame_reader_space(&p->reader, into, size);
 }
 
 static void on_read(void *data, ssize_t n)
@@ -280,8 +285,11 @@ static void on_read(void *data, ssize_t n)
     }
     if (p->blocked)
         return;
-    int rv = frame_reader_feed(&p->reader, (size_t)n, on_frame, p);
-    if (rv < 0)
+    frame_reader_filled(&p->reader, (size_t)n);
+    int rv = read_frames(p);
+    if (rv == 0)
+        frame_reader_settle(&p->reader);
+    else
         peer_fail(p, rv, "read");
 }
 

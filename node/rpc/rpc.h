@@ -21,7 +21,7 @@
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/env/env.h"
-#include "node/net/frame_reader.h"
+#include "node/net/native_frame.h"
 #include <protobuf-c/protobuf-c.h>
 
 struct rpc;

@@ -72,7 +72,7 @@ void connection_close(struct connection *c)
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
-        frame_input_close(&c->input);
+        frame_reader_close(&c->input);
     queue_remove(&c->node);
     queue_remove(&c->overflow_node);
     s->admitted[c->admission]--;
@@ -178,7 +178,7 @@ static void end_input(struct connection *c, int reason)
     LOG(c->server->logger, LOG_DEBUG, "client connection ended", "peer=%s reason=%s",
         env_stream_peer(c->stream), error_name(reason));
     c->input_ended = true;
-    frame_input_close(&c->input);
+    frame_reader_close(&c->input);
     if (connection_is_open(c))
         begin_leaving(c);
     else
@@ -219,7 +219,7 @@ static bool must_wait(const struct connection *c)
 static bool turn_is_over(const struct connection *c, size_t received)
 {
     struct env *env = c->server->env;
-    bool is_little = received <= INPUT_LITTLE_BYTES && frame_input_held(&c->input) == 0;
+    bool is_little = received <= INPUT_LITTLE_BYTES && frame_reader_held(&c->input) == 0;
     return env_clock_ns(env) >
            env_now_ns(env) + (is_little ? INPUT_LITTLE_TURN_MS : INPUT_TURN_MS) * NS_PER_MS;
 }
@@ -245,7 +245,7 @@ static void refuse_foreign(struct connection *c, const char *protocol)
 static void stop_parsing(struct connection *c, int error)
 {
     c->input_error = error;
-    frame_input_close(&c->input);
+    frame_reader_close(&c->input);
     pause_reading(c);
     begin_leaving(c);
 }
@@ -285,7 +285,7 @@ static bool parse_frames(struct connection *c)
 
 static const char *speaks_another(const struct connection *c)
 {
-    const void *first = frame_input_first(&c->input);
+    const void *first = frame_reader_first(&c->input);
     return first != NULL ? c->protocol->foreign(first) : NULL;
 }
 
@@ -317,12 +317,12 @@ static void process_input(struct connection *c)
     bool is_done = parse_frames(c);
     c->parsing = false;
     if (!connection_is_open(c)) {
-        frame_input_close(&c->input);
+        frame_reader_close(&c->input);
         return;
     }
-    frame_input_settle(&c->input);
-    if (server_is_full(c->server) && frame_input_held(&c->input) > server_fair_share(c->server) &&
-        !frame_input_has_frame(&c->input))
+    frame_reader_settle(&c->input);
+    if (server_is_full(c->server) && frame_reader_held(&c->input) > server_fair_share(c->server) &&
+        !frame_reader_has_frame(&c->input))
         refuse_large_frame(c);
     else if (must_wait(c))
         pause_reading(c);
@@ -333,7 +333,7 @@ static void process_input(struct connection *c)
 static void slow_down_trickler(struct connection *c, size_t received)
 {
     struct server *s = c->server;
-    if (received >= TRICKLE_BYTES || frame_input_held(&c->input) == 0) {
+    if (received >= TRICKLE_BYTES || frame_reader_held(&c->input) == 0) {
         c->small_reads = 0;
     } else if (++c->small_reads >= TRICKLE_READS && !c->paused) {
         join_line(c, &s->trickle_line);
@@ -345,7 +345,7 @@ static void slow_down_trickler(struct connection *c, size_t received)
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct connection *c = data;
-    frame_input_space(&c->input, into, size);
+    frame_reader_space(&c->input, into, size);
 }
 
 static void on_read(void *data, ssize_t n)
@@ -356,11 +356,11 @@ static void on_read(void *data, ssize_t n)
         return;
     }
     c->server->counters.received_bytes += (uint64_t)n;
-    frame_input_filled(&c->input, (size_t)n);
+    frame_reader_filled(&c->input, (size_t)n);
     if (!connection_is_open(c)) {
-        frame_input_close(&c->input);
+        frame_reader_close(&c->input);
     } else if (turn_is_over(c, (size_t)n)) {
-        frame_input_settle(&c->input);
+        frame_reader_settle(&c->input);
         stand_in_line(c);
     } else {
         process_input(c);

@@ -1,6 +1,6 @@
 /* One client connection of either front door: bytes in, answers out, and the bounds on both.
  *
- *   socket -> frame_input -> protocol->next_frame -> requests (native/, kafka/)
+ *   socket -> frame_reader -> protocol->next_frame -> requests (native/, kafka/)
  *          -> connection_gather -> one write per loop turn -> socket
  *
  * Reading stops while more than connection-bytes of requests are unanswered, or of answers are unsent. What a
@@ -76,7 +76,7 @@ struct connection {
     enum connection_state state;
     enum admission admission;
     struct queue overflow_node; /* in the server's overflow queue, or alone */
-    struct frame_input input;
+    struct frame_reader input;
     struct env_timer timer; /* for the greeting, a leaving client, or finishing */
 
     /* input */

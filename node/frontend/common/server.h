@@ -9,7 +9,7 @@
 
 #include "node/base/log_limit.h"
 #include "node/config/config.h"
-#include "node/net/frame_input.h"
+#include "node/net/frame_reader.h"
 #include "node/partition/partition.h"
 #include "node/service/service.h"
 

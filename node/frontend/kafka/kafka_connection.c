@@ -16,24 +16,24 @@ static struct kafka_connection *kafka_of(struct connection *c)
 
 /* ---- frames ---- */
 
-static int measure(const struct frame_input *in, const unsigned char *head, size_t *size)
+static ssize_t find_frame_end(const struct frame_reader *reader, const unsigned char *data, size_t available,
+                              size_t scanned)
 {
-    uint32_t length = load_be32(head);
+    (void)reader;
+    (void)scanned;
+    if (available < LENGTH_SIZE)
+        return 0;
+    uint32_t length = load_be32(data);
     if (length > INT32_MAX || length < HEADER_MIN_SIZE)
         return ERR_PROTOCOL;
-    if (length > in->max_frame_size)
-        return ERR_TOO_LARGE;
-    *size = LENGTH_SIZE + (size_t)length;
-    return 0;
+    return LENGTH_SIZE + (ssize_t)length;
 }
-
-static const struct frame_format format = {LENGTH_SIZE, measure};
 
 static void open(struct connection *base)
 {
     struct kafka_connection *c = kafka_of(base);
     base->state = CONNECTION_OPEN;
-    frame_input_init_format(&base->input, &base->server->pool, &format, KAFKA_FRAME_MAX_SIZE);
+    frame_reader_init(&base->input, &base->server->pool, find_frame_end, LENGTH_SIZE + KAFKA_FRAME_MAX_SIZE);
     /* A Kafka client reconnects to the advertised address even if there is only one node. */
     if (base->listener->config->advertises_local_address)
         session_set_local_host(&base->session, env_stream_local_host(base->stream));
@@ -47,10 +47,10 @@ static int next_frame(struct connection *base)
     struct kafka_connection *c = kafka_of(base);
     unsigned char *frame;
     size_t size;
-    int rv = frame_input_cut(&base->input, &frame, &size);
+    int rv = frame_reader_next(&base->input, &frame, &size);
     if (rv != 1)
         return rv;
-    struct slice bytes = frame_input_take(&base->input, frame + LENGTH_SIZE, size - LENGTH_SIZE);
+    struct slice bytes = frame_reader_take(&base->input, frame + LENGTH_SIZE, size - LENGTH_SIZE);
     kafka_request_create(c, bytes);
     kafka_connection_advance(c);
     return 1;

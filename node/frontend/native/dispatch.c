@@ -46,7 +46,7 @@ const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type)
     return handler != NULL ? handler->request : NULL;
 }
 
-static void refuse_unknown(struct native_connection *c, const struct client_frame *frame)
+static void refuse_unknown(struct native_connection *c, const struct frame *frame)
 {
     char message[96];
     snprintf(message, sizeof(message), "this node does not know requests of type %u", frame->head.type);
@@ -54,7 +54,7 @@ static void refuse_unknown(struct native_connection *c, const struct client_fram
     request_send_error(c, frame->head.correlation, ERR_UNSUPPORTED, message);
 }
 
-static void run_handler(struct request *r, const struct handler *handler, const struct client_frame *frame)
+static void run_handler(struct request *r, const struct handler *handler, const struct frame *frame)
 {
     const ProtobufCMessage *message = protobuf_c_message_unpack(handler->request, arena_allocator(&r->arena),
                                                                 frame->head.header_length, frame->header);
@@ -72,7 +72,7 @@ static void run_handler(struct request *r, const struct handler *handler, const 
     request_fail(r, ERR_PROTOCOL, text);
 }
 
-static bool frame_is_allowed(struct native_connection *c, const struct client_frame *frame)
+static bool frame_is_allowed(struct native_connection *c, const struct frame *frame)
 {
     if (frame->head.flags & FRAME_RESPONSE) {
         connection_fail(&c->base, ERR_PROTOCOL, "clients send requests, not responses");
@@ -87,7 +87,7 @@ static bool frame_is_allowed(struct native_connection *c, const struct client_fr
     return true;
 }
 
-void dispatch_frame(struct native_connection *c, struct client_frame *frame)
+void dispatch_frame(struct native_connection *c, struct frame *frame)
 {
     const struct handler *handler = find_handler(frame->head.type);
     if (!frame_is_allowed(c, frame)) {

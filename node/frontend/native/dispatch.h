@@ -6,7 +6,7 @@
 #include "node/frontend/native/request.h"
 
 /* Takes over the frame's payload. */
-void dispatch_frame(struct native_connection *c, struct client_frame *frame);
+void dispatch_frame(struct native_connection *c, struct frame *frame);
 /* What the header of a frame of this type is unpacked as; NULL: it is no request. */
 const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type);
 

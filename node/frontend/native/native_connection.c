@@ -23,7 +23,7 @@ static void open(struct connection *base)
     struct native_connection *c = native_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
-    frame_input_init(&base->input, &s->pool, NATIVE_HELLO_MAX_SIZE, NATIVE_HELLO_MAX_SIZE);
+    frame_reader_init(&base->input, &s->pool, native_frame_end, NATIVE_HELLO_MAX_SIZE);
     queue_init(&c->requests);
     queue_init(&c->subscriptions);
     queue_init(&c->push_waiting);
@@ -33,8 +33,8 @@ static void open(struct connection *base)
 
 static int next_frame(struct connection *base)
 {
-    struct client_frame frame;
-    int rv = frame_input_next(&base->input, &frame);
+    struct frame frame;
+    int rv = native_frame_next(&base->input, &frame);
     if (rv == 1)
         dispatch_frame(native_of(base), &frame);
     return rv;

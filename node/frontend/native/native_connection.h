@@ -6,6 +6,7 @@
 #include "node/coordinator/native/engine.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/native/native_frontend.h"
+#include "node/net/native_frame.h"
 #include <protobuf-c/protobuf-c.h>
 
 enum {

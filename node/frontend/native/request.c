@@ -49,7 +49,7 @@ static void hold(struct request *r, size_t bytes)
     r->server->requests_bytes += bytes;
 }
 
-struct request *request_create(struct native_connection *c, const struct client_frame *frame)
+struct request *request_create(struct native_connection *c, const struct frame *frame)
 {
     struct server *s = c->base.server;
     struct request *r = take_spare(s);

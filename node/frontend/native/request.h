@@ -33,7 +33,7 @@ struct request {
                            is reused */
 };
 
-struct request *request_create(struct native_connection *c, const struct client_frame *frame);
+struct request *request_create(struct native_connection *c, const struct frame *frame);
 /* It has unpacked its message, which it keeps until it ends. */
 void request_hold_message(struct request *r);
 /* Zeroed memory that lives as long as the request. Once per request, or after request_drop_state. */

@@ -10,7 +10,7 @@
 
 /* ---- the stream ---- */
 
-static void keep(struct client *c, struct client_frame *frame)
+static void keep(struct client *c, struct frame *frame)
 {
     struct received *r = calloc(1, sizeof(*r));
     r->head = frame->head;
@@ -23,23 +23,23 @@ static void keep(struct client *c, struct client_frame *frame)
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct client *c = data;
-    frame_input_space(&c->input, into, size);
+    frame_reader_space(&c->input, into, size);
 }
 
 static void on_read(void *data, ssize_t n)
 {
     struct client *c = data;
-    struct client_frame frame;
+    struct frame frame;
     int rv;
     if (n < 0) {
         wire_ended(&c->wire, (int)n);
         return;
     }
-    frame_input_filled(&c->input, (size_t)n);
-    while ((rv = frame_input_next(&c->input, &frame)) == 1)
+    frame_reader_filled(&c->input, (size_t)n);
+    while ((rv = native_frame_next(&c->input, &frame)) == 1)
         keep(c, &frame);
     assert_int_equal(rv, 0);
-    frame_input_settle(&c->input);
+    frame_reader_settle(&c->input);
 }
 
 static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
@@ -49,7 +49,7 @@ void client_open(struct client *c, struct env *env, uint16_t port)
     memset(c, 0, sizeof(*c));
     queue_init(&c->received);
     read_pool_init(&c->pool);
-    frame_input_init(&c->input, &c->pool, FRAME_MAX_SIZE, FRAME_MAX_HEADER_SIZE);
+    frame_reader_init(&c->input, &c->pool, native_frame_end, FRAME_MAX_SIZE);
     wire_open(&c->wire, env, port, &callbacks, c);
 }
 
@@ -61,7 +61,7 @@ void client_close(struct client *c)
         queue_remove(&r->node);
         received_free(r);
     }
-    frame_input_close(&c->input);
+    frame_reader_close(&c->input);
     read_pool_close(&c->pool);
 }
 

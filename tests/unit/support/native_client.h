@@ -3,7 +3,7 @@
 #ifndef UNIT_SUPPORT_NATIVE_CLIENT_H
 #define UNIT_SUPPORT_NATIVE_CLIENT_H
 
-#include "node/net/frame_input.h"
+#include "node/net/native_frame.h"
 #include "proto/bytes.h"
 #include "proto/client.pb-c.h"
 #include "tests/unit/support/wire.h"
@@ -18,7 +18,7 @@ struct received {
 struct client {
     struct wire wire;
     struct read_pool pool;
-    struct frame_input input;
+    struct frame_reader input;
     struct queue received;
     uint64_t correlation;
     char message[256]; /* of the last status that client_call_status or client_wait_refusal has seen */

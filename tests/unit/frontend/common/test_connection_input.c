@@ -3,6 +3,7 @@
 #include "node/env/env_ops.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
+#include "node/net/native_frame.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -62,13 +63,14 @@ static const struct env_stream_ops stream_ops = {.read_start = read_start,
 static void open_client(struct connection *c)
 {
     c->state = CONNECTION_OPEN;
-    frame_input_init(&c->input, &server.pool, 1024 * 1024, 1024);
+    frame_reader_init(&c->input, &server.pool, native_frame_end, 1024 * 1024);
+    c->input.max_header_size = 1024;
 }
 
 static int next_frame(struct connection *c)
 {
-    struct client_frame frame;
-    int rv = frame_input_next(&c->input, &frame);
+    struct frame frame;
+    int rv = native_frame_next(&c->input, &frame);
     if (rv != 1)
         return rv;
     slice_unref(&frame.payload);
