@@ -36,6 +36,12 @@ finds change addresses 'told to connect to 127.0.0.1' -- --node-id 1 --peers 1@1
 finds ok addresses 'told to connect to 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1 # a host's own name on Debian
 finds change addresses '192.0.2.7 is this node' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2
 finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --client-port 9192
+(
+    unset FLOTILLA_CLIENT_PORT FLOTILLA_HTTP_PORT FLOTILLA_KAFKA_PORT
+    finds change ports '19092 on 192.0.2.7' -- --listeners "native://:$port,outside=kafka://192.0.2.7:19092"
+    finds ok addresses 'advertises 192.0.2.7:31192' -- --listeners "native://:$port?advertise=192.0.2.7:31192"
+    finds consider addresses 'advertises no-such-host.invalid' -- --listeners "native://:$port?advertise=no-such-host.invalid"
+)
 finds change memory 'the node may use' -- --clients-bytes 60GiB --produce-bytes 64GiB
 (ulimit -n 200 && finds consider files '200 open files' -- --max-connections 50)
 (ulimit -n 200 && finds change files 'max-connections is 5000' -- --max-connections 5000)

@@ -84,19 +84,20 @@ static void check_port(struct doctor_report *r, const char *host, uint16_t port,
     }
     struct addrinfo *list = resolve(host, port, &error);
     if (list == NULL) {
-        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "ports", "listen-host %s: %s", host, gai_strerror(error)),
-                      "an address of this machine, or 0.0.0.0");
+        doctor_advise(
+            doctor_add(r, DOCTOR_CHANGE, "ports", "%s on %s: %s", setting, host, gai_strerror(error)),
+            "an address of this machine, or 0.0.0.0");
         return;
     }
     error = try_bind(list);
     if (error == EADDRINUSE) {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "ports", "%s %u is in use", setting, port),
-                      "fine if that is this node, running; otherwise stop the other program or set %s",
+                      "fine if that is this node, running; otherwise stop the other program or change %s",
                       setting);
     } else if (error != 0) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "ports", "%s %u on %s: %s", setting, port, host, strerror(error)),
-            "set listen-host to an address of this machine and %s to a port above 1023", setting);
+            "give %s an address of this machine (listen-host) and a port above 1023", setting);
     } else {
         doctor_add(r, DOCTOR_FINE, "ports", "%s %u is free", setting, port);
     }
@@ -105,10 +106,14 @@ static void check_port(struct doctor_report *r, const char *host, uint16_t port,
 
 void doctor_ports(struct doctor_report *r, const struct node_config *config)
 {
-    check_port(r, config->listen_host, config->client_port, "client-port");
+    struct listener_list list;
+    config_listeners(config, &list);
+    for (unsigned i = 0; i < list.count; i++) {
+        const struct listener_config *l = &list.items[i];
+        char label[LISTENER_LABEL_SIZE];
+        check_port(r, l->bind.host, l->bind.port, config_listener_label(config, &l->advertised, label));
+    }
     check_port(r, config->listen_host, config->peer_port, "peer-port");
-    check_port(r, config->listen_host, config->http_port, "http-port");
-    check_port(r, config->listen_host, config->kafka_port, "kafka-port");
 }
 
 /* Whether other machines are part of the cluster. */
@@ -143,6 +148,44 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
                    config->client_port, is_local ? ", which only works on this machine" : "");
     }
     freeaddrinfo(list);
+}
+
+/* Unlike advertise-host, a listener may serve another network, from which its host resolves differently or,
+ * behind a port mapping, is a loopback address. So these findings are only advice. */
+static void check_listener(struct doctor_report *r, const struct node_config *config,
+                           const struct listener_config *l)
+{
+    char buffer[LISTENER_LABEL_SIZE], address[ADDRESS_TEXT_SIZE];
+    const char *label = config_listener_label(config, &l->advertised, buffer);
+    const struct address *advertised = &l->advertised.address;
+    int error;
+    struct addrinfo *list = resolve(advertised->host, advertised->port, &error);
+    address_format(advertised->host, advertised->port, address);
+    if (list == NULL) {
+        doctor_advise(
+            doctor_add(r, DOCTOR_CONSIDER, "addresses", "%s advertises %s: %s", label, address,
+                       gai_strerror(error)),
+            "fine if the listener's clients can resolve that name; otherwise correct it in listeners");
+        return;
+    }
+    if (is_loopback(list->ai_addr) && !is_own_name(list->ai_addr) && spans_hosts(config)) {
+        doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "%s advertises the loopback address %s",
+                                 label, address),
+                      "fine if the ports of all nodes are mapped to the clients' machine; otherwise "
+                      "advertise this host's name");
+    } else {
+        doctor_add(r, DOCTOR_FINE, "addresses", "%s advertises %s", label, address);
+    }
+    freeaddrinfo(list);
+}
+
+static void check_listeners(struct doctor_report *r, const struct node_config *config)
+{
+    struct listener_list list;
+    config_listeners(config, &list);
+    for (unsigned i = 0; i < list.count; i++) {
+        check_listener(r, config, &list.items[i]);
+    }
 }
 
 static bool has_ipv4(const struct addrinfo *list)
@@ -202,7 +245,11 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
 
 void doctor_addresses(struct doctor_report *r, const struct node_config *config)
 {
-    check_advertised(r, config);
+    if (config->listeners.count == 0) {
+        check_advertised(r, config);
+    } else {
+        check_listeners(r, config);
+    }
     for (unsigned i = 0; i < config->peer_count; i++) {
         if (config->peers[i].id == config->node_id) {
             check_own_peer(r, &config->peers[i], config->listen_host);
