@@ -132,6 +132,27 @@ static void test_budget_for_any_limit_stays_within_it(void **state)
     }
 }
 
+static void test_budget_with_many_listeners_counts_their_descriptors(void **state)
+{
+    (void)state;
+    struct node_config config;
+    config_defaults(&config);
+    config.peer_count = CONFIG_PEERS_MAX;
+    config.listeners.count = 1; /* a native listener */
+    for (unsigned http = 1; http < LISTENERS_MAX; http++) {
+        config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_HTTP;
+        config.file_limit = file_budget_minimum(&config);
+        struct file_budget b = file_budget_divide(&config, 0);
+        uint64_t total = (uint64_t)b.http_connections + b.peer_handshakes + b.client_connections +
+                         b.overflow_connections + b.admin_connections + b.open_replicas;
+        uint64_t listeners = 1 + 3 * http;
+        assert_true(total + listeners + config.file_limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX +
+                        32 <=
+                    config.file_limit);
+        assert_true(b.http_connections >= 2 * http && b.client_connections >= 16);
+    }
+}
+
 static void test_budget_with_more_stored_replicas_than_capacity_takes_from_clients(void **state)
 {
     (void)state;
@@ -337,6 +358,7 @@ static void test_connection_flood_leaves_slots_for_administration(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_budget_with_many_listeners_counts_their_descriptors),
         cmocka_unit_test(test_budget_for_any_limit_stays_within_it),
         cmocka_unit_test(test_budget_with_more_stored_replicas_than_capacity_takes_from_clients),
         cmocka_unit_test_setup_teardown(test_create_and_grow_beyond_the_smallest_node_are_rejected,
