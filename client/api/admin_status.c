@@ -149,6 +149,21 @@ static const Flotilla__ClusterStatusResponse *best_report(const struct survey *s
     return best;
 }
 
+static void fill_listeners(struct survey *s, struct flotilla_node_info *node, const Flotilla__NodeStatus *m)
+{
+    const struct flotilla_listener_info **listeners =
+        client_result_alloc(s->info, (m->n_listeners + 1) * sizeof(*listeners));
+    for (size_t i = 0; i < m->n_listeners; i++) {
+        const Flotilla__ListenerInfo *from = m->listeners[i];
+        struct flotilla_listener_info *to = client_result_alloc(s->info, sizeof(*to));
+        *to = (struct flotilla_listener_info){from->name, from->protocol, from->security, from->host,
+                                              (uint16_t)from->port};
+        listeners[i] = to;
+    }
+    node->listeners = listeners;
+    node->listener_count = m->n_listeners;
+}
+
 static void fill_overview(struct survey *s)
 {
     const Flotilla__ClusterStatusResponse *m = best_report(s);
@@ -160,6 +175,7 @@ static void fill_overview(struct survey *s)
         node_fill(nodes[i], m->nodes[i]);
         const Flotilla__ClusterStatusResponse *own = report_of(s, nodes[i]->id);
         const Flotilla__NodeStatus *own_view = view_of(own, nodes[i]->id);
+        fill_listeners(s, nodes[i], own_view != NULL ? own_view : m->nodes[i]);
         nodes[i]->answered = own != NULL;
         nodes[i]->uptime_ms = own_view != NULL ? own_view->uptime_ms : 0;
         info->under_replicated += own != NULL && nodes[i]->alive ? own->under_replicated : 0;
@@ -203,12 +219,16 @@ __attribute__((format(printf, 5, 6))) static void derive(struct survey *s, uint3
 static void check_silent_node(struct survey *s, const struct flotilla_node_info *node)
 {
     bool is_ipv6 = strchr(node->host, ':') != NULL;
-    if (node->alive && node->port == 0)
+    if (node->alive && node->port == 0 && node->listener_count > 0)
+        derive(s, node->id, "no_response",
+               "Pass the address of a listener that all nodes have with --bootstrap.",
+               "up, but has no listener with the name of the one in use, so its state is unknown");
+    else if (node->alive && node->port == 0)
         derive(s, node->id, "no_response", "Ask that node itself: pass its address with --bootstrap.",
                "up, but its client address is not registered yet, so its state is unknown");
     else if (node->alive)
         derive(s, node->id, "no_response",
-               "If this lasts, open the port to clients, or set the node's advertise-host.",
+               "If this lasts, open the port to clients, or correct the node's advertise-host or listeners.",
                "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "",
                node->host, is_ipv6 ? "]" : "", node->port);
     else
@@ -238,6 +258,33 @@ static void check_node(struct survey *s, const struct flotilla_node_info *node, 
     }
 }
 
+static bool has_listener(const struct flotilla_node_info *node, const struct flotilla_listener_info *wanted)
+{
+    for (size_t i = 0; i < node->listener_count; i++)
+        if (strcmp(node->listeners[i]->name, wanted->name) == 0 &&
+            strcmp(node->listeners[i]->protocol, wanted->protocol) == 0)
+            return true;
+    return false;
+}
+
+/* Reports the first listener that another node has and this one lacks. HTTP clients are never redirected to
+ * another node, so HTTP listeners may differ. */
+static void check_listeners(struct survey *s, const struct flotilla_node_info *node)
+{
+    for (size_t i = 0; i < s->info->node_count && node->listener_count > 0; i++) {
+        const struct flotilla_node_info *other = s->info->nodes[i];
+        for (size_t k = 0; k < other->listener_count; k++) {
+            const struct flotilla_listener_info *l = other->listeners[k];
+            if (strcmp(l->protocol, "http") == 0 || has_listener(node, l))
+                continue;
+            derive(s, node->id, "listener_missing", "Give all nodes the same listener names and protocols.",
+                   "has no %s listener \"%s\", so clients of that listener on node %u cannot reach it",
+                   l->protocol, l->name, other->id);
+            return;
+        }
+    }
+}
+
 static void find_problems(struct survey *s)
 {
     struct flotilla_cluster_info *info = s->info;
@@ -250,8 +297,10 @@ static void find_problems(struct survey *s)
     s->problems = client_result_alloc(info, s->problem_capacity * sizeof(*s->problems));
     info->problems = (const struct flotilla_problem *const *)s->problems;
     info->healthy = true;
-    for (size_t i = 0; i < info->node_count; i++)
+    for (size_t i = 0; i < info->node_count; i++) {
         check_node(s, info->nodes[i], has_majority);
+        check_listeners(s, info->nodes[i]);
+    }
     if (!has_majority)
         derive(s, 0, "no_majority", "Bring more nodes back. No acknowledged record is lost by waiting.",
                "no majority: only %zu of %zu nodes are connected", alive, info->node_count);

@@ -544,6 +544,14 @@ struct flotilla_topics {
     const struct flotilla_topic_info *const *topics; /* Sorted by name. */
     size_t count;
 };
+/* A port on which a node accepts clients, with the address that the node advertises for it. */
+struct flotilla_listener_info {
+    const char *name;
+    const char *protocol; /* "native", "kafka" or "http" */
+    const char *security; /* "plaintext" */
+    const char *host;
+    uint16_t port;
+};
 struct flotilla_node_info {
     uint32_t id;
     const char *host;
@@ -562,6 +570,8 @@ struct flotilla_node_info {
     const char *software;
     /* Nonzero if the node responded to this client. `alive` is the view of the other nodes. */
     int answered;
+    const struct flotilla_listener_info *const *listeners; /* none if the node has not reported them */
+    size_t listener_count;
 };
 struct flotilla_problem {
     uint32_t node_id;    /* 0 for a problem of the whole cluster. */

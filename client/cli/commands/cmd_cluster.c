@@ -30,6 +30,18 @@ static json_t *count_json(const struct flotilla_cluster_info *info, uint32_t cou
     return info->metadata_missing ? json_null() : json_integer(count);
 }
 
+static json_t *listeners_json(const struct flotilla_node_info *node)
+{
+    json_t *listeners = json_array();
+    for (size_t i = 0; i < node->listener_count; i++) {
+        const struct flotilla_listener_info *l = node->listeners[i];
+        json_array_append_new(listeners,
+                              json_pack("{s:s, s:s, s:s, s:s, s:i}", "name", l->name, "protocol", l->protocol,
+                                        "security", l->security, "host", l->host, "port", l->port));
+    }
+    return listeners;
+}
+
 static void print_cluster_json(const struct flotilla_cluster_info *info)
 {
     json_t *nodes = json_array();
@@ -41,6 +53,7 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              n->answered, "draining", n->draining, "leads", (json_int_t)n->leads, "preferred",
                              (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
                              (json_int_t)n->uptime_ms));
+        json_object_set_new(json_array_get(nodes, i), "listeners", listeners_json(n));
     }
     json_t *root = json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "cluster_id", info->cluster_id,
                              "controller", (json_int_t)info->controller_id, "topics",
@@ -61,11 +74,47 @@ static const char *node_state(const struct flotilla_node_info *n)
 
 enum { ADDRESS_SIZE = 270 };
 
-/* As --bootstrap takes it. A node that has never joined has told no port. */
-static const char *node_address(const struct flotilla_node_info *n, char out[ADDRESS_SIZE])
+/* Formats an address as --bootstrap takes it. Port 0 means that the node has published no address. */
+static const char *format_address(const char *host, uint16_t port, char out[ADDRESS_SIZE])
 {
-    snprintf(out, ADDRESS_SIZE, strchr(n->host, ':') != NULL ? "[%s]:%u" : "%s:%u", n->host, n->port);
-    return n->port != 0 ? out : n->host;
+    if (port == 0) {
+        return host[0] != '\0' ? host : "-";
+    }
+    snprintf(out, ADDRESS_SIZE, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host, port);
+    return out;
+}
+
+static bool has_named_listeners(const struct flotilla_cluster_info *info)
+{
+    for (size_t i = 0; i < info->node_count; i++) {
+        for (size_t k = 0; k < info->nodes[i]->listener_count; k++) {
+            if (strcmp(info->nodes[i]->listeners[k]->name, "default") != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void print_listeners(const struct flotilla_cluster_info *info)
+{
+    static const char *const headings[] = {"NODE", "LISTENER", "PROTOCOL", "SECURITY", "ADVERTISED"};
+    static const bool right[] = {true, false, false, false, false};
+    char address[ADDRESS_SIZE];
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
+    for (size_t i = 0; i < info->node_count; i++) {
+        for (size_t k = 0; k < info->nodes[i]->listener_count; k++) {
+            const struct flotilla_listener_info *l = info->nodes[i]->listeners[k];
+            cli_table_cell(table, "%" PRIu32, info->nodes[i]->id);
+            cli_table_cell(table, "%s", l->name);
+            cli_table_cell(table, "%s", l->protocol);
+            cli_table_cell(table, "%s", l->security);
+            cli_table_cell(table, "%s", format_address(l->host, l->port, address));
+        }
+    }
+    printf("\n");
+    cli_table_print(table, stdout);
+    cli_table_destroy(table);
 }
 
 static void print_problems(const struct flotilla_cluster_info *info)
@@ -109,13 +158,16 @@ static void print_cluster(const struct flotilla_cluster_info *info)
         const struct flotilla_node_info *n = info->nodes[i];
         cli_table_cell(table, "%" PRIu32, n->id);
         cli_table_cell(table, "%s", node_state(n));
-        cli_table_cell(table, "%s", node_address(n, address));
+        cli_table_cell(table, "%s", format_address(n->host, n->port, address));
         cli_table_cell(table, "%" PRIu32, n->leads);
         cli_table_cell(table, "%" PRIu32, n->preferred);
         cli_table_cell(table, "%" PRIu32, n->replicas);
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+    if (has_named_listeners(info)) {
+        print_listeners(info);
+    }
     print_problems(info);
 }
 

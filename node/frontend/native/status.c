@@ -3,6 +3,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/lookup.h"
 #include "node/frontend/native/node_info.h"
+#include "node/service/addresses.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -60,6 +61,29 @@ static void count_topic(void *data, const struct topic_meta *topic)
         count_partition(count, &topic->partitions[i]);
 }
 
+static bool fill_listeners(struct request *r, Flotilla__NodeStatus *node)
+{
+    unsigned count;
+    const struct endpoint *listeners =
+        service_node_listeners(&r->connection->base.session, node->node->id, &count);
+    if (count == 0)
+        return true;
+    Flotilla__ListenerInfo *infos = request_array(r, count, sizeof(*infos));
+    node->listeners = request_array(r, count, sizeof(*node->listeners));
+    if (infos == NULL || node->listeners == NULL)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        flotilla__listener_info__init(&infos[i]);
+        infos[i].name = (char *)(uintptr_t)listeners[i].name;
+        infos[i].protocol = (char *)(uintptr_t)listener_protocol_name(listeners[i].protocol);
+        infos[i].security = (char *)(uintptr_t)listener_security_name(listeners[i].security);
+        infos[i].host = (char *)(uintptr_t)listeners[i].address.host;
+        infos[i].port = listeners[i].address.port;
+        node->listeners[node->n_listeners++] = &infos[i];
+    }
+    return true;
+}
+
 static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *response)
 {
     const struct metadata *tables = cluster_metadata(r->server->cluster);
@@ -73,6 +97,8 @@ static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *respo
         const struct node_meta *meta = metadata_node(tables, infos[i]->id);
         flotilla__node_status__init(&nodes[i]);
         nodes[i].node = infos[i];
+        if (!fill_listeners(r, &nodes[i]))
+            return false;
         if (meta != NULL && meta->software != NULL)
             nodes[i].software = meta->software;
         if (infos[i]->id == cluster_self(r->server->cluster))
