@@ -87,6 +87,11 @@ void partition_call_init(struct partition_call *call, struct partition_id id)
     *call = (struct partition_call){.id = id, .expected_epoch = LEADER_EPOCH_ANY, .may_wait = true};
 }
 
+struct partition *router_replica(const struct partition_call *call)
+{
+    return call->session != NULL ? broker_partition(call->service->broker, call->raft_group_id) : NULL;
+}
+
 static void on_finish_task(struct env_task *task)
 {
     struct partition_call *call = container_of(task, struct partition_call, task);
@@ -149,7 +154,7 @@ static void attempt(struct partition_call *call)
     call->raft_group_id = partition_group_id(partition);
     if (wait_queue_must_follow(&call->service->waits, &call->waiter, call->raft_group_id))
         enqueue(call, status != 0 ? status : ERR_OVERLOADED);
-    else if (status == 0)
+    else if (status == 0 && call->ops->run != NULL)
         call->ops->run(call, partition);
     else if (waiting_helps(call, status))
         enqueue(call, status);

@@ -1,16 +1,36 @@
 #include "node/service/service.h"
 #include "node/base/assert.h"
+#include "node/config/config.h"
+#include "node/partition/partition.h"
+
+static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
+{
+    struct service_quota *q = &s->quotas[kind];
+    quota_init(&q->clients, bytes_per_s);
+    metrics_add_histogram(s->metrics, &q->metric, "flotilla_quota_delay_seconds",
+                          "Delays imposed on clients that exceeded their quota.", labels, &q->delays_ns);
+}
 
 void service_init(struct service *s)
 {
     ASSERT(s->env != NULL && s->config != NULL);
     s->draining = false;
     wait_queues_init(&s->waits, s->env);
+    metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
+                        "Times that a request was queued to wait for a leader or for capacity.", "",
+                        &s->waits.waits);
+    init_quota(s, QUOTA_PRODUCE, s->config->kafka_produce_bytes_per_s, "operation=\"produce\"");
+    init_quota(s, QUOTA_FETCH, s->config->kafka_fetch_bytes_per_s, "operation=\"fetch\"");
 }
 
 void service_leader_changed(struct service *s, uint64_t raft_group_id)
 {
     wait_queue_wake(&s->waits, raft_group_id);
+}
+
+size_t service_read_bytes(const struct service *s)
+{
+    return s->fetched_bytes + (s->broker != NULL ? broker_reading_bytes(s->broker) : 0);
 }
 
 void service_drain(struct service *s)
@@ -20,5 +40,11 @@ void service_drain(struct service *s)
 
 void service_close(struct service *s)
 {
+    ASSERT(s->fetched_bytes == 0);
     wait_queues_close(&s->waits);
+    metrics_remove(&s->waits_metric);
+    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
+        metrics_remove(&s->quotas[kind].metric);
+        quota_close(&s->quotas[kind].clients);
+    }
 }

@@ -9,6 +9,9 @@
 #ifndef SERVICE_SERVICE_H
 #define SERVICE_SERVICE_H
 
+#include "node/base/log_limit.h"
+#include "node/base/metrics.h"
+#include "node/service/quota.h"
 #include "node/service/session.h"
 #include "node/service/wait_queue.h"
 
@@ -20,6 +23,13 @@ struct logger;
 struct metrics;
 struct node_config;
 struct rpc;
+
+/* The quota of one kind of traffic, for all protocols. */
+struct service_quota {
+    struct quota clients;
+    struct histogram delays_ns;
+    struct metric metric;
+};
 
 struct service {
     /* Set by the owner before service_init. */
@@ -39,11 +49,18 @@ struct service {
 
     /* Private to the service layer. */
     struct wait_queues waits;
+    struct service_quota quotas[QUOTA_KINDS];
+    struct log_limit quota_log;
+    size_t fetched_bytes; /* records that fetches have read and not delivered yet */
+    uint64_t fetch_waits;
+    struct metric waits_metric;
 };
 
 void service_init(struct service *s);
 /* Retries the calls that wait for the partition. */
 void service_leader_changed(struct service *s, uint64_t raft_group_id);
+/* Returns the memory of records that are being read, or have been read and not passed to a frontend yet. */
+size_t service_read_bytes(const struct service *s);
 /* Makes waiting calls complete soon, and keeps new calls from waiting. */
 void service_drain(struct service *s);
 /* Requires that every call has completed. */

@@ -1,4 +1,7 @@
 #include "node/service/session.h"
+#include "node/service/service.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -20,4 +23,35 @@ void session_set_client_id(struct session *session, const char *id, size_t size)
     if (size > 0)
         memcpy(session->client_id, id, size);
     session->client_id[size] = '\0';
+}
+
+static void log_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
+{
+    struct service *s = session->service;
+    char quoted[SESSION_CLIENT_ID_SIZE + 2];
+    LOG_LIMITED(&s->quota_log, env_now_ms(s->env), session->peer, s->logger, LOG_INFO,
+                "a client is over its quota",
+                "peer=%s listener=%s client_id=%s operation=%s wait_ms=%" PRIu32, session->peer,
+                session->listener, logger_quote(quoted, sizeof(quoted), session->client_id),
+                kind == QUOTA_PRODUCE ? "produce" : "fetch", delay_ms);
+}
+
+uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
+{
+    struct service *s = session->service;
+    struct service_quota *q = &s->quotas[kind];
+    if (q->clients.bytes_per_s == 0)
+        return 0;
+    uint32_t delay_ms =
+        quota_charge(&q->clients, env_now_ns(s->env), session->client_id, strlen(session->client_id), bytes);
+    if (delay_ms == 0 || s->draining)
+        return 0;
+    histogram_record(&q->delays_ns, delay_ms * NS_PER_MS);
+    log_delay(session, kind, delay_ms);
+    return delay_ms;
+}
+
+size_t session_fetch_limit(const struct session *session)
+{
+    return quota_portion(&session->service->quotas[QUOTA_FETCH].clients);
 }

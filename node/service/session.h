@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #define SESSION_ANONYMOUS "ANONYMOUS"
 
@@ -14,6 +15,8 @@ enum {
     SESSION_CLIENT_ID_SIZE = 256, /* including the terminating zero */
     SESSION_PEER_SIZE = 64,
 };
+
+enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS };
 
 struct service;
 
@@ -36,5 +39,12 @@ void session_init(struct session *session, struct service *service, const char *
 void session_set_local_host(struct session *session, const char *host);
 /* Copies `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
 void session_set_client_id(struct session *session, const char *id, size_t size);
+
+/* Charges bytes to the quota of the session's client id. Returns how long the client must now wait, in
+ * milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data calls charge their bytes
+ * themselves; a frontend may charge 0 bytes to get the remaining delay. */
+uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);
+/* Returns the most that the session should fetch at a time under its quota; SIZE_MAX if it has none. */
+size_t session_fetch_limit(const struct session *session);
 
 #endif

@@ -161,7 +161,7 @@ static bool holds_nothing(void *data)
 {
     const struct server *server = data;
     return server->connection_count == 0 && server->requests_bytes == 0 && server->unsent_bytes == 0 &&
-           server->fetched_bytes == 0;
+           server->service->fetched_bytes == 0;
 }
 
 static void judge(struct stage *s)

@@ -427,18 +427,6 @@ void connection_release(struct connection *c)
         env_defer(c->server->env, &c->resume, on_resume);
 }
 
-void connection_request_begun(struct connection *c, size_t charged_bytes)
-{
-    c->request_count++;
-    c->charged_bytes += charged_bytes;
-}
-
-void connection_request_ended(struct connection *c, size_t charged_bytes)
-{
-    c->request_count--;
-    c->charged_bytes -= charged_bytes;
-}
-
 void connection_request_done(struct connection *c)
 {
     /* Half the limit, so that reading does not stop and go with every answer. */

@@ -116,10 +116,7 @@ void connection_fail(struct connection *c, int error, const char *message);
 /* The node stops: no new requests; closes once all are answered. */
 void connection_drain(struct connection *c);
 
-/* A request of `charged_bytes` has come, has grown, or has been answered or given up. After the last,
- * connection_request_done: reading may go on, a drained connection may close. */
-void connection_request_begun(struct connection *c, size_t charged_bytes);
-void connection_request_ended(struct connection *c, size_t charged_bytes);
+/* Called when a request or a write has ended: reading may resume, and a drained connection may close. */
 void connection_request_done(struct connection *c);
 /* Nothing is read until it is released, whatever the bounds would allow. */
 void connection_hold(struct connection *c);

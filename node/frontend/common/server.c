@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/frontend/common/admission.h"
+#include "node/frontend/common/request.h"
 #include "node/service/leader_wait_queue.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -153,5 +154,6 @@ void server_close(struct server *s)
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)
             s->frontends[i].protocol->stop(s, s->frontends[i].state);
+    request_pool_close(s);
     read_pool_close(&s->pool);
 }

@@ -14,8 +14,6 @@
 #include "node/service/service.h"
 
 enum {
-    /* Finished requests whose memory is kept for the next ones. */
-    SERVER_SPARE_REQUESTS = 256,
     /* Bounds of what a connection may always use, however much the others do. */
     SERVER_LEAST_SHARE_BYTES = 32 * 1024,
     SERVER_MOST_SHARE_BYTES = 1024 * 1024,
@@ -81,7 +79,6 @@ struct server {
     struct env_timer trickle_timer;
     size_t unsent_bytes;   /* of all connections */
     size_t requests_bytes; /* held by requests under way: what was read, and what it unpacked to */
-    size_t fetched_bytes;  /* read for answers that are not queued yet */
     struct queue spare_requests;
     unsigned spare_count;
     unsigned live_requests;
@@ -117,8 +114,7 @@ void server_close(struct server *s);
 /* Over clients-bytes, all connections together: those with more than the fair share must wait. */
 static inline bool server_is_full(const struct server *s)
 {
-    size_t reading = s->broker != NULL ? broker_reading_bytes(s->broker) : 0;
-    return s->unsent_bytes + s->fetched_bytes + s->pool.held_bytes + reading > s->config->clients_bytes;
+    return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service) > s->config->clients_bytes;
 }
 /* So are requests under way, which may have to wait for long: who has more than the fair share of them waits
  * until they are answered. */

@@ -53,8 +53,8 @@ static int decode(struct kafka_request *r, size_t header_size)
     void *message = arena_alloc(&r->arena, kafka_message_size(KAFKA_REQUEST, h->api_key));
     if (message == NULL)
         return ERR_TOO_LARGE;
-    int rv = kafka_decode(KAFKA_REQUEST, h->api_key, h->api_version, r->frame.data + header_size,
-                          r->frame.size - header_size, &r->arena, message);
+    int rv = kafka_decode(KAFKA_REQUEST, h->api_key, h->api_version, r->payload.data + header_size,
+                          r->payload.size - header_size, &r->arena, message);
     r->message = message;
     kafka_request_hold(r, r->arena.allocated_bytes);
     return rv;
@@ -70,7 +70,7 @@ static void refuse_unknown(struct kafka_request *r)
 void kafka_dispatch(struct kafka_request *r)
 {
     size_t header_size;
-    if (kafka_request_header_decode(r->frame.data, r->frame.size, &r->header, &header_size) != 0) {
+    if (kafka_request_header_decode(r->payload.data, r->payload.size, &r->header, &header_size) != 0) {
         kafka_refuse(r, "the request header is malformed");
         return;
     }
@@ -82,7 +82,7 @@ void kafka_dispatch(struct kafka_request *r)
     }
     kafka_frontend(r->server)->requests[key]++;
     struct kafka_string id = r->header.client_id;
-    session_set_client_id(&r->connection->base.session, id.data, id.size > 0 ? (size_t)id.size : 0);
+    session_set_client_id(&r->connection->session, id.data, id.size > 0 ? (size_t)id.size : 0);
     int rv = known ? decode(r, header_size) : 0;
     if (rv == ERR_TOO_LARGE)
         kafka_refuse(r, "the request lists too much; ask for less at a time");

@@ -9,11 +9,6 @@ enum { LENGTH_SIZE = 4, HEADER_MIN_SIZE = 8 };
 
 static void be_quiet(struct kafka_connection *c, uint64_t delay_ns);
 
-static struct kafka_connection *kafka_of(struct connection *c)
-{
-    return container_of(c, struct kafka_connection, base);
-}
-
 /* ---- frames ---- */
 
 static ssize_t find_frame_end(const struct frame_reader *reader, const unsigned char *data, size_t available,
@@ -31,7 +26,7 @@ static ssize_t find_frame_end(const struct frame_reader *reader, const unsigned 
 
 static void open(struct connection *base)
 {
-    struct kafka_connection *c = kafka_of(base);
+    struct kafka_connection *c = kafka_connection_of(base);
     base->state = CONNECTION_OPEN;
     frame_reader_init(&base->input, &base->server->pool, find_frame_end, LENGTH_SIZE + KAFKA_FRAME_MAX_SIZE);
     /* A Kafka client reconnects to the advertised address even if there is only one node. */
@@ -44,7 +39,7 @@ static void open(struct connection *base)
 
 static int next_frame(struct connection *base)
 {
-    struct kafka_connection *c = kafka_of(base);
+    struct kafka_connection *c = kafka_connection_of(base);
     unsigned char *frame;
     size_t size;
     int rv = frame_reader_next(&base->input, &frame, &size);
@@ -151,7 +146,7 @@ void kafka_connection_mute(struct kafka_connection *c, uint32_t ms)
 {
     struct env *env = c->base.server->env;
     uint64_t delay_ns = ms * NS_PER_MS;
-    if (c->muted_until_ns >= env_now_ns(env) + delay_ns)
+    if (ms == 0 || c->muted_until_ns >= env_now_ns(env) + delay_ns)
         return;
     c->muted_until_ns = env_now_ns(env) + delay_ns;
     be_quiet(c, delay_ns);
@@ -169,12 +164,12 @@ static void say_why(struct connection *base, int error, const char *message)
 
 static void output_ready(struct connection *base)
 {
-    kafka_connection_advance(kafka_of(base));
+    kafka_connection_advance(kafka_connection_of(base));
 }
 
 static void end_streams(struct connection *base, int error)
 {
-    struct kafka_connection *c = kafka_of(base);
+    struct kafka_connection *c = kafka_connection_of(base);
     (void)error;
     kafka_request_end_waits(c);
     if (env_timer_running(&c->muted))
@@ -183,12 +178,12 @@ static void end_streams(struct connection *base, int error)
 
 static void end_waits(struct connection *base)
 {
-    kafka_request_end_waits(kafka_of(base));
+    kafka_request_end_waits(kafka_connection_of(base));
 }
 
 static void detach(struct connection *base)
 {
-    struct kafka_connection *c = kafka_of(base);
+    struct kafka_connection *c = kafka_connection_of(base);
     env_timer_stop(base->server->env, &c->muted);
     kafka_request_detach_all(c);
     unacked_table_close(&c->unacked);

@@ -8,6 +8,7 @@
 #ifndef FRONTEND_KAFKA_KAFKA_CONNECTION_H
 #define FRONTEND_KAFKA_KAFKA_CONNECTION_H
 
+#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/kafka/data/unacked.h"
 
@@ -29,7 +30,13 @@ struct kafka_connection {
 
 extern const struct connection_protocol kafka_protocol;
 
-/* No request begins and nothing is read for so long; answers go out. */
+static inline struct kafka_connection *kafka_connection_of(struct connection *c)
+{
+    return container_of(c, struct kafka_connection, base);
+}
+
+/* Enforces the delay of a quota (KIP-219): for `ms`, nothing is read and no request begins. Responses are
+ * still sent, and report the delay as throttle_time_ms. 0 has no effect. */
 void kafka_connection_mute(struct kafka_connection *c, uint32_t ms);
 /* Answers at the head of the line go out, and requests begin that may. */
 void kafka_connection_advance(struct kafka_connection *c);

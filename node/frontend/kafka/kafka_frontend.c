@@ -9,7 +9,6 @@ struct kafka_front_metrics {
     struct metric requests[KAFKA_KEYS];
     struct metric malformed;
     struct metric produce, fetch;
-    struct metric produce_waits, fetch_waits;
 };
 
 static void add_metrics(struct server *s, struct kafka_front *k)
@@ -32,11 +31,6 @@ static void add_metrics(struct server *s, struct kafka_front *k)
                           &k->produce_ns);
     metrics_add_histogram(s->metrics, &m->fetch, "flotilla_kafka_request_seconds", help, "api=\"Fetch\"",
                           &k->fetch_ns);
-    help = "How long clients over their quota were told to wait.";
-    metrics_add_histogram(s->metrics, &m->produce_waits, "flotilla_kafka_throttle_seconds", help,
-                          "api=\"Produce\"", &k->produce_quota.waits_ns);
-    metrics_add_histogram(s->metrics, &m->fetch_waits, "flotilla_kafka_throttle_seconds", help,
-                          "api=\"Fetch\"", &k->fetch_quota.waits_ns);
 }
 
 static void remove_metrics(struct kafka_front_metrics *m)
@@ -47,19 +41,14 @@ static void remove_metrics(struct kafka_front_metrics *m)
     metrics_remove(&m->malformed);
     metrics_remove(&m->produce);
     metrics_remove(&m->fetch);
-    metrics_remove(&m->produce_waits);
-    metrics_remove(&m->fetch_waits);
     free(m);
 }
 
 void *kafka_frontend_start(struct server *s)
 {
     struct kafka_front *k = memory_zalloc(sizeof(*k));
-    queue_init(&k->spare_requests);
     bytes_init(&k->scratch);
     unacked_pool_init(&k->unacked);
-    quota_init(&k->produce_quota.table, s->config->kafka_produce_bytes_per_s);
-    quota_init(&k->fetch_quota.table, s->config->kafka_fetch_bytes_per_s);
     add_metrics(s, k);
     return k;
 }
@@ -69,9 +58,6 @@ void kafka_frontend_stop(struct server *s, void *state)
     struct kafka_front *k = state;
     (void)s;
     remove_metrics(k->registered);
-    kafka_request_free_spare(k);
     bytes_close(&k->scratch);
-    quota_close(&k->produce_quota.table);
-    quota_close(&k->fetch_quota.table);
     free(k);
 }

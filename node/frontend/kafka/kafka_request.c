@@ -8,10 +8,6 @@
 #include <string.h>
 
 enum {
-    /* A request and its answer may take this much besides the frame and the records. */
-    ARENA_LIMIT_BYTES = 16 * 1024 * 1024,
-    /* A spare request keeps no more than this. */
-    ARENA_SPARE_BYTES = 32 * 1024,
     /* Even the smallest request has its struct and a buffer. */
     HOLD_MIN_BYTES = 1024,
     /* An answer up to this size is copied into the turn's buffer. */
@@ -22,90 +18,9 @@ enum {
 
 /* ---- life ---- */
 
-static struct kafka_request *take_spare(struct kafka_front *k)
-{
-    if (queue_empty(&k->spare_requests))
-        return NULL;
-    struct kafka_request *r = QUEUE_ENTRY(queue_first(&k->spare_requests), struct kafka_request, node);
-    queue_remove(&r->node);
-    k->spare_count--;
-    return r;
-}
-
 void kafka_request_create(struct kafka_connection *c, struct slice frame)
 {
-    struct server *s = c->base.server;
-    struct kafka_request *r = take_spare(kafka_frontend(s));
-    if (r == NULL) {
-        r = memory_zalloc(sizeof(*r));
-        arena_init(&r->arena, ARENA_LIMIT_BYTES);
-    }
-    r->server = s;
-    r->connection = c;
-    r->frame = frame;
-    r->started_ns = env_clock_ns(s->env);
-    queue_push(&c->waiting, &r->node);
-    connection_request_begun(&c->base, 0);
-    kafka_request_hold(r, frame.size < HOLD_MIN_BYTES ? HOLD_MIN_BYTES : frame.size);
-    s->live_requests++;
-}
-
-static void recycle(struct kafka_request *r)
-{
-    struct kafka_front *k = kafka_frontend(r->server);
-    if (k->spare_count == KAFKA_SPARE_REQUESTS || r->arena.allocated_bytes > ARENA_SPARE_BYTES) {
-        arena_close(&r->arena);
-        free(r);
-        return;
-    }
-    arena_reset(&r->arena);
-    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* a handler may have raised it */
-    memset(r, 0, offsetof(struct kafka_request, arena));
-    queue_push(&k->spare_requests, &r->node);
-    k->spare_count++;
-}
-
-void kafka_request_free_spare(struct kafka_front *k)
-{
-    struct kafka_request *r;
-    while ((r = take_spare(k)) != NULL) {
-        arena_close(&r->arena);
-        free(r);
-    }
-}
-
-static void drop_answer(struct kafka_request *r)
-{
-    for (unsigned i = 0; i < r->answer_count; i++)
-        slice_unref(&r->answer[i]);
-    free(r->answer);
-    r->answer = NULL;
-    r->answer_count = 0;
-}
-
-static void detach(struct kafka_request *r)
-{
-    struct kafka_connection *c = r->connection;
-    queue_remove(&r->node);
-    if (r->begun && !kafka_request_is_produce(r))
-        c->running_others--;
-    connection_request_ended(&c->base, r->charged_bytes);
-    r->connection = NULL;
-}
-
-static void finish(struct kafka_request *r)
-{
-    struct kafka_connection *c = r->connection;
-    if (c != NULL)
-        detach(r);
-    r->server->live_requests--;
-    r->server->requests_bytes -= r->held_bytes;
-    drop_answer(r);
-    slice_unref(&r->frame);
-    free(r->state);
-    recycle(r);
-    if (c != NULL)
-        connection_request_done(&c->base);
+    request_create(&c->base, &c->waiting, frame, frame.size < HOLD_MIN_BYTES ? HOLD_MIN_BYTES : frame.size);
 }
 
 static void detach_queue(struct queue *q)
@@ -113,9 +28,9 @@ static void detach_queue(struct queue *q)
     while (!queue_empty(q)) {
         struct kafka_request *r = QUEUE_ENTRY(queue_first(q), struct kafka_request, node);
         bool is_done = r->answered || !r->begun;
-        detach(r);
+        request_detach(r);
         if (is_done)
-            finish(r);
+            request_finish(r);
         else if (r->cancel != NULL)
             r->cancel(r);
     }
@@ -139,12 +54,12 @@ void kafka_request_end_waits(struct kafka_connection *c)
 
 bool kafka_request_is_produce(const struct kafka_request *r)
 {
-    return load_be16(r->frame.data) == KAFKA_API_PRODUCE;
+    return load_be16(r->payload.data) == KAFKA_API_PRODUCE;
 }
 
 void kafka_request_begin(struct kafka_request *r)
 {
-    struct kafka_connection *c = r->connection;
+    struct kafka_connection *c = kafka_connection_of(r->connection);
     queue_remove(&r->node);
     queue_push(&c->running, &r->node);
     r->begun = true;
@@ -154,29 +69,6 @@ void kafka_request_begin(struct kafka_request *r)
 }
 
 /* ---- for handlers ---- */
-
-void *kafka_request_state(struct kafka_request *r, size_t size)
-{
-    ASSERT(r->state == NULL);
-    r->state = memory_zalloc(size);
-    kafka_request_hold(r, size);
-    return r->state;
-}
-
-void kafka_request_hold(struct kafka_request *r, size_t bytes)
-{
-    r->held_bytes += bytes;
-    r->server->requests_bytes += bytes;
-    kafka_request_charge(r, bytes);
-}
-
-void kafka_request_charge(struct kafka_request *r, size_t bytes)
-{
-    if (r->connection == NULL)
-        return;
-    r->charged_bytes += bytes;
-    r->connection->base.charged_bytes += bytes;
-}
 
 const char *kafka_request_text(struct kafka_request *r, struct kafka_string text)
 {
@@ -193,9 +85,9 @@ static void set_answered(struct kafka_request *r)
     ASSERT(!r->answered);
     r->answered = true;
     if (r->connection == NULL)
-        finish(r);
+        request_finish(r);
     else
-        kafka_connection_advance_later(r->connection);
+        kafka_connection_advance_later(kafka_connection_of(r->connection));
 }
 
 void kafka_finish_silently(struct kafka_request *r)
@@ -263,7 +155,7 @@ static unsigned take_pieces(struct kafka_request *r, const struct gap *gap, stru
     for (size_t left = gap->size; left > 0; n++) {
         ASSERT(pieces[n].size <= left);
         left -= pieces[n].size;
-        r->answer[r->answer_count++] = pieces[n];
+        r->response[r->response_count++] = pieces[n];
     }
     return n;
 }
@@ -273,12 +165,12 @@ static void interleave(struct kafka_request *r, struct slice encoded, const stru
 {
     size_t at = 0;
     for (unsigned i = 0; i < g->count; i++) {
-        r->answer[r->answer_count++] = slice_sub(encoded, at, g->items[i].position - at);
+        r->response[r->response_count++] = slice_sub(encoded, at, g->items[i].position - at);
         pieces += take_pieces(r, &g->items[i], pieces);
         at = g->items[i].position;
     }
     if (at < encoded.size)
-        r->answer[r->answer_count++] = slice_sub(encoded, at, encoded.size - at);
+        r->response[r->response_count++] = slice_sub(encoded, at, encoded.size - at);
     slice_unref(&encoded);
 }
 
@@ -289,7 +181,7 @@ void kafka_respond_with_records(struct kafka_request *r, const void *response, s
     struct slice encoded = slice_none();
     int status = r->connection != NULL ? encode(r, response, &g, &encoded) : ERR_CLOSED;
     if (status == 0) {
-        r->answer = memory_alloc((count + g.count + 1) * sizeof(r->answer[0]));
+        r->response = memory_alloc((count + g.count + 1) * sizeof(r->response[0]));
         interleave(r, encoded, &g, pieces);
         set_answered(r);
         return;
@@ -309,15 +201,15 @@ void kafka_respond(struct kafka_request *r, const void *response)
 
 void kafka_refuse(struct kafka_request *r, const char *reason)
 {
-    struct kafka_connection *c = r->connection;
+    struct connection *c = r->connection;
     kafka_frontend(r->server)->malformed++;
     if (c != NULL) {
         const struct kafka_api *api = kafka_api_find(r->header.api_key);
-        LOG_REFUSAL(&c->base, "closed a Kafka connection because of its request",
-                    "peer=%s api=%s key=%d version=%d reason=\"%s\"", env_stream_peer(c->base.stream),
+        LOG_REFUSAL(c, "closed a Kafka connection because of its request",
+                    "peer=%s api=%s key=%d version=%d reason=\"%s\"", c->session.peer,
                     api != NULL ? api->name : "unknown", r->header.api_key, r->header.api_version, reason);
         r->answered = true; /* ends with the connection */
-        connection_close(&c->base);
+        connection_close(c);
         return;
     }
     set_answered(r);
@@ -335,15 +227,15 @@ void kafka_refuse_all_topics(struct kafka_request *r)
 
 static void send_pieces(struct connection *c, struct kafka_request *r, size_t size)
 {
-    struct slice *head = &r->answer[0];
+    struct slice *head = &r->response[0];
     bool small = head->size <= SMALL_ANSWER_BYTES;
     unsigned char *out = connection_gather_space(c, LENGTH_SIZE + (small ? head->size : 0));
     store_be32(out, (uint32_t)size);
     if (small)
         memcpy(out + LENGTH_SIZE, head->data, head->size);
-    for (unsigned i = small ? 1 : 0; i < r->answer_count; i++) {
-        connection_gather(c, r->answer[i]);
-        r->answer[i] = slice_none();
+    for (unsigned i = small ? 1 : 0; i < r->response_count; i++) {
+        connection_gather(c, r->response[i]);
+        r->response[i] = slice_none();
     }
     connection_flush_later(c);
 }
@@ -351,9 +243,11 @@ static void send_pieces(struct connection *c, struct kafka_request *r, size_t si
 void kafka_request_send(struct kafka_request *r)
 {
     size_t size = 0;
-    for (unsigned i = 0; i < r->answer_count; i++)
-        size += r->answer[i].size;
-    if (r->answer_count > 0)
-        send_pieces(&r->connection->base, r, size);
-    finish(r);
+    for (unsigned i = 0; i < r->response_count; i++)
+        size += r->response[i].size;
+    if (r->response_count > 0)
+        send_pieces(r->connection, r, size);
+    if (!kafka_request_is_produce(r))
+        kafka_connection_of(r->connection)->running_others--;
+    request_finish(r);
 }

@@ -128,5 +128,5 @@ struct node_address kafka_node_address(const struct kafka_request *r, uint32_t n
 {
     if (r->connection == NULL) /* the response will be discarded */
         return (struct node_address){"", 0};
-    return service_node_address(&r->connection->base.session, node_id, LISTENER_KAFKA);
+    return service_node_address(request_session(r), node_id, LISTENER_KAFKA);
 }

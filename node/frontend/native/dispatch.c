@@ -1,4 +1,5 @@
 #include "node/frontend/native/dispatch.h"
+#include "node/base/memory.h"
 #include "proto/error.h"
 #include <stdio.h>
 
@@ -60,7 +61,7 @@ static void run_handler(struct request *r, const struct handler *handler, const 
                                                                 frame->head.header_length, frame->header);
     native_frontend(r->server)->requests[r->type]++;
     if (message != NULL) {
-        request_hold_message(r);
+        request_hold(r, r->arena.allocated_bytes);
         r->handle = handler->handle;
         r->message = message;
         r->handle(r, message);
@@ -87,6 +88,13 @@ static bool frame_is_allowed(struct native_connection *c, const struct frame *fr
     return true;
 }
 
+static void on_look(struct parked *p)
+{
+    struct request *r = container_of(p, struct request, parked);
+    r->cancel = NULL;
+    r->handle(r, r->message);
+}
+
 void dispatch_frame(struct native_connection *c, struct frame *frame)
 {
     const struct handler *handler = find_handler(frame->head.type);
@@ -99,7 +107,10 @@ void dispatch_frame(struct native_connection *c, struct frame *frame)
         slice_unref(&frame->payload);
         return;
     }
-    struct request *r = request_create(c, frame);
+    struct request *r = request_create(&c->base, &c->requests, frame->payload, frame_size(&frame->head));
+    r->type = frame->head.type;
+    r->correlation = frame->head.correlation;
+    parking_arrive(r->server, &r->parked, on_look);
     if (c->base.server->draining)
         request_fail(r, ERR_SHUTTING_DOWN, NULL);
     else

@@ -1,107 +1,117 @@
+/* FETCH and LIST_OFFSET. */
+#include "node/service/data/fetch.h"
 #include "node/frontend/native/dispatch.h"
-#include "node/frontend/native/lookup.h"
+#include "node/service/data/positions.h"
 #include "proto/error.h"
-#include "proto/util/units.h"
 
-enum {
-    FETCH_DEFAULT_BYTES = 1024 * 1024,
-    FETCH_MAX_BYTES = 8 * 1024 * 1024,
-    FETCH_MAX_CHARGE = 1024 * 1024,
-    FETCH_MAX_WAIT_MS = 60000,
+enum { DEFAULT_BYTES = 1024 * 1024, WAIT_MAX_MS = 60000 };
+
+struct native_fetch {
+    struct fetch_call call;
+    struct fetch_partition partition;
 };
 
-struct fetch_call {
-    struct request *request;
-    uint64_t group_id;
-    size_t max_bytes;
-    struct fetch_req fetch;
-    bool done;
-};
-
-static void respond_fetched(struct request *r, struct fetch_req *req)
+static void respond_fetched(struct request *r, const struct fetch_call *call)
 {
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__FetchResponse response = FLOTILLA__FETCH_RESPONSE__INIT;
     response.status = &status;
-    response.high_watermark = req->high_watermark;
-    response.log_start_offset = req->start_offset;
-    response.next_offset = req->read.next_offset;
+    response.high_watermark = call->partitions->high_watermark;
+    response.log_start_offset = call->partitions->log_start_offset;
+    response.next_offset = call->partitions->next_offset;
     histogram_record(&native_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
-    request_respond_payload(r, &response.base, req->read.slices, req->read.n);
+    request_respond_payload(r, &response.base, call->chunks, call->chunk_count);
 }
 
-/* A first batch comes whole, and the request was not charged for that. */
-static int check_excess(const struct fetch_call *call, struct fetch_req *req)
+/* The first batch may exceed max_bytes, which is more than the request has reserved. */
+static int check_excess(const struct request *r, struct fetch_call *call)
 {
-    int status = req->read.size > call->max_bytes ? request_check_output(call->request) : 0;
-    for (unsigned i = 0; status != 0 && i < req->read.n; i++)
-        slice_unref(&req->read.slices[i]);
+    size_t reserved_bytes = server_fetch_bytes(r->server, call->max_bytes);
+    int status = call->partitions->size_bytes > reserved_bytes ? request_check_output(r) : 0;
+    for (unsigned i = 0; status != 0 && i < call->chunk_count; i++)
+        slice_unref(&call->chunks[i]);
     return status;
 }
 
-static void on_fetched(struct fetch_req *req, int status)
+static void on_fetched(struct fetch_call *call, int status)
 {
-    struct fetch_call *call = req->data;
-    struct request *r = call->request;
-    call->done = true;
+    struct request *r = call->data;
+    if (status == ERR_CANCELED) {
+        request_finish(r);
+        return;
+    }
+    quota_gate_block(&native_connection_of(r->connection)->fetch_gate, call->throttle_ms);
+    status = call->partitions->status != 0 ? call->partitions->status : check_excess(r, call);
     if (status == 0)
-        status = check_excess(call, req);
-    if (status == 0)
-        respond_fetched(r, req);
+        respond_fetched(r, call);
     else
-        lookup_fail(r, status, NULL, call->group_id);
+        request_fail_routed(r, status, NULL, &call->partitions->route);
 }
 
-static size_t room(struct fetch_req *req, size_t wanted)
+static void start_fetch(struct request *r)
 {
-    const struct fetch_call *call = req->data;
-    const struct native_connection *c = call->request->connection;
-    return c != NULL ? connection_room(&c->base, wanted) : wanted;
-}
-
-static void on_gone(struct request *r)
-{
-    struct fetch_call *call = r->state;
-    if (!call->done)
-        partition_fetch_cancel(&call->fetch);
-}
-
-static void on_end_wait(struct request *r)
-{
-    struct fetch_call *call = r->state;
-    if (!call->done)
-        partition_fetch_expire(&call->fetch);
-}
-
-/* The answer counts against the connection's bound, so that many fetches of a slow reader can't pile up; a
- * fetch that waits for records must not use the bound up alone, though. */
-static void charge_answer(struct request *r, size_t max_bytes)
-{
-    size_t charge = max_bytes < FETCH_MAX_CHARGE ? max_bytes : FETCH_MAX_CHARGE;
-    r->charged_bytes += charge;
-    r->connection->base.charged_bytes += charge;
+    const Flotilla__FetchRequest *m = r->message;
+    struct native_fetch *fetch = request_state(r, sizeof(*fetch));
+    size_t max_bytes = m->max_bytes == 0 ? DEFAULT_BYTES : m->max_bytes;
+    fetch->partition = (struct fetch_partition){.id = partition_id_of(m->topic_id.data, m->partition),
+                                                .expected_epoch = LEADER_EPOCH_ANY,
+                                                .offset = m->offset,
+                                                .max_bytes = max_bytes};
+    fetch->call =
+        (struct fetch_call){.partitions = &fetch->partition,
+                            .partition_count = 1,
+                            .max_bytes = max_bytes,
+                            .min_bytes = m->min_bytes,
+                            .max_wait_ms = m->max_wait_ms < WAIT_MAX_MS ? m->max_wait_ms : WAIT_MAX_MS};
+    request_fetch(r, &fetch->call, on_fetched);
 }
 
 void native_fetch(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__FetchRequest *m = (const Flotilla__FetchRequest *)message;
-    struct partition *partition = lookup_leader(r, &m->topic_id, m->partition);
-    if (partition == NULL)
+    if (!request_check_topic_id(r, &m->topic_id))
         return;
-    size_t max_bytes = m->max_bytes == 0 ? FETCH_DEFAULT_BYTES : m->max_bytes;
-    max_bytes = server_fetch_bytes(r->server, max_bytes < FETCH_MAX_BYTES ? max_bytes : FETCH_MAX_BYTES);
-    size_t min_bytes = m->min_bytes < max_bytes ? m->min_bytes : max_bytes;
-    uint64_t wait_ms = m->max_wait_ms < FETCH_MAX_WAIT_MS ? m->max_wait_ms : FETCH_MAX_WAIT_MS;
-    if (!server_may_wait(r->server, r->held_bytes) || connection_is_leaving(&r->connection->base))
-        wait_ms = 0;
-    struct fetch_call *call = request_state(r, sizeof(*call));
-    call->request = r;
-    call->group_id = partition_group_id(partition);
-    call->max_bytes = max_bytes;
-    call->fetch.data = call;
-    r->cancel = on_gone;
-    r->end_wait = on_end_wait;
-    charge_answer(r, max_bytes);
-    partition_fetch(partition, &call->fetch, m->offset, max_bytes, min_bytes, wait_ms * NS_PER_MS, room,
-                    on_fetched);
+    request_reserve_records(r, m->max_bytes == 0 ? DEFAULT_BYTES : m->max_bytes);
+    quota_gate_enter(&native_connection_of(r->connection)->fetch_gate, r, start_fetch);
+}
+
+static void on_listed(struct list_offset_call *call, int status)
+{
+    if (status != 0) {
+        request_fail_routed(call->data, status, NULL, &call->partition.route);
+        return;
+    }
+    Flotilla__Status ok = status_make(0, NULL);
+    Flotilla__ListOffsetResponse response = FLOTILLA__LIST_OFFSET_RESPONSE__INIT;
+    response.status = &ok;
+    response.offset = call->offset;
+    response.timestamp_ms = call->timestamp_ms;
+    response.leader_epoch = call->leader_epoch;
+    response.end_offset = call->end_offset;
+    request_respond(call->data, &response.base);
+}
+
+static void cancel_list(struct request *r)
+{
+    struct list_offset_call *call = r->state;
+    partition_call_cancel(&call->partition);
+}
+
+void native_list_offset(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__ListOffsetRequest *m = (const Flotilla__ListOffsetRequest *)message;
+    if (m->timestamp_ms < POSITION_MAX_TIMESTAMP) {
+        request_fail(
+            r, ERR_INVALID_ARGUMENT,
+            "timestamp_ms must be a time in milliseconds, or -1 (end), -2 (start), -3 (greatest timestamp)");
+        return;
+    }
+    if (!request_check_topic_id(r, &m->topic_id))
+        return;
+    struct list_offset_call *call = request_state(r, sizeof(*call));
+    partition_call_init(&call->partition, partition_id_of(m->topic_id.data, m->partition));
+    call->data = r;
+    call->target_ms = m->timestamp_ms;
+    r->cancel = cancel_list;
+    service_list_offset(request_session(r), call, on_listed);
 }

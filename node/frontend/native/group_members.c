@@ -104,13 +104,13 @@ static const char *check_join(const Flotilla__JoinGroupRequest *m)
 static Flotilla__MemberValue *describe(const struct request *r, const Flotilla__JoinGroupRequest *m)
 {
     char host[128];
-    snprintf(host, sizeof(host), "%s", env_stream_peer(r->connection->base.stream));
+    snprintf(host, sizeof(host), "%s", env_stream_peer(r->connection->stream));
     char *port = strrchr(host, ':');
     if (port != NULL)
         *port = '\0';
     Flotilla__MemberValue value = FLOTILLA__MEMBER_VALUE__INIT;
     value.instance_id = m->instance_id;
-    value.client_id = r->connection->client_id;
+    value.client_id = native_connection_of(r->connection)->client_id;
     value.host = host;
     value.rack = m->rack;
     value.topics = m->topics;
@@ -145,7 +145,7 @@ void native_join_group(struct request *r, const ProtobufCMessage *message)
     struct coordinator *c = begin(r, m->group);
     if (c != NULL) {
         join.value = describe(r, m);
-        join.connection = &r->connection->members;
+        join.connection = &native_connection_of(r->connection)->members;
     }
     if (c != NULL && join.value != NULL)
         coordinator_join(c, &join);

@@ -54,22 +54,6 @@ static struct partition *find_leader(struct request *r, uint64_t group_id)
     return NULL;
 }
 
-struct partition *lookup_leader(struct request *r, const ProtobufCBinaryData *topic_id, uint32_t index)
-{
-    if (topic_id->len != TOPIC_ID_SIZE) {
-        request_fail(r, ERR_INVALID_ARGUMENT, "a topic id has 16 bytes");
-        return NULL;
-    }
-    const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(r->server->cluster), topic_id->data);
-    if (topic == NULL || index >= topic->partition_count) {
-        int error = topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION;
-        request_fail(r, lookup_missing(r->server, error), NULL);
-        return NULL;
-    }
-    return find_leader(r, topic->partitions[index].raft_group_id);
-}
-
 struct partition *lookup_coordinator(struct request *r, const char *group)
 {
     const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), OFFSETS_TOPIC);

@@ -12,11 +12,8 @@ Flotilla__Status lookup_status(struct server *s, int error, const char *message,
 int lookup_missing(const struct server *s, int error);
 /* Returns the topic to describe to a client; NULL if it is missing or the metadata is not loaded yet. */
 const struct topic_meta *lookup_topic(const struct server *s, const char *name);
-/* The replica of a topic's partition, which this node leads and serves; NULL: the request has been dealt
- * with. Either it has been answered, with who leads, or it waits until that is known and its handler is
- * called again (service/leader_wait_queue.h). */
-struct partition *lookup_leader(struct request *r, const ProtobufCBinaryData *topic_id, uint32_t index);
-/* The replica of __consumer_offsets that coordinates the group, likewise. */
+/* Returns the local replica that coordinates the group. NULL: the request has failed, or waits for a leader.
+ */
 struct partition *lookup_coordinator(struct request *r, const char *group);
 /* Answers a request whose partition answered with an error: adds who leads now when that is what the client
  * must know. */

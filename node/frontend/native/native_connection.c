@@ -6,11 +6,6 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 
-static struct native_connection *native_of(struct connection *c)
-{
-    return container_of(c, struct native_connection, base);
-}
-
 static void on_hello_timeout(struct env_timer *timer)
 {
     struct connection *c = container_of(timer, struct connection, timer);
@@ -18,13 +13,20 @@ static void on_hello_timeout(struct env_timer *timer)
     connection_fail(c, ERR_TIMED_OUT, "no HELLO came in time");
 }
 
+static void on_fetch_gate_opened(struct quota_gate *gate)
+{
+    subscription_resume(container_of(gate, struct native_connection, fetch_gate));
+}
+
 static void open(struct connection *base)
 {
-    struct native_connection *c = native_of(base);
+    struct native_connection *c = native_connection_of(base);
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
     frame_reader_init(&base->input, &s->pool, native_frame_end, NATIVE_HELLO_MAX_SIZE);
     queue_init(&c->requests);
+    quota_gate_init(&c->produce_gate, base, QUOTA_PRODUCE, NULL);
+    quota_gate_init(&c->fetch_gate, base, QUOTA_FETCH, on_fetch_gate_opened);
     queue_init(&c->subscriptions);
     queue_init(&c->push_waiting);
     engine_connection_init(&c->members);
@@ -36,36 +38,41 @@ static int next_frame(struct connection *base)
     struct frame frame;
     int rv = native_frame_next(&base->input, &frame);
     if (rv == 1)
-        dispatch_frame(native_of(base), &frame);
+        dispatch_frame(native_connection_of(base), &frame);
     return rv;
 }
 
 static void say_why(struct connection *base, int error, const char *message)
 {
-    request_send_error(native_of(base), 0, error, message);
+    request_send_error(native_connection_of(base), 0, error, message);
 }
 
 static void output_ready(struct connection *base)
 {
-    subscription_output_ready(native_of(base));
+    subscription_resume(native_connection_of(base));
 }
 
 static void end_streams(struct connection *base, int error)
 {
-    subscription_end_all(native_of(base), error);
+    struct native_connection *c = native_connection_of(base);
+    quota_gate_expire(&c->produce_gate);
+    quota_gate_expire(&c->fetch_gate);
+    subscription_end_all(c, error);
 }
 
 static void end_waits(struct connection *base)
 {
-    subscription_close_all(native_of(base));
-    request_end_waits(native_of(base));
+    subscription_close_all(native_connection_of(base));
+    request_end_waits(native_connection_of(base));
 }
 
 static void detach(struct connection *base)
 {
-    subscription_close_all(native_of(base));
-    groups_connection_lost(group_front_groups(base->server->groups), &native_of(base)->members);
-    request_detach_all(native_of(base));
+    subscription_close_all(native_connection_of(base));
+    groups_connection_lost(group_front_groups(base->server->groups), &native_connection_of(base)->members);
+    request_detach_all(native_connection_of(base));
+    quota_gate_close(&native_connection_of(base)->produce_gate);
+    quota_gate_close(&native_connection_of(base)->fetch_gate);
 }
 
 const struct connection_protocol native_protocol = {

@@ -3,9 +3,11 @@
 #ifndef FRONTEND_NATIVE_NATIVE_CONNECTION_H
 #define FRONTEND_NATIVE_NATIVE_CONNECTION_H
 
+#include "node/base/memory.h"
 #include "node/coordinator/native/engine.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/native/native_frontend.h"
+#include "node/frontend/native/quota_gate.h"
 #include "node/net/native_frame.h"
 #include <protobuf-c/protobuf-c.h>
 
@@ -22,7 +24,10 @@ struct native_connection {
     char client_id[NATIVE_CLIENT_ID_SIZE];
     struct queue requests; /* struct request, in order of arrival */
 
-    /* push streams: subscribe.c */
+    struct quota_gate produce_gate;
+    struct quota_gate fetch_gate; /* also holds back pushes */
+
+    /* subscription.c */
     struct queue subscriptions;
     unsigned subscription_count;
     struct queue push_waiting;
@@ -36,6 +41,11 @@ extern const struct connection_protocol native_protocol;
 /* Queues one frame; takes over the payload's references. The write follows at the end of the loop turn. */
 void native_send(struct native_connection *c, uint16_t type, uint16_t flags, uint64_t correlation,
                  const ProtobufCMessage *header, struct slice *payload, unsigned payload_count);
+
+static inline struct native_connection *native_connection_of(struct connection *c)
+{
+    return container_of(c, struct native_connection, base);
+}
 
 static inline bool native_is_open(const struct native_connection *c)
 {

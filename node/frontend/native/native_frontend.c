@@ -1,6 +1,5 @@
 #include "node/frontend/native/native_frontend.h"
 #include "node/base/memory.h"
-#include "node/frontend/native/request.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -62,7 +61,7 @@ void *native_frontend_start(struct server *s)
 void native_frontend_stop(struct server *s, void *state)
 {
     struct native_frontend *f = state;
-    request_free_spare(s);
+    (void)s;
     remove_metrics(f->registered);
     free(f);
 }

@@ -33,7 +33,7 @@ static uint16_t port_on_host(const struct session *session, uint32_t node_id, en
 static void add_registered(void *data, const struct node_meta *node)
 {
     struct node_list *list = data;
-    const struct session *session = &list->request->connection->base.session;
+    const struct session *session = &list->request->connection->session;
     Flotilla__NodeInfo *info = add_node(list, node->id);
     if (info == NULL)
         return;

@@ -1,62 +1,76 @@
+/* PRODUCE and INIT_PRODUCER. */
+#include "node/service/data/produce.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
-#include "node/frontend/native/lookup.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
-#include <stdio.h>
 
-struct produce_call {
-    struct request *request;
-    uint64_t group_id;
-    struct produce_req produce;
+struct native_produce {
+    struct produce_call call;
     struct env_timer timeout;
 };
 
 static void respond_produced(struct request *r, const struct produce_call *call)
 {
-    const struct partition *partition = broker_partition(r->server->broker, call->group_id);
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__ProduceResponse response = FLOTILLA__PRODUCE_RESPONSE__INIT;
     response.status = &status;
-    response.base_offset = call->produce.base_offset;
-    response.durability = call->produce.durability;
-    response.log_append_time_ms = call->produce.log_append_time_ms;
-    response.log_start_offset = partition != NULL ? partition_start_offset(partition) : -1;
+    response.base_offset = call->base_offset;
+    response.durability = call->durability;
+    response.log_append_time_ms = call->log_append_time_ms;
+    response.log_start_offset = call->log_start_offset;
+    histogram_record(&native_frontend(r->server)->produce_ns, env_clock_ns(r->server->env) - r->started_ns);
     request_respond(r, &response.base);
 }
 
-/* Not taken, and nobody else to send the client to: the request goes through its handler again. */
-static void try_again(struct request *r, uint64_t group_id)
+static void on_produced(struct produce_call *call, int status)
 {
-    request_drop_state(r);
-    request_park(r, group_id);
-}
-
-static void on_produced(struct produce_req *req, int status)
-{
-    struct produce_call *call = req->data;
-    struct request *r = call->request;
-    struct server *s = r->server;
-    env_timer_stop(s->env, &call->timeout);
+    struct request *r = call->data;
+    struct native_produce *produce = r->state;
+    env_timer_stop(r->server->env, &produce->timeout);
     if (r->answered) {
         request_finish(r);
     } else if (status == 0) {
-        histogram_record(&native_frontend(s)->produce_ns, env_clock_ns(s->env) - r->started_ns);
         respond_produced(r, call);
-    } else if (lookup_may_wait(r, status, call->group_id)) {
-        try_again(r, call->group_id);
     } else {
-        LOG(s->logger, LOG_DEBUG, "produce failed", "error=%s acks=%d", error_name(status), req->acks);
-        lookup_fail(r, status, req->message, call->group_id);
+        LOG(r->server->logger, LOG_DEBUG, "produce failed", "error=%s acks=%d", error_name(status),
+            call->acks);
+        /* The native protocol reports a write to an internal topic as an invalid argument. */
+        request_fail_routed(r, status == ERR_INVALID_TOPIC ? ERR_INVALID_ARGUMENT : status, call->message,
+                            &call->partition.route);
     }
 }
 
-/* The batch is in the log or on its way there; what becomes of it is not known in time. */
+/* A batch that was still waiting fails with a definite error. For any other, the outcome is unknown. */
 static void on_timeout(struct env_timer *timer)
 {
-    struct produce_call *call = container_of(timer, struct produce_call, timeout);
-    request_answer_early(call->request, ERR_TIMED_OUT,
-                         "no quorum stored the batch in time; it may still be committed");
+    struct native_produce *produce = container_of(timer, struct native_produce, timeout);
+    if (!partition_call_cancel(&produce->call.partition))
+        request_answer_early(produce->call.data, ERR_TIMED_OUT,
+                             "no quorum stored the batch in time; it may still be committed");
+}
+
+static void cancel(struct request *r)
+{
+    struct native_produce *produce = r->state;
+    partition_call_cancel(&produce->call.partition);
+}
+
+static void start(struct request *r)
+{
+    const Flotilla__ProduceRequest *m = r->message;
+    struct native_produce *produce = request_state(r, sizeof(*produce));
+    struct produce_call *call = &produce->call;
+    partition_call_init(&call->partition, partition_id_of(m->topic_id.data, m->partition));
+    call->data = r;
+    call->batch = r->payload;
+    call->acks = m->acks;
+    call->quota_bytes = r->payload.size;
+    r->cancel = cancel;
+    if (m->timeout_ms > 0 && m->acks != ACKS_NONE)
+        env_timer_start(r->server->env, &produce->timeout, m->timeout_ms * NS_PER_MS, on_timeout);
+    uint32_t throttle_ms = service_produce(request_session(r), call, on_produced);
+    quota_gate_block(&native_connection_of(r->connection)->produce_gate, throttle_ms);
 }
 
 void native_produce(struct request *r, const ProtobufCMessage *message)
@@ -68,18 +82,28 @@ void native_produce(struct request *r, const ProtobufCMessage *message)
         return;
     }
     r->silent = m->acks == ACKS_NONE;
-    struct partition *partition = lookup_leader(r, &m->topic_id, m->partition);
-    if (partition == NULL)
-        return;
-    if (partition_is_internal(partition)) {
-        request_fail(r, ERR_INVALID_ARGUMENT, "this topic is internal: only the nodes write to it");
+    if (request_check_topic_id(r, &m->topic_id))
+        quota_gate_enter(&native_connection_of(r->connection)->produce_gate, r, start);
+}
+
+static void on_producer_id(struct producer_id_call *call, int status)
+{
+    if (status != 0) {
+        request_fail(call->data, status, call->message);
         return;
     }
-    struct produce_call *call = request_state(r, sizeof(*call));
-    call->request = r;
-    call->group_id = partition_group_id(partition);
-    call->produce.data = call;
-    if (m->timeout_ms > 0 && m->acks != ACKS_NONE)
-        env_timer_start(r->server->env, &call->timeout, m->timeout_ms * NS_PER_MS, on_timeout);
-    partition_produce(partition, &call->produce, &r->payload, m->acks, on_produced);
+    Flotilla__Status ok = status_make(0, NULL);
+    Flotilla__InitProducerResponse response = FLOTILLA__INIT_PRODUCER_RESPONSE__INIT;
+    response.status = &ok;
+    response.producer_id = call->producer_id;
+    response.producer_epoch = 0;
+    request_respond(call->data, &response.base);
+}
+
+void native_init_producer(struct request *r, const ProtobufCMessage *message)
+{
+    (void)message;
+    struct producer_id_call *call = request_state(r, sizeof(*call));
+    call->data = r;
+    service_new_producer_id(request_session(r), call, on_producer_id);
 }

@@ -2,15 +2,6 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
-#include <stdlib.h>
-#include <string.h>
-
-enum {
-    /* A header may unpack to this much: bounds what a peer's repeated empty messages can take. */
-    ARENA_LIMIT_BYTES = 16 * 1024 * 1024,
-    /* A spare request keeps no more than this. */
-    ARENA_SPARE_BYTES = 32 * 1024,
-};
 
 Flotilla__Status status_make(int error, const char *message)
 {
@@ -23,96 +14,15 @@ Flotilla__Status status_make(int error, const char *message)
     return status;
 }
 
-/* ---- life ---- */
-
-static struct request *take_spare(struct server *s)
+Flotilla__Status status_routed(int error, const char *message, const struct route *route)
 {
-    if (queue_empty(&s->spare_requests))
-        return NULL;
-    struct request *r = QUEUE_ENTRY(queue_first(&s->spare_requests), struct request, node);
-    queue_remove(&r->node);
-    s->spare_count--;
-    return r;
-}
-
-static void on_look(struct parked *p)
-{
-    struct request *r = container_of(p, struct request, parked);
-    r->cancel = NULL;
-    r->handle(r, r->message);
-}
-
-static void hold(struct request *r, size_t bytes)
-{
-    r->held_bytes += bytes;
-    r->charged_bytes += bytes;
-    r->server->requests_bytes += bytes;
-}
-
-struct request *request_create(struct native_connection *c, const struct frame *frame)
-{
-    struct server *s = c->base.server;
-    struct request *r = take_spare(s);
-    if (r == NULL) {
-        r = memory_zalloc(sizeof(*r));
-        arena_init(&r->arena, ARENA_LIMIT_BYTES);
+    Flotilla__Status status = status_make(error, message);
+    if (error == ERR_NOT_LEADER || error == ERR_LEADER_NOT_AVAILABLE || error == ERR_NOT_REPLICA ||
+        error == ERR_OUTCOME_UNKNOWN) {
+        status.leader_id = route->leader_id;
+        status.leader_epoch = route->leader_epoch;
     }
-    r->server = s;
-    r->connection = c;
-    r->type = frame->head.type;
-    r->correlation = frame->head.correlation;
-    r->started_ns = env_clock_ns(s->env);
-    hold(r, frame_size(&frame->head));
-    r->payload = frame->payload;
-    parking_arrive(s, &r->parked, on_look);
-    queue_push(&c->requests, &r->node);
-    connection_request_begun(&c->base, r->charged_bytes);
-    s->live_requests++;
-    return r;
-}
-
-/* Even the smallest message takes a block of the arena. */
-void request_hold_message(struct request *r)
-{
-    hold(r, r->arena.allocated_bytes);
-    r->connection->base.charged_bytes += r->arena.allocated_bytes;
-}
-
-static void recycle(struct request *r)
-{
-    struct server *s = r->server;
-    if (s->spare_count == SERVER_SPARE_REQUESTS || r->arena.allocated_bytes > ARENA_SPARE_BYTES) {
-        arena_close(&r->arena);
-        free(r);
-        return;
-    }
-    arena_reset(&r->arena);
-    memset(r, 0, offsetof(struct request, arena));
-    queue_push(&s->spare_requests, &r->node);
-    s->spare_count++;
-}
-
-static void detach(struct request *r)
-{
-    struct native_connection *c = r->connection;
-    if (c == NULL)
-        return;
-    queue_remove(&r->node);
-    connection_request_ended(&c->base, r->charged_bytes);
-    r->connection = NULL;
-}
-
-void request_finish(struct request *r)
-{
-    struct native_connection *c = r->connection;
-    detach(r);
-    r->server->live_requests--;
-    r->server->requests_bytes -= r->held_bytes;
-    slice_unref(&r->payload);
-    request_drop_state(r);
-    recycle(r);
-    if (c != NULL)
-        connection_request_done(&c->base);
+    return status;
 }
 
 static void on_gone_parked(struct request *r)
@@ -140,54 +50,13 @@ void request_detach_all(struct native_connection *c)
 {
     while (!queue_empty(&c->requests)) {
         struct request *r = QUEUE_ENTRY(queue_first(&c->requests), struct request, node);
-        detach(r);
+        request_detach(r);
         if (r->cancel != NULL)
             r->cancel(r);
     }
 }
 
-void request_free_spare(struct server *s)
-{
-    struct request *r;
-    while ((r = take_spare(s)) != NULL) {
-        arena_close(&r->arena);
-        free(r);
-    }
-}
-
-void *request_state(struct request *r, size_t size)
-{
-    ASSERT(r->state == NULL);
-    r->state = memory_zalloc(size);
-    return r->state;
-}
-
-void request_drop_state(struct request *r)
-{
-    free(r->state);
-    r->state = NULL;
-    r->end_wait = NULL;
-}
-
-void *request_array(struct request *r, size_t count, size_t size)
-{
-    size_t bytes;
-    if (__builtin_mul_overflow(count, size, &bytes))
-        return NULL;
-    void *array = arena_alloc(&r->arena, bytes);
-    if (array != NULL)
-        memset(array, 0, bytes);
-    return array;
-}
-
-/* ---- answers ---- */
-
-int request_check_output(const struct request *r)
-{
-    if (r->connection == NULL || !native_is_open(r->connection))
-        return ERR_CANCELED;
-    return connection_output_full(&r->connection->base) ? ERR_OVERLOADED : 0;
-}
+/* ---- responses ---- */
 
 static void answer(struct request *r, const ProtobufCMessage *response, struct slice *payload,
                    unsigned payload_count)
@@ -195,7 +64,8 @@ static void answer(struct request *r, const ProtobufCMessage *response, struct s
     ASSERT(!r->answered);
     r->answered = true;
     if (r->connection != NULL && !r->silent) {
-        native_send(r->connection, r->type, FRAME_RESPONSE, r->correlation, response, payload, payload_count);
+        native_send(native_connection_of(r->connection), r->type, FRAME_RESPONSE, r->correlation, response,
+                    payload, payload_count);
         return;
     }
     for (unsigned i = 0; i < payload_count; i++)
@@ -240,6 +110,20 @@ void request_fail(struct request *r, int error, const char *message)
 {
     Flotilla__Status status = status_make(error, message);
     request_fail_status(r, &status);
+}
+
+void request_fail_routed(struct request *r, int error, const char *message, const struct route *route)
+{
+    Flotilla__Status status = status_routed(error, message, route);
+    request_fail_status(r, &status);
+}
+
+bool request_check_topic_id(struct request *r, const ProtobufCBinaryData *topic_id)
+{
+    if (topic_id->len == PARTITION_ID_TOPIC_SIZE)
+        return true;
+    request_fail(r, ERR_INVALID_ARGUMENT, "a topic id has 16 bytes");
+    return false;
 }
 
 void request_answer_early(struct request *r, int error, const char *message)

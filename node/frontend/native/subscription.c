@@ -1,30 +1,23 @@
 #include "node/frontend/native/subscription.h"
 #include "node/base/memory.h"
-#include "node/frontend/native/lookup.h"
+#include "node/frontend/native/dispatch.h"
+#include "node/service/data/cursor.h"
 #include "proto/error.h"
 #include <stdlib.h>
 
 struct subscription {
     struct native_connection *connection;
-    struct server *server;
-    struct queue node;
-    struct queue turn; /* in the connection's push_waiting, or alone */
+    struct queue node;         /* in the connection's subscriptions, until it is closed */
+    struct queue waiting_node; /* in the connection's push_waiting, or in no queue */
     uint64_t id;
-    struct partition *partition;
-    uint64_t group_id;
-    struct partition_watcher watcher;
-    bool watching;
-    struct fetch_req fetch;
-    bool reading;
-    bool closed;
-    size_t reserved_bytes; /* of the connection's window, while reading */
-    int64_t offset;        /* next to push */
-    int64_t credit_bytes;  /* below 0 after a batch that was larger */
+    struct cursor *cursor;
+    struct request *request; /* the SUBSCRIBE, until the cursor has opened */
+    size_t reserved_bytes;   /* of the connection's window, during a read */
+    int64_t pushed_offset;   /* the next offset, as the client knows it */
+    int64_t credit_bytes;    /* negative after a batch that exceeded the credit */
 };
 
-static void pump(struct subscription *s);
-
-struct subscription *subscription_find(const struct native_connection *c, uint64_t id)
+static struct subscription *find(const struct native_connection *c, uint64_t id)
 {
     QUEUE_FOREACH (node, &c->subscriptions) {
         struct subscription *s = QUEUE_ENTRY(node, struct subscription, node);
@@ -34,35 +27,37 @@ struct subscription *subscription_find(const struct native_connection *c, uint64
     return NULL;
 }
 
-/* ---- pushes ---- */
+/* ---- flow control ---- */
 
-static void send_push(struct subscription *s, const Flotilla__Status *status, struct slice *payload,
-                      unsigned n)
+static size_t min_size(size_t a, size_t b)
 {
-    Flotilla__Push push = FLOTILLA__PUSH__INIT;
-    push.status = (Flotilla__Status *)(uintptr_t)status;
-    push.subscription = s->id;
-    push.high_watermark = s->fetch.high_watermark;
-    push.log_start_offset = s->fetch.start_offset;
-    push.next_offset = s->offset;
-    native_send(s->connection, FRAME_PUSH, 0, 0, &push.base, payload, n);
+    return a < b ? a : b;
 }
 
-static void end(struct subscription *s, int error)
+static size_t window(const struct native_connection *c)
 {
-    Flotilla__Status status = lookup_status(s->server, error, NULL, s->group_id);
-    send_push(s, &status, NULL, 0);
-    subscription_close(s);
+    const struct server *server = c->base.server;
+    size_t bytes = server_is_full(server) ? min_size(server_fair_share(server), PUSH_SMALL_WINDOW_BYTES)
+                                          : PUSH_WINDOW_BYTES;
+    return min_size(bytes, session_fetch_limit(&c->base.session));
 }
 
-static void push_batches(struct subscription *s)
+static bool may_push(const struct native_connection *c)
 {
-    struct log_read_req *read = &s->fetch.read;
-    Flotilla__Status status = status_make(0, NULL);
-    s->offset = read->next_offset;
-    s->credit_bytes -= (int64_t)read->size;
-    native_frontend(s->server)->pushed_bytes += read->size;
-    send_push(s, &status, read->slices, read->n);
+    return native_is_open(c) && !quota_gate_is_blocked(&c->fetch_gate) &&
+           c->base.unsent_bytes + c->push_reserved < window(c);
+}
+
+static bool has_work(const struct subscription *s)
+{
+    return s->credit_bytes > 0 && cursor_is_readable(s->cursor);
+}
+
+static void start_read(struct subscription *s)
+{
+    s->reserved_bytes = min_size((size_t)s->credit_bytes, min_size(window(s->connection), PUSH_MAX_BYTES));
+    s->connection->push_reserved += s->reserved_bytes;
+    cursor_read(s->cursor, s->reserved_bytes);
 }
 
 static void release_window(struct subscription *s)
@@ -71,166 +66,204 @@ static void release_window(struct subscription *s)
     s->reserved_bytes = 0;
 }
 
-static void on_read(struct fetch_req *req, int status)
-{
-    struct subscription *s = req->data;
-    s->reading = false;
-    if (s->closed) {
-        for (unsigned i = 0; status == 0 && i < req->read.n; i++)
-            slice_unref(&req->read.slices[i]);
-        free(s);
-        return;
-    }
-    struct native_connection *c = s->connection;
-    release_window(s);
-    if (status != 0) {
-        end(s, status);
-    } else {
-        if (req->read.n > 0 || req->read.next_offset > s->offset)
-            push_batches(s);
-        pump(s); /* who was woken while it read was not heard */
-    }
-    subscription_output_ready(c);
-}
-
-/* ---- whose turn it is ---- */
-
-/* A reader may wait at the end for what comes; what lies further out a read refuses. */
-static bool has_work(const struct subscription *s)
-{
-    return !s->reading && !s->closed && s->credit_bytes > 0 &&
-           (partition_high_watermark(s->partition) > s->offset ||
-            partition_end_offset(s->partition) < s->offset);
-}
-
-static size_t window(const struct native_connection *c)
-{
-    size_t share = server_fair_share(c->base.server);
-    size_t small = share < PUSH_SMALL_WINDOW_BYTES ? share : PUSH_SMALL_WINDOW_BYTES;
-    return server_is_full(c->base.server) ? small : PUSH_WINDOW_BYTES;
-}
-
-static bool window_open(const struct native_connection *c)
-{
-    return c->base.unsent_bytes + c->push_reserved < window(c);
-}
-
-static size_t room(struct fetch_req *req, size_t wanted)
-{
-    const struct subscription *s = req->data;
-    return !s->closed && window(s->connection) < wanted ? window(s->connection) : wanted;
-}
-
-static void read_next(struct subscription *s)
-{
-    size_t most = window(s->connection) < PUSH_MAX_BYTES ? window(s->connection) : PUSH_MAX_BYTES;
-    size_t bytes = (uint64_t)s->credit_bytes < most ? (size_t)s->credit_bytes : most;
-    s->reading = true;
-    s->reserved_bytes = bytes;
-    s->connection->push_reserved += bytes;
-    partition_fetch(s->partition, &s->fetch, s->offset, bytes, 0, 0, room, on_read);
-}
-
-/* Reads the next batches, or queues up for room: first come, first served, one read per turn and stream. */
-static void pump(struct subscription *s)
+static void read_or_enqueue(struct subscription *s)
 {
     struct native_connection *c = s->connection;
-    if (!has_work(s) || !native_is_open(c) || connection_is_leaving(&c->base))
+    if (!has_work(s) || connection_is_leaving(&c->base))
         return;
-    if (window_open(c) && queue_empty(&c->push_waiting)) {
-        read_next(s);
-        return;
-    }
-    if (queue_empty(&s->turn))
-        queue_push(&c->push_waiting, &s->turn);
+    if (may_push(c) && queue_empty(&c->push_waiting))
+        start_read(s);
+    else if (queue_empty(&s->waiting_node))
+        queue_push(&c->push_waiting, &s->waiting_node);
 }
 
-void subscription_output_ready(struct native_connection *c)
+void subscription_resume(struct native_connection *c)
 {
-    while (native_is_open(c) && window_open(c) && !queue_empty(&c->push_waiting)) {
-        struct subscription *s = QUEUE_ENTRY(queue_first(&c->push_waiting), struct subscription, turn);
-        queue_remove(&s->turn);
+    while (!queue_empty(&c->push_waiting) && may_push(c)) {
+        struct subscription *s =
+            QUEUE_ENTRY(queue_first(&c->push_waiting), struct subscription, waiting_node);
+        queue_remove(&s->waiting_node);
         if (has_work(s))
-            read_next(s);
+            start_read(s);
     }
 }
 
-static void on_watch(struct partition_watcher *w, int status)
-{
-    struct subscription *s = w->data;
-    if (status == 0) {
-        pump(s);
-        return;
-    }
-    s->watching = false; /* removed by the partition */
-    end(s, status);
-}
-
-/* ---- start and end ---- */
-
-int subscription_start(struct native_connection *c, uint64_t id, struct partition *partition, int64_t offset,
-                       uint64_t credit_bytes)
-{
-    if (subscription_find(c, id) != NULL)
-        return ERR_EXISTS;
-    if (c->subscription_count == SUBSCRIPTIONS_MAX)
-        return ERR_OVERLOADED;
-    struct subscription *s = memory_zalloc(sizeof(*s));
-    s->watcher.data = s;
-    int rv = partition_watch(partition, &s->watcher, on_watch);
-    if (rv != 0) {
-        free(s);
-        return rv;
-    }
-    s->watching = true;
-    s->connection = c;
-    s->server = c->base.server;
-    s->id = id;
-    s->partition = partition;
-    s->group_id = partition_group_id(partition);
-    s->fetch.data = s;
-    s->fetch.high_watermark = partition_high_watermark(partition);
-    s->fetch.start_offset = partition_start_offset(partition);
-    s->offset = offset;
-    queue_init(&s->turn);
-    queue_push(&c->subscriptions, &s->node);
-    c->subscription_count++;
-    subscription_add_credit(s, credit_bytes);
-    return 0;
-}
-
-void subscription_add_credit(struct subscription *s, uint64_t bytes)
+static void add_credit(struct subscription *s, uint64_t bytes)
 {
     if (bytes > INT64_MAX || __builtin_add_overflow(s->credit_bytes, (int64_t)bytes, &s->credit_bytes))
         s->credit_bytes = INT64_MAX;
-    pump(s);
+    read_or_enqueue(s);
 }
 
-void subscription_close(struct subscription *s)
+/* ---- ending ---- */
+
+/* A subscription whose cursor is still opening is freed after the response to its SUBSCRIBE. */
+static void close_subscription(struct subscription *s)
 {
-    struct native_connection *c = s->connection;
-    s->closed = true;
-    if (s->watching)
-        partition_unwatch(&s->watcher);
-    queue_remove(&s->turn);
-    queue_remove(&s->node);
-    c->subscription_count--;
-    if (!s->reading) {
-        free(s);
-        return;
+    if (!queue_empty(&s->node)) {
+        queue_remove(&s->node);
+        queue_remove(&s->waiting_node);
+        release_window(s);
+        s->connection->subscription_count--;
     }
-    release_window(s);
-    partition_fetch_cancel(&s->fetch); /* on_read frees it */
+    if (s->request == NULL) {
+        cursor_close(s->cursor);
+        free(s);
+    }
+}
+
+static void send_push(struct subscription *s, Flotilla__Status *status, struct slice *chunks, unsigned count)
+{
+    const struct cursor_position *position = cursor_position(s->cursor);
+    Flotilla__Push push = FLOTILLA__PUSH__INIT;
+    push.status = status;
+    push.subscription = s->id;
+    push.high_watermark = position->high_watermark;
+    push.log_start_offset = position->log_start_offset;
+    push.next_offset = s->pushed_offset = position->next_offset;
+    native_send(s->connection, FRAME_PUSH, 0, 0, &push.base, chunks, count);
+}
+
+static void end_subscription(struct subscription *s, int error)
+{
+    Flotilla__Status status = status_routed(error, NULL, &cursor_position(s->cursor)->route);
+    struct request *r = s->request;
+    s->request = NULL;
+    if (r == NULL)
+        send_push(s, &status, NULL, 0);
+    close_subscription(s);
+    if (r != NULL)
+        request_fail_status(r, &status);
 }
 
 void subscription_close_all(struct native_connection *c)
 {
     while (!queue_empty(&c->subscriptions))
-        subscription_close(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node));
+        close_subscription(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node));
 }
 
 void subscription_end_all(struct native_connection *c, int error)
 {
     while (!queue_empty(&c->subscriptions))
-        end(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node), error);
+        end_subscription(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node), error);
+}
+
+/* ---- callbacks of the cursor ---- */
+
+static void on_opened(void *data, int error)
+{
+    struct subscription *s = data;
+    struct request *r = s->request;
+    const struct cursor_position *position = cursor_position(s->cursor);
+    Flotilla__Status status = status_routed(error, NULL, &position->route);
+    Flotilla__SubscribeResponse response = FLOTILLA__SUBSCRIBE_RESPONSE__INIT;
+    response.status = &status;
+    response.high_watermark = position->high_watermark;
+    response.log_start_offset = position->log_start_offset;
+    native_frontend(r->server)->failed[FRAME_SUBSCRIBE] += error != 0;
+    s->request = NULL;
+    if (error != 0 || queue_empty(&s->node))
+        close_subscription(s);
+    else
+        read_or_enqueue(s);
+    request_respond(r, &response.base);
+}
+
+static void on_readable(void *data)
+{
+    read_or_enqueue(data);
+}
+
+static void on_read(void *data, const struct cursor_records *records)
+{
+    struct subscription *s = data;
+    struct native_connection *c = s->connection;
+    release_window(s);
+    quota_gate_block(&c->fetch_gate, records->throttle_ms);
+    if (records->chunk_count > 0 || cursor_position(s->cursor)->next_offset > s->pushed_offset) {
+        Flotilla__Status status = status_make(0, NULL);
+        s->credit_bytes -= (int64_t)records->size_bytes;
+        native_frontend(c->base.server)->pushed_bytes += records->size_bytes;
+        send_push(s, &status, records->chunks, records->chunk_count);
+    }
+    read_or_enqueue(s); /* the high watermark may have advanced during the read */
+    subscription_resume(c);
+}
+
+static void on_failed(void *data, int error)
+{
+    struct subscription *s = data;
+    struct native_connection *c = s->connection;
+    end_subscription(s, error);
+    subscription_resume(c);
+}
+
+static size_t limit_read(void *data, size_t wanted_bytes)
+{
+    const struct subscription *s = data;
+    return min_size(window(s->connection), wanted_bytes);
+}
+
+/* ---- requests ---- */
+
+static void cancel_subscribe(struct request *r)
+{
+    struct subscription *s = *(struct subscription **)r->state;
+    s->request = NULL;
+    close_subscription(s);
+    request_finish(r);
+}
+
+/* The subscription is registered immediately, because a CREDIT or UNSUBSCRIBE may follow in the same read. */
+void native_subscribe(struct request *r, const ProtobufCMessage *message)
+{
+    static const struct cursor_callbacks callbacks = {on_opened, on_readable, on_read, on_failed, limit_read};
+    const Flotilla__SubscribeRequest *m = (const Flotilla__SubscribeRequest *)message;
+    struct native_connection *c = native_connection_of(r->connection);
+    if (!request_check_topic_id(r, &m->topic_id))
+        return;
+    if (find(c, m->subscription) != NULL) {
+        request_fail(r, ERR_EXISTS, "this subscription number is in use already");
+        return;
+    }
+    if (c->subscription_count == SUBSCRIPTIONS_MAX) {
+        request_fail(r, ERR_OVERLOADED, NULL);
+        return;
+    }
+    struct subscription *s = memory_zalloc(sizeof(*s));
+    s->connection = c;
+    s->id = m->subscription;
+    s->request = r;
+    s->pushed_offset = m->offset;
+    queue_init(&s->waiting_node);
+    queue_push(&c->subscriptions, &s->node);
+    c->subscription_count++;
+    *(struct subscription **)request_state(r, sizeof(s)) = s;
+    r->cancel = cancel_subscribe;
+    s->cursor = cursor_open(&c->base.session, partition_id_of(m->topic_id.data, m->partition), m->offset,
+                            &callbacks, s);
+    add_credit(s, m->credit_bytes);
+}
+
+/* Credit may still arrive for a subscription that has just ended, so an unknown id is not an error. */
+void native_credit(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__Credit *m = (const Flotilla__Credit *)message;
+    struct subscription *s = find(native_connection_of(r->connection), m->subscription);
+    if (s != NULL)
+        add_credit(s, m->bytes);
+    request_finish(r);
+}
+
+void native_unsubscribe(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__UnsubscribeRequest *m = (const Flotilla__UnsubscribeRequest *)message;
+    struct native_connection *c = native_connection_of(r->connection);
+    struct subscription *s = find(c, m->subscription);
+    if (s == NULL) {
+        request_fail(r, ERR_NOT_FOUND, "no such subscription on this connection");
+        return;
+    }
+    close_subscription(s);
+    request_fail(r, 0, NULL);
 }

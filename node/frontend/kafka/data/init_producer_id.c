@@ -1,9 +1,5 @@
 #include "node/frontend/kafka/dispatch.h"
-
-struct init_call {
-    struct cluster_op op;
-    struct kafka_request *request;
-};
+#include "node/service/data/produce.h"
 
 static void answer(struct kafka_request *r, int16_t error, int64_t producer_id, int16_t epoch)
 {
@@ -14,13 +10,12 @@ static void answer(struct kafka_request *r, int16_t error, int64_t producer_id, 
     kafka_respond(r, &response);
 }
 
-static void on_allocated(struct cluster_op *op)
+static void on_allocated(struct producer_id_call *call, int status)
 {
-    struct init_call *call = op->data;
-    if (op->status == 0)
-        answer(call->request, KAFKA_ERR_NONE, op->producer_id, 0);
-    else /* a client asks again after this one */
-        answer(call->request, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS, -1, -1);
+    if (status == 0)
+        answer(call->data, KAFKA_ERR_NONE, call->producer_id, 0);
+    else /* all clients retry after this error */
+        answer(call->data, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS, -1, -1);
 }
 
 /* A producer that asks for a newer epoch of its id has lost track of what it has sent. A fresh id says the
@@ -35,8 +30,7 @@ void kafka_init_producer_id(struct kafka_request *r)
                -1);
         return;
     }
-    struct init_call *call = kafka_request_state(r, sizeof(*call));
-    call->request = r;
-    call->op.data = call;
-    cluster_new_producer_id(r->server->cluster, &call->op, on_allocated);
+    struct producer_id_call *call = request_state(r, sizeof(*call));
+    call->data = r;
+    service_new_producer_id(request_session(r), call, on_allocated);
 }

@@ -21,13 +21,14 @@ static bool name_node(struct leader_hints *h, const struct node_meta *node)
     return true;
 }
 
-bool leader_hints_find(struct leader_hints *h, int16_t error, uint64_t group_id, struct leader_hint *hint)
+bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route *route,
+                       struct leader_hint *hint)
 {
     const struct cluster *cluster = h->request->server->cluster;
     bool led_elsewhere = error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER || error == KAFKA_ERR_FENCED_LEADER_EPOCH;
-    if (!led_elsewhere || group_id == 0)
+    if (!led_elsewhere || route->kind == ROUTE_UNKNOWN)
         return false;
-    uint32_t leader = cluster_leader(cluster, group_id, &hint->leader_epoch);
+    uint32_t leader = route->leader_id;
     const struct node_meta *node = leader != 0 && cluster_node_alive(cluster, leader)
                                        ? metadata_node(cluster_metadata(cluster), leader)
                                        : NULL;
@@ -35,5 +36,6 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, uint64_t group_id,
     if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !name_node(h, node))
         return false;
     hint->leader_id = (int32_t)leader;
+    hint->leader_epoch = route->leader_epoch;
     return true;
 }

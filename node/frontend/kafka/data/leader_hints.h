@@ -5,6 +5,7 @@
 
 #include "node/frontend/kafka/kafka_request.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/service/partition_call.h"
 
 struct leader_hints {
     struct kafka_request *request;
@@ -19,13 +20,14 @@ struct leader_hint {
 
 void leader_hints_init(struct leader_hints *h, struct kafka_request *r);
 /* False when the error does not mean that somebody else leads, or when nobody is known to. */
-bool leader_hints_find(struct leader_hints *h, int16_t error, uint64_t group_id, struct leader_hint *hint);
+bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route *route,
+                       struct leader_hint *hint);
 
 /* Both responses have the same fields, in structs of their own. */
-#define LEADER_HINTS_SET(h, p, type, group)                                                                  \
+#define LEADER_HINTS_SET(h, p, type, route)                                                                  \
     do {                                                                                                     \
         struct leader_hint hint_;                                                                            \
-        if (leader_hints_find(h, (p)->error_code, group, &hint_))                                            \
+        if (leader_hints_find(h, (p)->error_code, route, &hint_))                                            \
             (p)->current_leader = KAFKA_NEW(&(h)->request->arena, type, 1);                                  \
         if ((p)->current_leader != NULL) {                                                                   \
             (p)->current_leader->leader_id = hint_.leader_id;                                                \

@@ -1,149 +1,150 @@
-/* ListOffsets: where a partition begins and ends, and which record is the first of a time. */
+/* ListOffsets. The ends of all partitions are requested concurrently; searches by timestamp are limited. */
+#include "node/base/memory.h"
+#include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
+#include "node/service/data/positions.h"
 #include "proto/error.h"
 
 enum {
-    EARLIEST_LOCAL = -4, /* without tiered storage the same as the earliest */
+    EARLIEST_LOCAL = -4, /* without tiered storage, the same as the log start offset */
     OLDEST_WITH_NOT_AVAILABLE = 5,
-    /* Of one request. All searches of a node stand in one line: nobody waits behind more than these, and no
-     * more are done for a client that has gone. */
-    SEARCHES_UNDER_WAY = 64,
+    /* All searches of a node share one queue. This limit per request bounds the delay for other clients, and
+     * the work that is wasted when a client disconnects. */
+    CONCURRENT_SEARCHES = 64,
 };
 
 struct list_item {
-    struct list_call *call;
-    struct kafka_list_offsets_response_partition *answer;
-    struct list_offset_req list;
-    bool is_search;
-    struct list_item *next_spare;
+    struct list_offset_call call;
+    struct kafka_list_offsets_response_partition *result; /* NULL: the item is free */
+    struct list_item *next_free;
 };
 
-struct list_call {
-    struct kafka_request *request;
+struct kafka_list {
     struct kafka_list_offsets_response response;
-    int32_t topic, partition; /* the place in the request of what begins next */
+    int32_t topic, partition; /* position in the request of the next call */
     unsigned pending, searching;
     bool may_search;
-    struct list_item *spare;
+    bool has_failed;
+    struct list_item *free_items;
+    unsigned item_count;
     struct list_item items[];
 };
 
-static int64_t target(const struct kafka_list_offsets_request_partition *asked)
+static int64_t target_of(const struct kafka_list_offsets_request_partition *asked)
 {
-    return asked->timestamp == EARLIEST_LOCAL ? OFFSET_START : asked->timestamp;
+    return asked->timestamp == EARLIEST_LOCAL ? POSITION_START : asked->timestamp;
 }
 
-static bool is_search(const struct kafka_list_offsets_request_partition *asked)
+static bool is_search(int64_t target_ms)
 {
-    return target(asked) != OFFSET_START && target(asked) != OFFSET_END;
+    return target_ms != POSITION_START && target_ms != POSITION_END;
 }
 
-static void put_spare(struct list_call *call, struct list_item *item)
+static void release_item(struct kafka_list *list, struct list_item *item)
 {
-    item->next_spare = call->spare;
-    call->spare = item;
+    item->result = NULL;
+    item->next_free = list->free_items;
+    list->free_items = item;
 }
 
-static struct list_item *take_spare(struct list_call *call)
+static int16_t list_error(const struct request *r, int status, const struct partition_call *call)
 {
-    struct list_item *item = call->spare;
-    call->spare = item->next_spare;
-    return item;
-}
-
-/* A new leader that has not committed anything of its own cannot say where the end is. */
-static int16_t list_error(const struct kafka_request *r, int status)
-{
-    if (status == ERR_LEADER_NOT_AVAILABLE && r->header.api_version >= OLDEST_WITH_NOT_AVAILABLE)
+    /* This node leads, but cannot confirm the end of the log at the moment (KIP-207). */
+    if (status == ERR_LEADER_NOT_AVAILABLE && call->route.kind == ROUTE_LOCAL &&
+        r->header.api_version >= OLDEST_WITH_NOT_AVAILABLE)
         return KAFKA_ERR_OFFSET_NOT_AVAILABLE;
-    return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_LEADER_OR_FOLLOWER : kafka_error_from(status);
-}
-
-static void go_on(struct list_call *call);
-
-static void on_listed(struct list_offset_req *req, int status)
-{
-    struct list_item *item = req->data;
-    struct list_call *call = item->call;
-    struct kafka_list_offsets_response_partition *p = item->answer;
-    p->error_code = list_error(call->request, status);
-    if (status == 0) {
-        p->offset = req->offset;
-        p->timestamp = item->is_search ? req->timestamp_ms : -1;
-        p->leader_epoch = req->offset >= 0 ? req->leader_epoch : -1;
-    }
-    call->pending--;
-    call->searching -= item->is_search;
-    put_spare(call, item);
-    go_on(call);
-}
-
-static int16_t begin(struct list_call *call, struct kafka_string topic,
-                     const struct kafka_list_offsets_request_partition *asked,
-                     struct kafka_list_offsets_response_partition *answer)
-{
-    struct partition *partition = NULL;
-    uint64_t group_id;
-    const struct server *s = call->request->server;
-    int16_t error = kafka_find_leader(s, kafka_topic_by_name(s, topic), asked->partition_index,
-                                      asked->current_leader_epoch, &partition, &group_id);
-    if (error != KAFKA_ERR_NONE)
-        return error;
-    if (target(asked) < OFFSET_MAX_TIMESTAMP)
+    if (status == ERR_INVALID_ARGUMENT) /* a special timestamp of a later version */
         return KAFKA_ERR_UNSUPPORTED_VERSION;
-    if (is_search(asked) && !call->may_search)
-        return kafka_error_from(ERR_OVERLOADED);
-    struct list_item *item = take_spare(call);
-    *item =
-        (struct list_item){.call = call, .answer = answer, .list.data = item, .is_search = is_search(asked)};
-    call->pending++;
-    call->searching += item->is_search;
-    partition_list_offset(partition, &item->list, target(asked), on_listed);
-    return KAFKA_ERR_NONE;
+    return kafka_partition_error(status, &call->route, call->expected_epoch);
 }
 
-/* False: all have begun. */
-static bool begin_next(struct list_call *call)
+static void advance(struct request *r);
+
+static void on_listed(struct list_offset_call *call, int status)
 {
-    const struct kafka_list_offsets_request *m = call->request->message;
-    while (call->topic < m->topics.count &&
-           call->partition >= m->topics.items[call->topic].partitions.count) {
-        call->topic++;
-        call->partition = 0;
+    struct request *r = call->data;
+    struct kafka_list *list = r->state;
+    struct list_item *item = container_of(call, struct list_item, call);
+    struct kafka_list_offsets_response_partition *p = item->result;
+    p->error_code = list_error(r, status, &call->partition);
+    if (status == 0) {
+        p->offset = call->offset;
+        p->timestamp = is_search(call->target_ms) ? call->timestamp_ms : -1;
+        p->leader_epoch = call->offset >= 0 ? call->leader_epoch : -1;
     }
-    if (call->topic >= m->topics.count)
+    list->has_failed |= status != 0;
+    list->pending--;
+    list->searching -= is_search(call->target_ms);
+    release_item(list, item);
+    advance(r);
+}
+
+static void start_call(struct request *r, struct kafka_string topic,
+                       const struct kafka_list_offsets_request_partition *asked,
+                       struct kafka_list_offsets_response_partition *result)
+{
+    struct kafka_list *list = r->state;
+    result->partition_index = asked->partition_index;
+    if (is_search(target_of(asked)) && !list->may_search) {
+        result->error_code = kafka_error_from(ERR_OVERLOADED);
+        return;
+    }
+    struct list_item *item = list->free_items;
+    struct list_offset_call *call = &item->call;
+    list->free_items = item->next_free;
+    item->result = result;
+    partition_call_init(&call->partition, kafka_partition_id(r, topic, asked->partition_index));
+    call->partition.expected_epoch = asked->current_leader_epoch;
+    call->partition.may_wait = !list->has_failed; /* or the waits for leaderless partitions would add up */
+    call->data = r;
+    call->target_ms = target_of(asked);
+    list->pending++;
+    list->searching += is_search(call->target_ms);
+    service_list_offset(request_session(r), call, on_listed);
+}
+
+/* Returns false if no partition is left. */
+static bool start_next(struct request *r)
+{
+    const struct kafka_list_offsets_request *m = r->message;
+    struct kafka_list *list = r->state;
+    while (list->topic < m->topics.count &&
+           list->partition >= m->topics.items[list->topic].partitions.count) {
+        list->topic++;
+        list->partition = 0;
+    }
+    if (list->topic >= m->topics.count)
         return false;
-    const struct kafka_list_offsets_request_topic *topic = &m->topics.items[call->topic];
-    int32_t k = call->partition++;
-    struct kafka_list_offsets_response_partition *answer =
-        &call->response.topics.items[call->topic].partitions.items[k];
-    answer->partition_index = topic->partitions.items[k].partition_index;
-    answer->error_code = begin(call, topic->name, &topic->partitions.items[k], answer);
+    const struct kafka_list_offsets_request_topic *topic = &m->topics.items[list->topic];
+    int32_t k = list->partition++;
+    start_call(r, topic->name, &topic->partitions.items[k],
+               &list->response.topics.items[list->topic].partitions.items[k]);
     return true;
 }
 
-static void go_on(struct list_call *call)
+static void advance(struct request *r)
 {
-    while (call->request->connection != NULL && call->searching < SEARCHES_UNDER_WAY && begin_next(call))
+    struct kafka_list *list = r->state;
+    while (r->connection != NULL && list->searching < CONCURRENT_SEARCHES && start_next(r))
         ;
-    if (call->pending == 0)
-        kafka_respond(call->request, &call->response);
+    if (list->pending == 0)
+        kafka_respond(r, &list->response);
 }
 
-static bool prepare(struct list_call *call, const struct kafka_list_offsets_request *m)
+/* Returns false if the arena is full. */
+static bool allocate_response(struct request *r, struct kafka_list_offsets_response *response)
 {
-    struct arena *arena = &call->request->arena;
-    call->response = kafka_list_offsets_response_default;
-    call->response.topics.items = KAFKA_NEW(arena, list_offsets_response_topic, (size_t)m->topics.count);
-    if (call->response.topics.items == NULL)
+    const struct kafka_list_offsets_request *m = r->message;
+    *response = kafka_list_offsets_response_default;
+    response->topics.items = KAFKA_NEW(&r->arena, list_offsets_response_topic, (size_t)m->topics.count);
+    if (response->topics.items == NULL)
         return false;
-    call->response.topics.count = m->topics.count;
+    response->topics.count = m->topics.count;
     for (int32_t i = 0; i < m->topics.count; i++) {
-        struct kafka_list_offsets_response_topic *t = &call->response.topics.items[i];
+        struct kafka_list_offsets_response_topic *t = &response->topics.items[i];
         int32_t count = m->topics.items[i].partitions.count;
         t->name = m->topics.items[i].name;
-        t->partitions.items = KAFKA_NEW(arena, list_offsets_response_partition, (size_t)count);
+        t->partitions.items = KAFKA_NEW(&r->arena, list_offsets_response_partition, (size_t)count);
         if (t->partitions.items == NULL)
             return false;
         t->partitions.count = count;
@@ -151,39 +152,46 @@ static bool prepare(struct list_call *call, const struct kafka_list_offsets_requ
     return true;
 }
 
-/* That can be under way at once. */
-static unsigned count_items(const struct kafka_list_offsets_request *m)
+static unsigned max_concurrent_calls(const struct kafka_list_offsets_request *m)
 {
     unsigned searches = 0, others = 0;
     for (int32_t i = 0; i < m->topics.count; i++)
         for (int32_t k = 0; k < m->topics.items[i].partitions.count; k++)
-            if (is_search(&m->topics.items[i].partitions.items[k]))
+            if (is_search(target_of(&m->topics.items[i].partitions.items[k])))
                 searches++;
             else
                 others++;
-    return others + (searches < SEARCHES_UNDER_WAY ? searches : SEARCHES_UNDER_WAY);
+    return others + (searches < CONCURRENT_SEARCHES ? searches : CONCURRENT_SEARCHES);
 }
 
 /* A leaving client gets the searches that have begun, and REQUEST_TIMED_OUT for the rest of a long list. */
-static void end_wait(struct kafka_request *r)
+static void end_wait(struct request *r)
 {
-    struct list_call *call = r->state;
-    call->may_search = false;
+    struct kafka_list *list = r->state;
+    list->may_search = false;
 }
 
-void kafka_list_offsets(struct kafka_request *r)
+static void cancel(struct request *r)
 {
-    const struct kafka_list_offsets_request *m = r->message;
-    unsigned count = count_items(m);
-    struct list_call *call = kafka_request_state(r, sizeof(*call) + count * sizeof(call->items[0]));
-    call->request = r;
-    call->may_search = server_may_wait(r->server, r->held_bytes);
-    if (!prepare(call, m)) {
+    struct kafka_list *list = r->state;
+    for (unsigned i = 0; i < list->item_count; i++)
+        if (list->items[i].result != NULL)
+            partition_call_cancel(&list->items[i].call.partition);
+}
+
+void kafka_list_offsets(struct request *r)
+{
+    unsigned count = max_concurrent_calls(r->message);
+    struct kafka_list *list = request_state(r, sizeof(*list) + count * sizeof(list->items[0]));
+    list->item_count = count;
+    list->may_search = server_may_wait(r->server, r->held_bytes);
+    if (!allocate_response(r, &list->response)) {
         kafka_refuse_too_large(r);
         return;
     }
     for (unsigned i = 0; i < count; i++)
-        put_spare(call, &call->items[i]);
+        release_item(list, &list->items[i]);
     r->end_wait = end_wait;
-    go_on(call);
+    r->cancel = cancel;
+    advance(r);
 }

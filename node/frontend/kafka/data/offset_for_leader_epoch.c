@@ -1,162 +1,72 @@
-/* OffsetForLeaderEpoch: where the records of a leader's reign end, which tells a consumer whether what it has
- * read still stands. Epochs only grow along a partition, so the place is found by halving, one batch header
- * at a time. */
+/* OffsetForLeaderEpoch. The partitions are searched one after the other, because one read can take more
+ * memory than the whole response. */
+#include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
-#include "proto/batch.h"
-#include "proto/error.h"
+#include "node/service/data/positions.h"
 
-enum { ONE_BATCH = 1 }; /* the first batch is read however large it is */
-
-/* One partition after the other: a read takes more memory than all of the answer. */
-struct epoch_call {
-    struct kafka_request *request;
+struct kafka_epochs {
+    struct epoch_end_call call;
     struct kafka_offset_for_leader_epoch_response response;
-    int32_t topic;     /* the next one to look at */
-    int32_t partition; /* of it */
-    bool canceled;
-
-    /* The search at hand: batches before `from` are of an epoch <= `wanted`, the ones from `to` on are not.
-     */
-    struct fetch_req fetch;
-    uint64_t group_id;
-    int32_t wanted;
-    int32_t epoch; /* of the batch before `from`; -1: there is none */
-    int64_t from;
-    int64_t to;
+    int32_t topic, partition; /* position in the request of the current search */
+    bool has_failed;
 };
 
-static void next(struct epoch_call *call);
+static void search_next(struct request *r);
 
-static struct kafka_offset_for_leader_epoch_response_partition *answer_of(struct epoch_call *call)
+static void on_found(struct epoch_end_call *call, int status)
 {
-    return &call->response.topics.items[call->topic].partitions.items[call->partition];
+    struct request *r = call->data;
+    struct kafka_epochs *epochs = r->state;
+    struct kafka_offset_for_leader_epoch_response_partition *p =
+        &epochs->response.topics.items[epochs->topic].partitions.items[epochs->partition++];
+    p->partition = (int32_t)call->partition.id.index;
+    p->error_code = kafka_partition_error(status, &call->partition.route, call->partition.expected_epoch);
+    p->leader_epoch = status == 0 ? call->epoch : -1;
+    p->end_offset = status == 0 ? call->end_offset : -1;
+    epochs->has_failed |= status != 0;
+    search_next(r);
 }
 
-static void finish_partition(struct epoch_call *call, int16_t error, int32_t epoch, int64_t end_offset)
+static void search_next(struct request *r)
 {
-    struct kafka_offset_for_leader_epoch_response_partition *p = answer_of(call);
-    p->error_code = error;
-    p->leader_epoch = epoch;
-    p->end_offset = end_offset;
-    call->partition++;
-}
-
-/* ---- the search ---- */
-
-static bool search(struct epoch_call *call);
-
-static bool read_header(const struct fetch_req *fetch, struct batch_header *header)
-{
-    return fetch->read.n > 0 && batch_header_decode(fetch->read.slices[0].data, fetch->read.slices[0].size,
-                                                    fetch->read.slices[0].size, header) == 0;
-}
-
-static void narrow(struct epoch_call *call, const struct batch_header *header)
-{
-    if (header->leader_epoch <= call->wanted) {
-        call->epoch = header->leader_epoch;
-        call->from = batch_next_offset(header);
-    } else {
-        call->to = header->base_offset > call->from ? header->base_offset : call->from;
+    const struct kafka_offset_for_leader_epoch_request *m = r->message;
+    struct kafka_epochs *epochs = r->state;
+    while (epochs->topic < m->topics.count &&
+           epochs->partition >= m->topics.items[epochs->topic].partitions.count) {
+        epochs->topic++;
+        epochs->partition = 0;
     }
-}
-
-static void on_read(struct fetch_req *fetch, int status)
-{
-    struct epoch_call *call = fetch->data;
-    struct batch_header header;
-    bool found = status == 0 && read_header(fetch, &header);
-    if (found)
-        narrow(call, &header);
-    for (unsigned i = 0; status == 0 && i < fetch->read.n; i++)
-        slice_unref(&fetch->read.slices[i]);
-    if (status == 0 && !found)
-        status = ERR_OFFSET_OUT_OF_RANGE;
-    if (status != 0)
-        finish_partition(call, kafka_error_from(status), -1, -1);
-    if (status != 0 || !search(call))
-        next(call);
-}
-
-/* Returns whether a read is on its way; else the partition is finished. */
-static bool search(struct epoch_call *call)
-{
-    struct partition *partition = broker_partition(call->request->server->broker, call->group_id);
-    if (call->from < call->to && partition != NULL && !call->canceled) {
-        int64_t middle = call->from + (call->to - call->from) / 2;
-        partition_fetch(partition, &call->fetch, middle, ONE_BATCH, 0, 0, NULL, on_read);
-        return true;
+    if (epochs->topic >= m->topics.count || r->connection == NULL) {
+        kafka_respond(r, &epochs->response);
+        return;
     }
-    if (call->from < call->to)
-        finish_partition(call, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER, -1, -1);
-    else /* older than everything that is kept: it ended where the log begins */
-        finish_partition(call, KAFKA_ERR_NONE, call->epoch >= 0 ? call->epoch : call->wanted, call->from);
-    return false;
+    const struct kafka_offset_for_leader_epoch_request_topic *topic = &m->topics.items[epochs->topic];
+    const struct kafka_offset_for_leader_epoch_request_partition *asked =
+        &topic->partitions.items[epochs->partition];
+    struct epoch_end_call *call = &epochs->call;
+    partition_call_init(&call->partition, kafka_partition_id(r, topic->topic, asked->partition));
+    call->partition.expected_epoch = asked->current_leader_epoch;
+    call->partition.may_wait = !epochs->has_failed; /* or the waits for leaderless partitions would add up */
+    call->data = r;
+    call->wanted_epoch = asked->leader_epoch;
+    service_find_epoch_end(request_session(r), call, on_found);
 }
 
-/* As search. */
-static bool begin_partition(struct epoch_call *call, const struct topic_meta *topic,
-                            const struct kafka_offset_for_leader_epoch_request_partition *asked)
+/* Returns false if the arena is full. */
+static bool allocate_response(struct request *r, struct kafka_offset_for_leader_epoch_response *response)
 {
-    struct partition *partition = NULL;
-    uint32_t leader_id;
-    int32_t current;
-    answer_of(call)->partition = asked->partition;
-    int16_t error = kafka_find_leader(call->request->server, topic, asked->partition,
-                                      asked->current_leader_epoch, &partition, &call->group_id);
-    if (error == KAFKA_ERR_NONE)
-        error = kafka_error_from(partition_check_leader(partition, &leader_id, &current));
-    if (error != KAFKA_ERR_NONE)
-        finish_partition(call, error, -1, -1);
-    else if (asked->leader_epoch == current)
-        finish_partition(call, KAFKA_ERR_NONE, current, partition_high_watermark(partition));
-    else if (asked->leader_epoch > current || asked->leader_epoch < 0)
-        finish_partition(call, KAFKA_ERR_NONE, -1, -1);
-    else {
-        call->wanted = asked->leader_epoch;
-        call->epoch = -1;
-        call->from = partition_start_offset(partition);
-        call->to = partition_high_watermark(partition);
-        return search(call);
-    }
-    return false;
-}
-
-/* ---- the whole request ---- */
-
-/* Goes on with the partitions until one of them has to be searched. */
-static void next(struct epoch_call *call)
-{
-    const struct kafka_offset_for_leader_epoch_request *m = call->request->message;
-    while (call->topic < m->topics.count) {
-        const struct kafka_offset_for_leader_epoch_request_topic *asked = &m->topics.items[call->topic];
-        if (call->partition == asked->partitions.count) {
-            call->topic++;
-            call->partition = 0;
-            continue;
-        }
-        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, asked->topic);
-        if (begin_partition(call, topic, &asked->partitions.items[call->partition]))
-            return;
-    }
-    kafka_respond(call->request, &call->response);
-}
-
-static bool prepare(struct epoch_call *call, const struct kafka_offset_for_leader_epoch_request *m)
-{
-    struct arena *arena = &call->request->arena;
-    call->response = kafka_offset_for_leader_epoch_response_default;
-    call->response.topics.items =
-        KAFKA_NEW(arena, offset_for_leader_epoch_response_topic, (size_t)m->topics.count);
-    if (call->response.topics.items == NULL)
+    const struct kafka_offset_for_leader_epoch_request *m = r->message;
+    *response = kafka_offset_for_leader_epoch_response_default;
+    response->topics.items =
+        KAFKA_NEW(&r->arena, offset_for_leader_epoch_response_topic, (size_t)m->topics.count);
+    if (response->topics.items == NULL)
         return false;
-    call->response.topics.count = m->topics.count;
+    response->topics.count = m->topics.count;
     for (int32_t i = 0; i < m->topics.count; i++) {
-        struct kafka_offset_for_leader_epoch_response_topic *t = &call->response.topics.items[i];
+        struct kafka_offset_for_leader_epoch_response_topic *t = &response->topics.items[i];
         int32_t count = m->topics.items[i].partitions.count;
         t->topic = m->topics.items[i].topic;
-        t->partitions.items = KAFKA_NEW(arena, offset_for_leader_epoch_response_partition, (size_t)count);
+        t->partitions.items = KAFKA_NEW(&r->arena, offset_for_leader_epoch_response_partition, (size_t)count);
         if (t->partitions.items == NULL)
             return false;
         t->partitions.count = count;
@@ -164,21 +74,19 @@ static bool prepare(struct epoch_call *call, const struct kafka_offset_for_leade
     return true;
 }
 
-static void cancel(struct kafka_request *r)
+static void cancel(struct request *r)
 {
-    struct epoch_call *call = r->state;
-    call->canceled = true;
+    struct kafka_epochs *epochs = r->state;
+    partition_call_cancel(&epochs->call.partition);
 }
 
-void kafka_offset_for_leader_epoch(struct kafka_request *r)
+void kafka_offset_for_leader_epoch(struct request *r)
 {
-    struct epoch_call *call = kafka_request_state(r, sizeof(*call));
-    call->request = r;
-    call->fetch.data = call;
-    if (!prepare(call, r->message)) {
+    struct kafka_epochs *epochs = request_state(r, sizeof(*epochs));
+    if (!allocate_response(r, &epochs->response)) {
         kafka_refuse_too_large(r);
         return;
     }
     r->cancel = cancel;
-    next(call);
+    search_next(r);
 }

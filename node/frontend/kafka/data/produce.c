@@ -1,23 +1,18 @@
-/* Produce: one record batch for each of several partitions.
+/* Produce: one record batch for each of several partitions, and one service call for each batch.
  *
- *   item: tried --> produced --> answered
- *           \--> parked while its partition changes leaders, or the node is over its bounds --/
- *
- * The batches stay slices of the frame they came in. An answer goes out when all items have theirs, or when
- * the client's timeout is over; what is still under way then ends without it. */
+ * Large batches remain slices of the request's frame. The response is sent when all calls have completed, or
+ * when the client's timeout has passed. Calls that are in flight at the timeout outlive the request. */
+#include "node/service/data/produce.h"
 #include "node/base/memory.h"
 #include "node/frontend/kafka/data/leader_hints.h"
+#include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
-#include "node/frontend/kafka/throttle.h"
-#include "node/service/leader_wait_queue.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
-    OVERLOAD_WAIT_MS = 1000, /* then the client hears of it */
     TIMEOUT_MAX_MS = 10 * 60 * 1000,
     OLDEST_WITH_BATCHES = 3, /* older versions carry formats that are not stored any more */
     OLDEST_WITH_ZSTD = 7,
@@ -30,67 +25,58 @@ enum {
 };
 
 struct produce_item {
-    struct produce_call *call;
-    struct kafka_string topic; /* in the request's frame: gone with the answer */
-    int32_t index;
-    struct slice batch;
-    uint64_t group_id;
-    struct parked parked;
-    bool waiting; /* parked */
+    struct produce_call call;
+    struct unacked_batch unacked;
     bool done;
     int16_t error;
-    struct unacked_batch unacked;
-    struct produce_req produce;
 };
 
-struct produce_call {
-    struct kafka_request *request; /* NULL: answered already */
-    struct server *server;
+struct kafka_produce {
+    struct request *request; /* NULL after the response */
     struct env_timer timeout;
-    int acks;
+    size_t uncharged_bytes; /* the first call charges the whole frame to the quota */
+    uint32_t throttle_ms;
     unsigned pending;
     unsigned count;
     struct produce_item items[];
 };
 
-static void try_item(struct produce_item *item);
-
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void fill_partition(const struct produce_item *item, struct kafka_produce_response_partition *p)
 {
-    const struct partition *partition = broker_partition(item->call->server->broker, item->group_id);
-    p->index = item->index;
+    const struct produce_call *call = &item->call;
+    p->index = (int32_t)call->partition.id.index;
     p->error_code = item->done ? item->error : KAFKA_ERR_REQUEST_TIMED_OUT;
-    p->base_offset = p->error_code == KAFKA_ERR_NONE ? item->produce.base_offset : -1;
+    p->base_offset = p->error_code == KAFKA_ERR_NONE ? call->base_offset : -1;
     if (p->error_code != KAFKA_ERR_NONE) {
-        p->error_message =
-            item->produce.message[0] != '\0' ? kafka_string_of(item->produce.message) : kafka_string_null();
+        bool has_message = call->message != NULL && call->message[0] != '\0';
+        p->error_message = has_message ? kafka_string_of(call->message) : kafka_string_null();
         return;
     }
-    p->log_append_time_ms = item->produce.log_append_time_ms;
-    p->log_start_offset = partition != NULL ? partition_start_offset(partition) : -1;
+    p->log_append_time_ms = call->log_append_time_ms;
+    p->log_start_offset = call->log_start_offset;
 }
 
-static void add_hints(const struct produce_call *call, struct kafka_produce_response *response)
+static void add_hints(const struct kafka_produce *produce, struct kafka_produce_response *response)
 {
     struct leader_hints hints;
-    const struct produce_item *item = call->items;
-    leader_hints_init(&hints, call->request);
+    const struct produce_item *item = produce->items;
+    leader_hints_init(&hints, produce->request);
     for (int32_t i = 0; i < response->responses.count; i++) {
         struct kafka_produce_response_topic *t = &response->responses.items[i];
         for (int32_t k = 0; k < t->partition_responses.count; k++, item++)
             LEADER_HINTS_SET(&hints, &t->partition_responses.items[k], produce_response_current_leader,
-                             item->group_id);
+                             &item->call.partition.route);
     }
     LEADER_HINTS_SHOW_NODES(&hints, response, produce_response_node_endpoint);
 }
 
-static bool fill(struct produce_call *call, struct kafka_produce_response *response)
+static bool fill(struct kafka_produce *produce, struct kafka_produce_response *response)
 {
-    struct kafka_request *r = call->request;
+    struct kafka_request *r = produce->request;
     const struct kafka_produce_request *m = r->message;
-    const struct produce_item *item = call->items;
+    const struct produce_item *item = produce->items;
     response->responses.items = KAFKA_NEW(&r->arena, produce_response_topic, (size_t)m->topic_data.count);
     if (response->responses.items == NULL)
         return false;
@@ -108,46 +94,48 @@ static bool fill(struct produce_call *call, struct kafka_produce_response *respo
             fill_partition(item++, &t->partition_responses.items[k]);
     }
     if (r->header.api_version >= OLDEST_WITH_HINTS)
-        add_hints(call, response);
+        add_hints(produce, response);
     return true;
 }
 
-/* A client that wants no answers learns of errors by losing its connection, and asks who leads. */
-static void end_silently(struct produce_call *call)
+/* With acks=0, closing the connection is the only way to report an error. The client then refreshes its
+ * metadata. */
+static void end_silently(struct kafka_produce *produce)
 {
-    struct kafka_connection *c = call->request->connection;
+    struct connection *c = produce->request->connection;
     bool failed = false;
-    for (unsigned i = 0; i < call->count; i++)
-        failed |= call->items[i].error != KAFKA_ERR_NONE;
-    kafka_finish_silently(call->request);
+    for (unsigned i = 0; i < produce->count; i++)
+        failed |= produce->items[i].error != KAFKA_ERR_NONE;
+    kafka_finish_silently(produce->request);
     if (failed && c != NULL)
-        connection_close(&c->base);
+        connection_close(c);
 }
 
-static void answer(struct produce_call *call)
+static void respond(struct kafka_produce *produce)
 {
-    struct kafka_request *r = call->request;
-    struct server *s = call->server;
+    struct request *r = produce->request;
+    const struct kafka_produce_request *m = r->message;
+    struct server *s = r->server;
     struct kafka_produce_response response = kafka_produce_response_default;
-    env_timer_stop(s->env, &call->timeout);
+    env_timer_stop(s->env, &produce->timeout);
     histogram_record(&kafka_frontend(s)->produce_ns, env_clock_ns(s->env) - r->started_ns);
-    response.throttle_time_ms = kafka_throttle(r, &kafka_frontend(s)->produce_quota, r->frame.size);
-    if (call->acks == ACKS_NONE)
-        end_silently(call);
-    else if (fill(call, &response))
+    response.throttle_time_ms = (int32_t)produce->throttle_ms;
+    if (m->acks == ACKS_NONE || r->connection == NULL)
+        end_silently(produce);
+    else if (fill(produce, &response))
         kafka_respond(r, &response);
     else
         kafka_refuse_too_large(r);
-    call->request = NULL;
+    produce->request = NULL;
 }
 
-static void release(struct produce_call *call)
+static void release(struct kafka_produce *produce)
 {
-    if (--call->pending > 0)
+    if (--produce->pending > 0)
         return;
-    if (call->request != NULL)
-        answer(call);
-    free(call);
+    if (produce->request != NULL)
+        respond(produce);
+    free(produce);
 }
 
 static void finish_item(struct produce_item *item, int16_t error)
@@ -155,68 +143,17 @@ static void finish_item(struct produce_item *item, int16_t error)
     item->done = true;
     item->error = error;
     unacked_end(&item->unacked, error);
-    slice_unref(&item->batch);
-    release(item->call);
+    slice_unref(&item->call.batch);
+    release(item->call.data);
 }
 
-/* ---- items ---- */
-
-/* What was wrong with the batch itself has a code of its own here. */
-static int16_t produce_error(int status)
+static void on_produced(struct produce_call *call, int status)
 {
-    return status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED ? KAFKA_ERR_INVALID_RECORD
-                                                                       : kafka_error_from(status);
-}
-
-static bool may_wait(const struct produce_item *item, int status)
-{
-    const struct server *s = item->call->server;
-    const struct kafka_request *r = item->call->request;
-    if (r == NULL || r->connection == NULL)
-        return false;
-    if (status == ERR_OVERLOADED && !s->draining)
-        return env_clock_ns(s->env) - item->parked.since_ns < OVERLOAD_WAIT_MS * NS_PER_MS;
-    return parking_may_help(s, &item->parked, status, item->group_id);
-}
-
-static void park(struct produce_item *item)
-{
-    item->waiting = true;
-    parking_add(item->call->server, &item->parked, item->group_id);
-}
-
-static void on_again(struct parked *p)
-{
-    struct produce_item *item = container_of(p, struct produce_item, parked);
-    item->waiting = false;
-    try_item(item);
-}
-
-static void on_produced(struct produce_req *req, int status)
-{
-    struct produce_item *item = container_of(req, struct produce_item, produce);
-    if (status != 0 && may_wait(item, status))
-        park(item);
+    struct produce_item *item = container_of(call, struct produce_item, call);
+    if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* a defect of the batch itself */
+        finish_item(item, KAFKA_ERR_INVALID_RECORD);
     else
-        finish_item(item, produce_error(status));
-}
-
-static void try_item(struct produce_item *item)
-{
-    struct server *s = item->call->server;
-    const struct topic_meta *topic = kafka_topic_by_name(s, item->topic);
-    struct partition *partition = NULL;
-    int16_t error = kafka_find_leader(s, topic, item->index, -1, &partition, &item->group_id);
-    int status = error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER ? ERR_NOT_LEADER : 0;
-    bool follow = item->group_id != 0 && parking_must_follow(s, &item->parked, item->group_id);
-    if (partition != NULL && (follow || may_wait(item, status)))
-        park(item);
-    else if (error != KAFKA_ERR_NONE)
-        finish_item(item, error);
-    else if (partition_is_internal(partition))
-        finish_item(item, KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
-    else
-        partition_produce(partition, &item->produce, &item->batch, item->call->acks, on_produced);
+        finish_item(item, kafka_partition_error(status, &call->partition.route, LEADER_EPOCH_ANY));
 }
 
 /* ---- the records ---- */
@@ -243,34 +180,41 @@ static int16_t check_records(int16_t version, const struct kafka_bytes *records)
 static struct slice take_batch(const struct kafka_request *r, const struct kafka_bytes *records)
 {
     size_t size = (size_t)records->size;
-    if (r->frame.owner != NULL && size >= r->frame.owner->capacity / PIN_FACTOR)
-        return slice_of(r->frame.owner, (unsigned char *)(uintptr_t)records->data, size);
+    if (r->payload.owner != NULL && size >= r->payload.owner->capacity / PIN_FACTOR)
+        return slice_of(r->payload.owner, (unsigned char *)(uintptr_t)records->data, size);
     return slice_copy(records->data, size);
 }
 
-static void track_sequence(struct produce_item *item, const struct kafka_request *r)
+static void track_sequence(struct produce_item *item, const struct request *r, struct kafka_string topic)
 {
+    struct produce_call *call = &item->call;
     struct batch_header header;
-    if (r->connection != NULL &&
-        batch_header_decode(item->batch.data, item->batch.size, SIZE_MAX, &header) == 0)
-        item->produce.earlier = unacked_begin(&r->connection->unacked, &item->unacked, item->topic,
-                                              item->index, &header, r->started_ns);
+    if (batch_header_decode(call->batch.data, call->batch.size, SIZE_MAX, &header) == 0)
+        call->earlier = unacked_begin(&kafka_connection_of(r->connection)->unacked, &item->unacked, topic,
+                                      (int32_t)call->partition.id.index, &header, r->started_ns);
 }
 
-static void begin_item(struct produce_item *item, const struct kafka_request *r,
+static void start_item(struct kafka_produce *produce, struct produce_item *item, struct kafka_string topic,
                        const struct kafka_bytes *records)
 {
+    const struct request *r = produce->request;
+    const struct kafka_produce_request *m = r->message;
     int16_t error = KAFKA_ERR_INVALID_REQUIRED_ACKS;
-    if (item->call->acks >= ACKS_ALL && item->call->acks <= ACKS_LEADER)
+    if (m->acks >= ACKS_ALL && m->acks <= ACKS_LEADER)
         error = check_records(r->header.api_version, records);
+    item->call.data = produce;
     if (error != KAFKA_ERR_NONE) {
         finish_item(item, error);
         return;
     }
-    item->batch = take_batch(r, records);
-    track_sequence(item, r);
-    parking_arrive(item->call->server, &item->parked, on_again);
-    try_item(item);
+    item->call.batch = take_batch(r, records);
+    item->call.acks = m->acks;
+    item->call.quota_bytes = produce->uncharged_bytes;
+    produce->uncharged_bytes = 0;
+    track_sequence(item, r, topic);
+    uint32_t throttle_ms = service_produce(request_session(r), &item->call, on_produced);
+    if (throttle_ms > produce->throttle_ms)
+        produce->throttle_ms = throttle_ms;
 }
 
 /* ---- the request ---- */
@@ -284,67 +228,55 @@ static unsigned count_items(const struct kafka_produce_request *m)
     return count;
 }
 
-/* What is in a log, or on its way there, ends by itself. The caller has a count in `pending`. */
-static void end_parked(struct produce_call *call, int16_t error)
+static void cancel_items(struct kafka_produce *produce)
 {
-    for (unsigned i = 0; i < call->count; i++) {
-        struct produce_item *item = &call->items[i];
-        if (!item->waiting)
-            continue;
-        parking_remove(&item->parked);
-        item->waiting = false;
-        finish_item(item, error);
-    }
+    for (unsigned i = 0; i < produce->count; i++)
+        if (!produce->items[i].done)
+            partition_call_cancel(&produce->items[i].call.partition);
 }
 
-static void on_gone(struct kafka_request *r)
+static void cancel(struct request *r)
 {
-    struct produce_call *call = *(struct produce_call **)r->state;
-    call->pending++;
-    end_parked(call, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
-    release(call);
+    cancel_items(*(struct kafka_produce **)r->state);
 }
 
 static void on_timeout(struct env_timer *timer)
 {
-    struct produce_call *call = container_of(timer, struct produce_call, timeout);
-    call->pending++;
-    end_parked(call, KAFKA_ERR_REQUEST_TIMED_OUT);
-    answer(call);
-    release(call);
+    struct kafka_produce *produce = container_of(timer, struct kafka_produce, timeout);
+    cancel_items(produce);
+    respond(produce);
 }
 
-static void begin_items(struct produce_call *call, const struct kafka_produce_request *m)
+static void start_items(struct kafka_produce *produce, const struct kafka_produce_request *m)
 {
-    struct kafka_request *r = call->request;
-    struct produce_item *item = call->items;
+    struct produce_item *item = produce->items;
     for (int32_t i = 0; i < m->topic_data.count; i++) {
         const struct kafka_produce_request_topic *topic = &m->topic_data.items[i];
+        struct partition_id id = kafka_partition_id(produce->request, topic->name, 0);
         for (int32_t k = 0; k < topic->partition_data.count; k++, item++) {
-            item->call = call;
-            item->topic = topic->name;
-            item->index = topic->partition_data.items[k].index;
-            begin_item(item, r, &topic->partition_data.items[k].records);
+            id.index = (uint32_t)topic->partition_data.items[k].index;
+            partition_call_init(&item->call.partition, id);
+            start_item(produce, item, topic->name, &topic->partition_data.items[k].records);
         }
     }
 }
 
-void kafka_produce(struct kafka_request *r)
+void kafka_produce(struct request *r)
 {
     const struct kafka_produce_request *m = r->message;
     unsigned count = count_items(m);
-    struct produce_call *call = memory_zalloc(sizeof(*call) + count * sizeof(call->items[0]));
-    call->request = r;
-    call->server = r->server;
-    call->acks = m->acks;
-    call->count = count;
-    call->pending = count + 1; /* one for this function */
-    *(struct produce_call **)kafka_request_state(r, sizeof(call)) = call;
-    r->cancel = on_gone;
+    struct kafka_produce *produce = memory_zalloc(sizeof(*produce) + count * sizeof(produce->items[0]));
+    produce->request = r;
+    produce->uncharged_bytes = r->payload.size;
+    produce->count = count;
+    produce->pending = count + 1; /* one for this function */
+    *(struct kafka_produce **)request_state(r, sizeof(produce)) = produce;
+    r->cancel = cancel;
     if (m->timeout_ms > 0 && m->acks != ACKS_NONE) {
         uint64_t timeout_ms = m->timeout_ms < TIMEOUT_MAX_MS ? (uint64_t)m->timeout_ms : TIMEOUT_MAX_MS;
-        env_timer_start(r->server->env, &call->timeout, timeout_ms * NS_PER_MS, on_timeout);
+        env_timer_start(r->server->env, &produce->timeout, timeout_ms * NS_PER_MS, on_timeout);
     }
-    begin_items(call, m);
-    release(call);
+    start_items(produce, m);
+    kafka_connection_mute(kafka_connection_of(r->connection), produce->throttle_ms);
+    release(produce);
 }

@@ -11,7 +11,8 @@
 #ifndef FRONTEND_KAFKA_DATA_UNACKED_H
 #define FRONTEND_KAFKA_DATA_UNACKED_H
 
-#include "node/partition/partition.h"
+#include "node/service/data/produce.h"
+#include "proto/batch.h"
 #include "proto/kafka/types.h"
 
 enum {

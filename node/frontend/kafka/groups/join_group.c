@@ -78,7 +78,7 @@ static bool take_protocols(struct kafka_request *r, const struct kafka_join_grou
 /* "/10.0.0.7", as Kafka's tools show it. */
 static const char *host_of(struct kafka_request *r)
 {
-    const char *peer = env_stream_peer(r->connection->base.stream);
+    const char *peer = env_stream_peer(r->connection->stream);
     const char *colon = strrchr(peer, ':');
     size_t size = colon != NULL ? (size_t)(colon - peer) : strlen(peer);
     char *host = arena_alloc(&r->arena, size + 2);

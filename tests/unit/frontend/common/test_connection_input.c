@@ -21,6 +21,7 @@ struct client {
     bool refused;
 };
 
+static struct service service;
 static struct server server;
 static struct node_config config;
 static struct client *clients[CLIENTS];
@@ -145,7 +146,7 @@ static unsigned char *frames(unsigned count, size_t payload, size_t *size)
 static int set_up(void **state)
 {
     (void)state;
-    memset(&server, 0, sizeof(server));
+    server = (struct server){.service = &service};
     config = (struct node_config){.connection_bytes = 1024 * 1024, .clients_bytes = MANY};
     server.env = env_uv_create(1);
     server.config = &config;
@@ -215,11 +216,13 @@ static void whole_frames_wait_while_memory_is_short(void **state)
     unsigned char *bytes = frames(FRAMES, PAYLOAD, &size);
     struct client *c = connect_client();
     server.unsent_bytes = MANY + 1; /* the others' */
-    connection_request_begun(&c->base, SERVER_MOST_SHARE_BYTES);
+    c->base.request_count = 1;
+    c->base.charged_bytes = SERVER_MOST_SHARE_BYTES;
     receive(c, bytes, size);
     assert_false(c->refused);
     assert_int_equal(c->seen, 0);
-    connection_request_ended(&c->base, SERVER_MOST_SHARE_BYTES);
+    c->base.request_count = 0;
+    c->base.charged_bytes = 0;
     connection_request_done(&c->base);
     env_run_once(server.env, false);
     assert_int_equal(c->seen, FRAMES);

@@ -1,0 +1,204 @@
+#include "node/frontend/common/request.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/service/data/fetch.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    /* A small frame can decode to a large message, for example by repeating empty elements. */
+    ARENA_LIMIT_BYTES = 16 * 1024 * 1024,
+    POOL_MAX_REQUESTS = 256,
+    POOL_MAX_ARENA_BYTES = 32 * 1024,
+    /* A fetch that waits for records must not use up its connection's limit alone. */
+    RESERVE_MAX_BYTES = 1024 * 1024,
+};
+
+/* ---- the pool ---- */
+
+static struct request *pool_take(struct server *s)
+{
+    if (queue_empty(&s->spare_requests))
+        return NULL;
+    struct request *r = QUEUE_ENTRY(queue_first(&s->spare_requests), struct request, node);
+    queue_remove(&r->node);
+    s->spare_count--;
+    return r;
+}
+
+static void destroy(struct request *r)
+{
+    arena_close(&r->arena);
+    free(r);
+}
+
+static void pool_return(struct request *r)
+{
+    struct server *s = r->server;
+    if (s->spare_count == POOL_MAX_REQUESTS || r->arena.allocated_bytes > POOL_MAX_ARENA_BYTES) {
+        destroy(r);
+        return;
+    }
+    arena_reset(&r->arena);
+    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* a handler may have raised it */
+    memset(r, 0, offsetof(struct request, arena));
+    queue_push(&s->spare_requests, &r->node);
+    s->spare_count++;
+}
+
+void request_pool_close(struct server *s)
+{
+    struct request *r;
+    while ((r = pool_take(s)) != NULL)
+        destroy(r);
+}
+
+/* ---- lifetime ---- */
+
+struct request *request_create(struct connection *c, struct queue *queue, struct slice payload,
+                               size_t frame_bytes)
+{
+    struct server *s = c->server;
+    struct request *r = pool_take(s);
+    if (r == NULL) {
+        r = memory_zalloc(sizeof(*r));
+        arena_init(&r->arena, ARENA_LIMIT_BYTES);
+    }
+    r->server = s;
+    r->connection = c;
+    r->payload = payload;
+    r->started_ns = env_clock_ns(s->env);
+    queue_push(queue, &r->node);
+    c->request_count++;
+    request_hold(r, frame_bytes);
+    s->live_requests++;
+    return r;
+}
+
+void request_detach(struct request *r)
+{
+    if (r->connection == NULL)
+        return;
+    queue_remove(&r->node);
+    r->connection->request_count--;
+    r->connection->charged_bytes -= r->charged_bytes;
+    r->connection = NULL;
+}
+
+void request_finish(struct request *r)
+{
+    struct connection *c = r->connection;
+    request_detach(r);
+    r->server->live_requests--;
+    r->server->requests_bytes -= r->held_bytes;
+    for (unsigned i = 0; i < r->response_count; i++)
+        slice_unref(&r->response[i]);
+    free(r->response);
+    slice_unref(&r->payload);
+    free(r->state);
+    pool_return(r);
+    if (c != NULL)
+        connection_request_done(c);
+}
+
+/* ---- memory ---- */
+
+static void charge(struct request *r, size_t bytes)
+{
+    if (r->connection == NULL)
+        return;
+    r->charged_bytes += bytes;
+    r->connection->charged_bytes += bytes;
+}
+
+void request_hold(struct request *r, size_t bytes)
+{
+    r->held_bytes += bytes;
+    r->server->requests_bytes += bytes;
+    charge(r, bytes);
+}
+
+void request_reserve_records(struct request *r, size_t max_bytes)
+{
+    charge(r, max_bytes < RESERVE_MAX_BYTES ? max_bytes : RESERVE_MAX_BYTES);
+}
+
+void *request_state(struct request *r, size_t size)
+{
+    ASSERT(r->state == NULL);
+    r->state = memory_zalloc(size);
+    request_hold(r, size);
+    return r->state;
+}
+
+void request_drop_state(struct request *r)
+{
+    free(r->state);
+    r->state = NULL;
+    r->cancel = NULL;
+    r->end_wait = NULL;
+}
+
+void *request_array(struct request *r, size_t count, size_t size)
+{
+    size_t bytes;
+    if (__builtin_mul_overflow(count, size, &bytes))
+        return NULL;
+    void *array = arena_alloc(&r->arena, bytes);
+    if (array != NULL)
+        memset(array, 0, bytes);
+    return array;
+}
+
+int request_check_output(const struct request *r)
+{
+    if (r->connection == NULL || !connection_is_open(r->connection))
+        return ERR_CANCELED;
+    return connection_output_full(r->connection) ? ERR_OVERLOADED : 0;
+}
+
+/* ---- fetching within the memory limits ---- */
+
+static size_t limit_result(void *data, size_t wanted_bytes)
+{
+    const struct request *r = data;
+    return server_fetch_bytes(r->server, wanted_bytes);
+}
+
+static size_t limit_read(void *data, size_t wanted_bytes)
+{
+    const struct request *r = data;
+    return r->connection != NULL ? connection_room(r->connection, wanted_bytes) : wanted_bytes;
+}
+
+static bool may_wait(void *data)
+{
+    const struct request *r = data;
+    return server_may_wait(r->server, r->held_bytes);
+}
+
+static void cancel_fetch(struct request *r)
+{
+    service_fetch_cancel(r->state);
+}
+
+static void expire_fetch(struct request *r)
+{
+    service_fetch_expire(r->state);
+}
+
+void request_fetch(struct request *r, struct fetch_call *call,
+                   void (*cb)(struct fetch_call *call, int status))
+{
+    static const struct fetch_limits limits = {limit_result, limit_read, may_wait};
+    ASSERT(r->state == call);
+    call->data = r;
+    call->limits = &limits;
+    if (connection_is_leaving(r->connection))
+        call->max_wait_ms = 0;
+    r->cancel = cancel_fetch;
+    r->end_wait = expire_fetch;
+    request_hold(r, service_fetch_state_bytes(call->partition_count));
+    service_fetch(request_session(r), call, cb);
+}

@@ -1,0 +1,91 @@
+/* One client request of any protocol, from its frame to its response.
+ *
+ * The protocol's dispatcher creates a request and passes it to a handler. The handler must end it exactly
+ * once, now or later, with one of the protocol's response functions (native/response.h, kafka/response.h).
+ * Finished requests go to one pool per node, so that a steady flow of small requests does not allocate them.
+ *
+ * Invariants: a request may outlive its connection; its response is then discarded. A request's memory counts
+ * against the limits of its connection (connection-bytes) and of the node (clients-bytes) until it ends. */
+#ifndef FRONTEND_COMMON_REQUEST_H
+#define FRONTEND_COMMON_REQUEST_H
+
+#include "node/frontend/common/connection.h"
+#include "node/service/leader_wait_queue.h"
+#include "proto/arena.h"
+#include "proto/kafka/codec.h"
+
+struct fetch_call;
+
+struct request {
+    /* Read-only. */
+    struct server *server;
+    struct connection *connection; /* NULL once the connection has closed */
+    uint64_t started_ns;
+    size_t held_bytes;    /* memory that the request uses */
+    size_t charged_bytes; /* the same, plus the memory reserved for its response */
+
+    /* Set by the protocol. */
+    struct queue node; /* in one of the connection's queues of requests */
+    uint16_t type;
+    uint64_t correlation;
+    struct kafka_request_header header;
+    struct slice payload; /* the received bytes that the message refers to; released when the request ends */
+    const void *message;  /* decoded, in the arena */
+    bool begun;           /* passed to its handler; only for protocols that run requests in order */
+    bool answered;        /* the response is complete, and no other may be sent */
+    bool silent;          /* the client expects no response */
+    struct slice
+        *response; /* an encoded response that waits for earlier ones; released when the request ends */
+    unsigned response_count;
+    void (*handle)(struct request *r, const ProtobufCMessage *message);
+    struct parked parked;
+
+    /* Set by the handler. Both functions may be NULL. */
+    void *state; /* see request_state */
+    /* The connection has closed: cancel the service calls in progress. May end the request. */
+    void (*cancel)(struct request *r);
+    /* The client is leaving or the node is stopping: stop waiting for records or for other clients. May be
+     * called repeatedly. Must not free any request from inside. */
+    void (*end_wait)(struct request *r);
+
+    /* Holds the decoded message and whatever the handler builds. Must be last: the pool keeps it. */
+    struct arena arena;
+};
+
+/* ---- for handlers ---- */
+
+/* Returns the client's session. Requires that the connection has not closed. */
+static inline const struct session *request_session(const struct request *r)
+{
+    return &r->connection->session;
+}
+
+/* Allocates zeroed memory that lives until the request ends or request_drop_state is called. */
+void *request_state(struct request *r, size_t size);
+void request_drop_state(struct request *r);
+/* Allocates a zeroed array in the arena. Returns NULL if the arena's limit is reached. */
+void *request_array(struct request *r, size_t count, size_t size);
+/* Counts memory that the request keeps until it ends. */
+void request_hold(struct request *r, size_t bytes);
+/* Reserves a part of the connection's limit for a response with up to `max_bytes` of records. */
+void request_reserve_records(struct request *r, size_t max_bytes);
+/* Returns 0 if a large response may be built now, else ERR_CANCELED or ERR_OVERLOADED. Required for responses
+ * that are built after a wait, because many of them can become due together. */
+int request_check_output(const struct request *r);
+/* Runs service_fetch within the connection's memory limits, and sets `cancel` and `end_wait`. `call` must be
+ * at the start of the request's state. Its `data` is set to the request. */
+void request_fetch(struct request *r, struct fetch_call *call,
+                   void (*cb)(struct fetch_call *call, int status));
+
+/* ---- for protocols ---- */
+
+/* Takes the reference of `payload`, and appends the request to `queue`. */
+struct request *request_create(struct connection *c, struct queue *queue, struct slice payload,
+                               size_t frame_bytes);
+/* Removes the request from its connection and queue, if it still has them. */
+void request_detach(struct request *r);
+/* Ends the request without sending anything. */
+void request_finish(struct request *r);
+void request_pool_close(struct server *s);
+
+#endif

@@ -1,0 +1,13 @@
+/* Translates between Kafka's names and error codes for partitions and those of the service layer. */
+#ifndef FRONTEND_KAFKA_DATA_PARTITIONS_H
+#define FRONTEND_KAFKA_DATA_PARTITIONS_H
+
+#include "node/frontend/kafka/kafka_request.h"
+#include "node/service/partition_call.h"
+
+/* Returns the id of a partition. If the topic or the index does not exist, calls with this id fail. */
+struct partition_id kafka_partition_id(const struct request *r, struct kafka_string topic, int32_t index);
+/* Returns Kafka's error code for the status of a call to a partition. */
+int16_t kafka_partition_error(int status, const struct route *route, int32_t expected_epoch);
+
+#endif

@@ -1,0 +1,85 @@
+#include "node/frontend/native/quota_gate.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "proto/util/units.h"
+
+struct held_request {
+    struct queue node;
+    struct request *request;
+    void (*start)(struct request *r);
+};
+
+void quota_gate_init(struct quota_gate *gate, struct connection *c, enum quota_kind kind,
+                     void (*opened)(struct quota_gate *gate))
+{
+    *gate = (struct quota_gate){.connection = c, .kind = kind, .opened = opened};
+    queue_init(&gate->held);
+}
+
+void quota_gate_close(struct quota_gate *gate)
+{
+    ASSERT(queue_empty(&gate->held));
+    env_timer_stop(gate->connection->server->env, &gate->timer);
+}
+
+bool quota_gate_is_blocked(const struct quota_gate *gate)
+{
+    return env_timer_running(&gate->timer);
+}
+
+static void cancel_held(struct request *r)
+{
+    struct held_request *held = r->state;
+    queue_remove(&held->node);
+    request_finish(r);
+}
+
+void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(struct request *r))
+{
+    if (!quota_gate_is_blocked(gate)) {
+        start(r);
+        return;
+    }
+    struct held_request *held = request_state(r, sizeof(*held));
+    held->request = r;
+    held->start = start;
+    queue_push(&gate->held, &held->node);
+    r->cancel = cancel_held;
+}
+
+/* Each request that starts may block the gate again. */
+static void on_delay_over(struct env_timer *timer)
+{
+    struct quota_gate *gate = container_of(timer, struct quota_gate, timer);
+    struct connection *c = gate->connection;
+    /* The requests of a leaving client must progress, or its connection is closed as stalled. */
+    if (gate->is_partial_delay && !connection_is_leaving(c))
+        quota_gate_block(gate, session_charge(&c->session, gate->kind, 0));
+    while (!quota_gate_is_blocked(gate) && !queue_empty(&gate->held)) {
+        struct held_request *first = QUEUE_ENTRY(queue_first(&gate->held), struct held_request, node);
+        queue_remove(&first->node);
+        struct held_request held = *first;
+        request_drop_state(held.request);
+        held.start(held.request);
+    }
+    if (gate->opened != NULL)
+        gate->opened(gate);
+}
+
+void quota_gate_block(struct quota_gate *gate, uint32_t delay_ms)
+{
+    if (delay_ms == 0)
+        return;
+    uint64_t until_ns = env_now_ns(gate->connection->server->env) + delay_ms * NS_PER_MS;
+    if (quota_gate_is_blocked(gate) && until_ns <= gate->blocked_until_ns)
+        return;
+    gate->blocked_until_ns = until_ns;
+    gate->is_partial_delay = delay_ms == QUOTA_WAIT_MAX_MS;
+    env_timer_start(gate->connection->server->env, &gate->timer, delay_ms * NS_PER_MS, on_delay_over);
+}
+
+void quota_gate_expire(struct quota_gate *gate)
+{
+    if (quota_gate_is_blocked(gate))
+        env_timer_start(gate->connection->server->env, &gate->timer, 0, on_delay_over);
+}

@@ -1,0 +1,39 @@
+/* Enforces the delay that a quota imposes on a native connection.
+ *
+ * The connection must not simply stop reading: its client would get no response to pings and group
+ * heartbeats, and would consider the node dead. So only the requests that the quota covers are held back, in
+ * a queue. They count against connection-bytes meanwhile, which limits the queue.
+ *
+ * Invariant: requests pass a gate in their order of arrival. */
+#ifndef FRONTEND_NATIVE_QUOTA_GATE_H
+#define FRONTEND_NATIVE_QUOTA_GATE_H
+
+#include "node/frontend/common/request.h"
+
+/* All fields are private. */
+struct quota_gate {
+    struct connection *connection;
+    enum quota_kind kind;
+    struct queue held; /* requests, oldest first */
+    struct env_timer timer;
+    uint64_t blocked_until_ns;
+    bool is_partial_delay; /* the quota returned its maximum, so more delay may remain */
+    void (*opened)(struct quota_gate *gate);
+};
+
+/* `opened` is called when a delay has ended and the held requests have started. It may be NULL. */
+void quota_gate_init(struct quota_gate *gate, struct connection *c, enum quota_kind kind,
+                     void (*opened)(struct quota_gate *gate));
+/* Requires that the held requests have been canceled. */
+void quota_gate_close(struct quota_gate *gate);
+
+/* Calls `start` now, or when the gate opens. Uses the request's state until then. If the connection closes
+ * first, the request ends without a response. */
+void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(struct request *r));
+/* Blocks the gate for at least `delay_ms` from now. 0 has no effect. */
+void quota_gate_block(struct quota_gate *gate, uint32_t delay_ms);
+bool quota_gate_is_blocked(const struct quota_gate *gate);
+/* Ends the current delay in the next loop iteration. */
+void quota_gate_expire(struct quota_gate *gate);
+
+#endif

@@ -1,0 +1,155 @@
+#include "node/service/data/cursor.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/service/router.h"
+#include "node/service/service.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+struct cursor {
+    struct partition_call call;
+    const struct cursor_callbacks *callbacks;
+    void *data;
+    struct cursor_position position;
+    struct partition
+        *partition; /* set while it is watched: the watcher is notified before the replica stops */
+    struct partition_watcher watcher;
+    struct fetch_req fetch;
+    bool opening;
+    bool reading;
+    bool closed; /* the pending open or read frees the cursor */
+};
+
+static void stop_watching(struct cursor *c)
+{
+    if (c->partition != NULL)
+        partition_unwatch(&c->watcher);
+    c->partition = NULL;
+}
+
+static void fail(struct cursor *c, int status)
+{
+    stop_watching(c);
+    c->position.route = router_route(c->call.service, c->call.raft_group_id);
+    c->callbacks->failed(c->data, status);
+}
+
+static void on_watch(struct partition_watcher *w, int status)
+{
+    struct cursor *c = container_of(w, struct cursor, watcher);
+    if (status != 0)
+        fail(c, status);
+    else
+        c->callbacks->readable(c->data);
+}
+
+/* ---- opening and closing ---- */
+
+static int start_watching(struct cursor *c)
+{
+    struct partition *partition = router_replica(&c->call);
+    if (partition == NULL)
+        return ERR_NOT_LEADER;
+    c->position.high_watermark = partition_high_watermark(partition);
+    c->position.log_start_offset = partition_start_offset(partition);
+    if (c->position.next_offset < c->position.log_start_offset)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    int status = partition_watch(partition, &c->watcher, on_watch);
+    if (status == 0)
+        c->partition = partition;
+    else
+        c->call.route = router_route(c->call.service, c->call.raft_group_id);
+    return status;
+}
+
+static void on_routed(struct partition_call *call, int status)
+{
+    struct cursor *c = container_of(call, struct cursor, call);
+    c->opening = false;
+    if (c->closed) {
+        free(c);
+        return;
+    }
+    if (status == 0)
+        status = start_watching(c);
+    c->position.route = call->route;
+    c->callbacks->opened(c->data, status);
+}
+
+struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
+                           const struct cursor_callbacks *callbacks, void *data)
+{
+    static const struct partition_call_ops ops = {.done = on_routed};
+    struct cursor *c = memory_zalloc(sizeof(*c));
+    c->callbacks = callbacks;
+    c->data = data;
+    c->position.next_offset = offset;
+    c->opening = true;
+    partition_call_init(&c->call, id);
+    router_start(&c->call, session, &ops);
+    return c;
+}
+
+void cursor_close(struct cursor *c)
+{
+    c->closed = true;
+    stop_watching(c);
+    if (c->opening)
+        partition_call_cancel(&c->call);
+    else if (c->reading)
+        partition_fetch_cancel(&c->fetch);
+    else
+        free(c);
+}
+
+/* ---- reading ---- */
+
+const struct cursor_position *cursor_position(const struct cursor *c)
+{
+    return &c->position;
+}
+
+/* An offset between the high watermark and the log end offset waits. One beyond the end fails its read. */
+bool cursor_is_readable(const struct cursor *c)
+{
+    int64_t offset = c->position.next_offset;
+    return c->partition != NULL && !c->reading &&
+           (offset < partition_high_watermark(c->partition) || offset > partition_end_offset(c->partition));
+}
+
+static void on_read(struct fetch_req *fetch, int status)
+{
+    struct cursor *c = container_of(fetch, struct cursor, fetch);
+    c->reading = false;
+    if (c->closed) {
+        free(c); /* a canceled read has no slices */
+        return;
+    }
+    c->position.high_watermark = fetch->high_watermark;
+    c->position.log_start_offset = fetch->start_offset;
+    if (status != 0) {
+        fail(c, status);
+        return;
+    }
+    c->position.next_offset = fetch->read.next_offset;
+    const struct cursor_records records = {
+        .chunks = fetch->read.slices,
+        .chunk_count = fetch->read.n,
+        .size_bytes = fetch->read.size,
+        .throttle_ms = session_charge(c->call.session, QUOTA_FETCH, fetch->read.size)};
+    c->callbacks->read(c->data, &records);
+}
+
+static size_t limit_read(struct fetch_req *fetch, size_t wanted_bytes)
+{
+    const struct cursor *c = container_of(fetch, struct cursor, fetch);
+    return c->closed ? wanted_bytes : c->callbacks->limit_read(c->data, wanted_bytes);
+}
+
+void cursor_read(struct cursor *c, size_t max_bytes)
+{
+    ASSERT(c->partition != NULL && !c->reading);
+    c->reading = true;
+    partition_fetch(c->partition, &c->fetch, c->position.next_offset, max_bytes, 0, 0, limit_read, on_read);
+}

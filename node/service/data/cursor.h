@@ -1,0 +1,57 @@
+/* A cursor reads the committed batches of one partition in order, and reports when more become available. It
+ * is the basis of protocols that push records. Flow control is left to the frontend, which decides when to
+ * read and how much.
+ *
+ *   cursor_open --> opened --> (readable --> cursor_read --> read)* --> failed
+ *
+ * Invariants: at most one read is in flight. A cursor belongs to one leadership of this node and fails when
+ * that ends. No callback fires from inside a cursor function, or after cursor_close. */
+#ifndef SERVICE_DATA_CURSOR_H
+#define SERVICE_DATA_CURSOR_H
+
+#include "node/base/buf.h"
+#include "node/service/partition_call.h"
+
+struct cursor;
+
+struct cursor_position {
+    int64_t next_offset;
+    int64_t high_watermark; /* as of the last read */
+    int64_t log_start_offset;
+    struct route route;
+};
+
+struct cursor_records {
+    struct slice *chunks; /* whole batches, back to back; the callee takes the references, not the array */
+    unsigned chunk_count;
+    size_t size_bytes;
+    uint32_t throttle_ms; /* the fetch quota forbids another read on this connection for this long */
+};
+
+/* Every callback may close the cursor. After an error, closing is all that is allowed. */
+struct cursor_callbacks {
+    /* Errors: those of partition_call.h, and ERR_OFFSET_OUT_OF_RANGE below the log start offset. */
+    void (*opened)(void *data, int status);
+    /* The high watermark has advanced. */
+    void (*readable)(void *data);
+    void (*read)(void *data, const struct cursor_records *records);
+    /* A read has failed, or this node no longer leads the partition. */
+    void (*failed)(void *data, int status);
+    /* Returns how many of `wanted_bytes` fit into memory now. Called when a read from disk starts, which may
+     * be long after cursor_read. */
+    size_t (*limit_read)(void *data, size_t wanted_bytes);
+};
+
+/* `session` and `callbacks` must remain valid until cursor_close, which is required also after an error. */
+struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
+                           const struct cursor_callbacks *callbacks, void *data);
+void cursor_close(struct cursor *cursor);
+
+const struct cursor_position *cursor_position(const struct cursor *cursor);
+/* Returns true if the cursor is open, no read is in flight, and a read would return records or an error. */
+bool cursor_is_readable(const struct cursor *cursor);
+/* Reads up to `max_bytes`, but at least one batch, and charges them to the fetch quota. Requires
+ * cursor_is_readable. */
+void cursor_read(struct cursor *cursor, size_t max_bytes);
+
+#endif

@@ -1,0 +1,190 @@
+/* Starts, delays and completes a fetch. fetch_pass.c reads the records. */
+#include "node/base/memory.h"
+#include "node/service/data/fetch_op.h"
+#include "node/service/router.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+/* A fetch that needs more than one byte is not read again for every new batch, but at most this often. */
+enum { PASS_INTERVAL_MS = 2 };
+
+static void stop_watching(struct fetch_op *f)
+{
+    env_timer_stop(f->service->env, &f->delayed_pass);
+    env_task_cancel(f->service->env, &f->pass);
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        if (f->items[i].watching)
+            partition_unwatch(&f->items[i].watcher);
+        f->items[i].watching = false;
+    }
+}
+
+static void complete(struct fetch_op *f)
+{
+    struct fetch_call *call = f->call;
+    bool canceled = f->session == NULL;
+    stop_watching(f);
+    env_timer_stop(f->service->env, &f->deadline);
+    if (canceled)
+        fetch_drop_chunks(f);
+    call->throttle_ms = canceled ? 0 : session_charge(f->session, QUOTA_FETCH, f->size_bytes);
+    call->chunk_count = f->chunk_count;
+    struct slice *chunks = call->chunks = fetch_take_chunks(f);
+    call->op = NULL;
+    f->cb(call, canceled ? ERR_CANCELED : 0);
+    free(chunks);
+    free(f);
+}
+
+/* ---- waiting for records ---- */
+
+static void run_pass(struct fetch_op *f)
+{
+    stop_watching(f);
+    fetch_pass_start(f);
+}
+
+static void on_pass(struct env_task *task)
+{
+    run_pass(container_of(task, struct fetch_op, pass));
+}
+
+static void on_delayed_pass(struct env_timer *timer)
+{
+    run_pass(container_of(timer, struct fetch_op, delayed_pass));
+}
+
+static void schedule_pass(struct fetch_op *f)
+{
+    env_defer(f->service->env, &f->pass, on_pass);
+}
+
+static void on_partition_changed(struct partition_watcher *w, int status)
+{
+    struct fetch_item *item = container_of(w, struct fetch_item, watcher);
+    struct fetch_op *f = item->fetch;
+    if (status != 0)
+        item->watching = false;
+    if (status != 0 || f->min_bytes <= 1)
+        schedule_pass(f);
+    else if (!env_timer_running(&f->delayed_pass))
+        env_timer_start(f->service->env, &f->delayed_pass, PASS_INTERVAL_MS * NS_PER_MS, on_delayed_pass);
+}
+
+/* Returns false if the partition has changed since the pass read it. */
+static bool watch(struct fetch_item *item)
+{
+    struct partition *partition;
+    if (fetch_resolve(item, &partition) != 0 ||
+        partition_high_watermark(partition) != item->partition->high_watermark)
+        return false;
+    item->watching = partition_watch(partition, &item->watcher, on_partition_changed) == 0;
+    return item->watching;
+}
+
+static void wait_for_records(struct fetch_op *f)
+{
+    f->service->fetch_waits += !f->has_waited;
+    f->has_waited = true;
+    fetch_drop_chunks(f);
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        if (!watch(&f->items[i])) {
+            schedule_pass(f);
+            return;
+        }
+    }
+}
+
+void fetch_pass_done(struct fetch_op *f)
+{
+    bool is_enough = f->failed || f->full || f->size_bytes >= f->min_bytes;
+    if (is_enough || f->expired || !f->call->limits->may_wait(f->call->data))
+        complete(f);
+    else
+        wait_for_records(f);
+}
+
+/* A waiting fetch holds no records, so it needs one more pass before it completes. */
+void service_fetch_expire(struct fetch_call *call)
+{
+    struct fetch_op *f = call->op;
+    f->expired = true;
+    if (f->read_count == 0 && !f->awaiting_leader)
+        schedule_pass(f);
+}
+
+static void on_deadline(struct env_timer *timer)
+{
+    service_fetch_expire(container_of(timer, struct fetch_op, deadline)->call);
+}
+
+void service_fetch_cancel(struct fetch_call *call)
+{
+    struct fetch_op *f = call->op;
+    f->session = NULL;
+    if (f->awaiting_leader)
+        partition_call_cancel(&f->leader_wait);
+    fetch_pass_cancel(f);
+    service_fetch_expire(call);
+}
+
+/* ---- starting ---- */
+
+/* One partition's election must not delay the records or redirects of the others. */
+static bool all_await_leaders(struct fetch_op *f)
+{
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        struct partition *partition;
+        (void)fetch_resolve(&f->items[i], &partition);
+        if (f->items[i].partition->route.kind != ROUTE_NO_LEADER)
+            return false;
+    }
+    return f->call->partition_count > 0;
+}
+
+static void on_leader_wait_done(struct partition_call *call, int status)
+{
+    struct fetch_op *f = container_of(call, struct fetch_op, leader_wait);
+    (void)status; /* the pass resolves every partition again */
+    f->awaiting_leader = false;
+    run_pass(f);
+}
+
+static void wait_for_leader(struct fetch_op *f)
+{
+    static const struct partition_call_ops ops = {.done = on_leader_wait_done};
+    f->awaiting_leader = true;
+    partition_call_init(&f->leader_wait, f->call->partitions[0].id);
+    router_start(&f->leader_wait, f->session, &ops);
+}
+
+size_t service_fetch_state_bytes(unsigned partition_count)
+{
+    return sizeof(struct fetch_op) + partition_count * sizeof(struct fetch_item);
+}
+
+void service_fetch(const struct session *session, struct fetch_call *call,
+                   void (*cb)(struct fetch_call *call, int status))
+{
+    struct fetch_op *f = memory_zalloc(service_fetch_state_bytes(call->partition_count));
+    call->op = f;
+    f->call = call;
+    f->cb = cb;
+    f->service = session->service;
+    f->session = session;
+    f->max_bytes = min_size(min_size(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(session));
+    f->min_bytes = min_size(call->min_bytes, f->max_bytes);
+    queue_init(&f->reads);
+    for (unsigned i = 0; i < call->partition_count; i++) {
+        f->items[i].fetch = f;
+        f->items[i].partition = &call->partitions[i];
+    }
+    f->expired = call->max_wait_ms == 0;
+    if (!f->expired)
+        env_timer_start(f->service->env, &f->deadline, call->max_wait_ms * NS_PER_MS, on_deadline);
+    if (all_await_leaders(f))
+        wait_for_leader(f);
+    else
+        schedule_pass(f);
+}

@@ -1,0 +1,82 @@
+/* Reads committed records from any number of partitions into one result, and waits for records if there are
+ * too few (long polling).
+ *
+ *   wait for a leader, if no partition has one
+ *        |
+ *        v
+ *   pass over the partitions in order --> enough bytes, an error, or the deadline --> callback
+ *        ^                     |
+ *        +-- watch them all <--+
+ *
+ * Invariants: records are never copied; they remain slices of the tail cache or of a disk read. A waiting
+ * fetch holds no records. Only the first batch of a result may exceed the caller's size limits (KIP-74). */
+#ifndef SERVICE_DATA_FETCH_H
+#define SERVICE_DATA_FETCH_H
+
+#include "node/base/buf.h"
+#include "node/service/partition_call.h"
+
+enum {
+    /* A larger result leaves the CPU caches before it is sent, and again before the client parses it. */
+    FETCH_MAX_BYTES = 4 * 1024 * 1024,
+};
+
+struct fetch_partition {
+    /* Set by the caller. */
+    struct partition_id id;
+    int32_t expected_epoch; /* negative: any */
+    int64_t offset;
+    size_t max_bytes; /* at least 1 */
+
+    /* Results. A partition with records has no error. */
+    int status; /* see partition_call.h; also ERR_OFFSET_OUT_OF_RANGE and errors of the disk */
+    struct route route;
+    int64_t high_watermark; /* -1, like log_start_offset, if this node does not lead the partition */
+    int64_t log_start_offset;
+    int64_t next_offset;
+    size_t size_bytes;
+};
+
+/* The caller's memory limits. They change with the load, so the fetch queries them whenever it needs them. */
+struct fetch_limits {
+    /* Return how many of `wanted_bytes` fit now: into the whole result, and into one read from disk. */
+    size_t (*result_bytes)(void *data, size_t wanted_bytes);
+    size_t (*read_bytes)(void *data, size_t wanted_bytes);
+    bool (*may_wait)(void *data);
+};
+
+struct fetch_op;
+
+/* Owned by the caller, who keeps it and `partitions` in place until the callback. */
+struct fetch_call {
+    /* Set by the caller. */
+    void *data; /* also passed to `limits` */
+    const struct fetch_limits *limits;
+    struct fetch_partition *partitions;
+    unsigned partition_count;
+    size_t max_bytes; /* at least 1 */
+    size_t min_bytes;
+    uint64_t max_wait_ms;
+
+    /* Results. */
+    struct slice *chunks; /* the batches of all partitions, in order; the callee takes the references, not the
+                             array */
+    unsigned chunk_count;
+    uint32_t throttle_ms; /* the fetch quota forbids another fetch on this connection for this long */
+
+    struct fetch_op *op; /* private */
+};
+
+/* Calls back exactly once, never from inside any of these functions. The status is 0, with errors reported
+ * per partition, or ERR_CANCELED. The session must remain valid until the callback or service_fetch_cancel.
+ */
+void service_fetch(const struct session *session, struct fetch_call *call,
+                   void (*cb)(struct fetch_call *call, int status));
+/* Ends the wait for records as if `max_wait_ms` had passed. Only before the callback. */
+void service_fetch_expire(struct fetch_call *call);
+/* Makes the fetch fail with ERR_CANCELED and no records. Only before the callback. */
+void service_fetch_cancel(struct fetch_call *call);
+/* Returns the memory that a fetch allocates, apart from records. */
+size_t service_fetch_state_bytes(unsigned partition_count);
+
+#endif

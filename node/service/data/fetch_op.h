@@ -1,0 +1,69 @@
+/* The state of a fetch in progress, shared by fetch.c (waiting) and fetch_pass.c (reading). */
+#ifndef SERVICE_DATA_FETCH_OP_H
+#define SERVICE_DATA_FETCH_OP_H
+
+#include "node/partition/partition.h"
+#include "node/service/data/fetch.h"
+#include "node/service/service.h"
+
+struct fetch_item {
+    struct fetch_op *fetch;
+    struct fetch_partition *partition;
+    struct slice *chunks;
+    unsigned chunk_count, chunk_capacity;
+    struct partition_watcher watcher;
+    bool watching;
+};
+
+struct fetch_op {
+    struct fetch_call *call;
+    void (*cb)(struct fetch_call *call, int status);
+    struct service *service;
+    const struct session *session; /* NULL once the fetch is canceled */
+    size_t max_bytes;              /* the lowest of the caller's, the node's and the quota's limit */
+    size_t min_bytes;
+    struct partition_call leader_wait;
+    bool awaiting_leader;
+    bool expired;
+    bool has_waited;
+    struct env_timer deadline;
+    struct env_timer delayed_pass;
+    struct env_task pass;
+
+    /* The current pass. */
+    bool failed; /* a partition has an error */
+    bool full;   /* more records exist than fit into the result */
+    uint64_t started_ms;
+    unsigned next_item;
+    struct queue reads; /* in flight */
+    unsigned read_count;
+    size_t reserved_bytes;  /* for the reads in flight */
+    size_t size_bytes;      /* of all chunks; also counted in the service's fetched_bytes */
+    size_t discarded_bytes; /* read, but over a limit of the caller */
+    unsigned chunk_count;
+
+    struct fetch_item items[];
+};
+
+static inline size_t min_size(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- fetch_pass.c ---- */
+
+/* Reads what is available from all partitions, within the limits. Ends with fetch_pass_done, possibly from
+ * inside. Requires that the fetch holds no chunks. */
+void fetch_pass_start(struct fetch_op *f);
+void fetch_pass_cancel(struct fetch_op *f);
+void fetch_drop_chunks(struct fetch_op *f);
+/* Moves the chunks of all partitions into one array, which the caller frees. */
+struct slice *fetch_take_chunks(struct fetch_op *f);
+/* Calls router_resolve for the item, and updates its route. */
+int fetch_resolve(const struct fetch_item *item, struct partition **partition);
+
+/* ---- fetch.c ---- */
+
+void fetch_pass_done(struct fetch_op *f);
+
+#endif

@@ -1,0 +1,277 @@
+/* One pass over the partitions of a fetch. A few partitions are read concurrently, in the caller's order.
+ * Each read reserves the most that it can return; later partitions get what it does not use.
+ *
+ * The log returns at least one batch of any size, but only the first batch of a result may exceed the
+ * caller's limits. So the first read runs alone, and a later read that is too large is discarded. */
+#include "node/base/memory.h"
+#include "node/service/data/fetch_op.h"
+#include "node/service/router.h"
+#include "proto/batch.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    CONCURRENT_READS = 4,
+    READ_MAX_BYTES = 1024 * 1024,
+    /* Ends a pass, which could otherwise read and discard one large batch from every partition. */
+    DISCARD_MAX_BYTES = 1024 * 1024,
+    /* Limits the length of the result's chunk list when batches are small. */
+    RESULT_MAX_CHUNKS = 2048,
+    /* Reads from disk can queue for a long time. After this time, a pass that has records starts no more. */
+    PASS_MAX_MS = 500,
+};
+
+struct fetch_read {
+    struct fetch_item *item;
+    struct queue node;
+    int64_t offset;
+    size_t reserved_bytes;
+    struct fetch_req req;
+};
+
+static void continue_pass(struct fetch_op *f);
+
+/* ---- chunks ---- */
+
+static void add_chunks(struct fetch_item *item, const struct log_read_req *read)
+{
+    struct fetch_op *f = item->fetch;
+    if (item->chunk_count + read->n > item->chunk_capacity) {
+        item->chunk_capacity = item->chunk_capacity * 2 + read->n;
+        item->chunks = memory_realloc(item->chunks, item->chunk_capacity * sizeof(item->chunks[0]));
+    }
+    for (unsigned i = 0; i < read->n; i++)
+        item->chunks[item->chunk_count++] = read->slices[i];
+    item->partition->size_bytes += read->size;
+    item->partition->next_offset = read->next_offset;
+    f->chunk_count += read->n;
+    f->size_bytes += read->size;
+    f->service->fetched_bytes += read->size;
+}
+
+static void free_chunk_lists(struct fetch_op *f)
+{
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        struct fetch_item *item = &f->items[i];
+        free(item->chunks);
+        item->chunks = NULL;
+        item->chunk_count = item->chunk_capacity = 0;
+    }
+    f->service->fetched_bytes -= f->size_bytes;
+    f->size_bytes = 0;
+    f->chunk_count = 0;
+}
+
+void fetch_drop_chunks(struct fetch_op *f)
+{
+    for (unsigned i = 0; i < f->call->partition_count; i++)
+        for (unsigned k = 0; k < f->items[i].chunk_count; k++)
+            slice_unref(&f->items[i].chunks[k]);
+    free_chunk_lists(f);
+}
+
+struct slice *fetch_take_chunks(struct fetch_op *f)
+{
+    struct slice *all = memory_alloc((f->chunk_count + 1) * sizeof(all[0]));
+    unsigned n = 0;
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        const struct fetch_item *item = &f->items[i];
+        if (item->chunk_count > 0)
+            memcpy(all + n, item->chunks, item->chunk_count * sizeof(all[0]));
+        n += item->chunk_count;
+    }
+    free_chunk_lists(f);
+    return all;
+}
+
+/* ---- partitions ---- */
+
+int fetch_resolve(const struct fetch_item *item, struct partition **partition)
+{
+    struct fetch_partition *p = item->partition;
+    return router_resolve(item->fetch->session, &p->id, p->expected_epoch, &p->route, partition);
+}
+
+static int check_item(struct fetch_item *item, int64_t offset, struct partition **partition)
+{
+    struct fetch_partition *p = item->partition;
+    int status = fetch_resolve(item, partition);
+    if (status != 0)
+        return status;
+    p->high_watermark = partition_high_watermark(*partition);
+    p->log_start_offset = partition_start_offset(*partition);
+    return offset >= p->log_start_offset ? 0 : ERR_OFFSET_OUT_OF_RANGE;
+}
+
+static void fail_item(struct fetch_item *item, int status)
+{
+    if (item->partition->size_bytes > 0)
+        return; /* the records are returned, and the next fetch reports the error */
+    item->partition->status = status;
+    item->fetch->failed = true;
+}
+
+/* ---- limits ---- */
+
+static size_t result_capacity(const struct fetch_op *f, size_t used_bytes)
+{
+    bool is_late = f->size_bytes > 0 && env_now_ms(f->service->env) - f->started_ms > PASS_MAX_MS;
+    if (is_late || f->discarded_bytes >= DISCARD_MAX_BYTES || f->chunk_count >= RESULT_MAX_CHUNKS)
+        return 0;
+    size_t limit = f->call->limits->result_bytes(f->call->data, f->max_bytes);
+    return used_bytes < limit ? limit - used_bytes : 0;
+}
+
+static size_t item_capacity(const struct fetch_item *item)
+{
+    const struct fetch_partition *p = item->partition;
+    return p->size_bytes < p->max_bytes ? p->max_bytes - p->size_bytes : 0;
+}
+
+/* Returns true if `size` more bytes for this item would exceed a limit that the caller has set. */
+static bool exceeds_caller_limits(const struct fetch_item *item, size_t size)
+{
+    const struct fetch_op *f = item->fetch;
+    if (f->size_bytes == 0 || size == 0)
+        return false;
+    return size > item_capacity(item) || f->size_bytes + f->reserved_bytes + size > f->call->max_bytes;
+}
+
+static size_t limit_read(struct fetch_req *req, size_t wanted_bytes)
+{
+    const struct fetch_call *call = container_of(req, struct fetch_read, req)->item->fetch->call;
+    return call->limits->read_bytes(call->data, wanted_bytes);
+}
+
+/* ---- reading ---- */
+
+static void on_read(struct fetch_req *req, int status);
+
+static void start_read(struct fetch_item *item, struct partition *partition, int64_t offset, size_t max_bytes)
+{
+    struct fetch_op *f = item->fetch;
+    struct fetch_read *read = memory_zalloc(sizeof(*read));
+    read->item = item;
+    read->offset = offset;
+    read->reserved_bytes = max_bytes;
+    f->reserved_bytes += max_bytes;
+    f->read_count++;
+    queue_push(&f->reads, &read->node);
+    partition_fetch(partition, &read->req, offset, max_bytes, 0, 0, limit_read, on_read);
+}
+
+/* An offset between the high watermark and the log end offset waits. One beyond the end fails its read. */
+static bool has_nothing_to_read(const struct partition *p, int64_t offset)
+{
+    return offset >= partition_high_watermark(p) && offset <= partition_end_offset(p);
+}
+
+/* Returns false if the item must be tried again after a read in flight has released its reservation.
+ * `batch_bytes` is the expected size of the batch at `offset`, or 0. */
+static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_bytes)
+{
+    struct fetch_op *f = item->fetch;
+    struct partition *partition;
+    int status = check_item(item, offset, &partition);
+    if (status != 0)
+        fail_item(item, status);
+    if (status != 0 || has_nothing_to_read(partition, offset))
+        return true;
+    if (exceeds_caller_limits(item, batch_bytes)) {
+        f->full = true;
+        return true;
+    }
+    size_t capacity = min_size(result_capacity(f, f->size_bytes + f->reserved_bytes), item_capacity(item));
+    if (capacity > 0) {
+        start_read(item, partition, offset, min_size(capacity, READ_MAX_BYTES));
+        return true;
+    }
+    if (item_capacity(item) > 0 && result_capacity(f, f->size_bytes) > 0)
+        return false;
+    f->full = true;
+    return true;
+}
+
+static void discard(struct fetch_op *f, struct log_read_req *read)
+{
+    for (unsigned i = 0; i < read->n; i++)
+        slice_unref(&read->slices[i]);
+    f->discarded_bytes += read->size;
+    f->full = true;
+}
+
+/* Estimates the next batch of a partition by the first one of this read, so that a partition that has reached
+ * its limit does not cost a discarded read in every fetch. */
+static size_t estimate_next_batch(const struct log_read_req *read)
+{
+    return BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));
+}
+
+static void handle_read(struct fetch_read *read, int status)
+{
+    struct fetch_item *item = read->item;
+    struct log_read_req *result = &read->req.read;
+    if (status != 0) {
+        struct partition *partition;
+        (void)fetch_resolve(item, &partition); /* the error may be due to a new leader */
+        fail_item(item, status);
+    } else if (exceeds_caller_limits(item, result->size)) {
+        discard(item->fetch, result);
+    } else {
+        add_chunks(item, result);
+        bool advanced = result->n > 0 && result->next_offset > read->offset;
+        if (advanced && !read_item(item, result->next_offset, estimate_next_batch(result)))
+            item->fetch->full = true;
+    }
+}
+
+static void on_read(struct fetch_req *req, int status)
+{
+    struct fetch_read *read = container_of(req, struct fetch_read, req);
+    struct fetch_op *f = read->item->fetch;
+    f->read_count--;
+    f->reserved_bytes -= read->reserved_bytes;
+    queue_remove(&read->node);
+    if (f->session != NULL) /* a canceled read has no slices */
+        handle_read(read, status);
+    free(read);
+    continue_pass(f);
+}
+
+static void continue_pass(struct fetch_op *f)
+{
+    unsigned reads_max = f->size_bytes > 0 ? CONCURRENT_READS : 1;
+    while (f->session != NULL && f->read_count < reads_max && f->next_item < f->call->partition_count) {
+        struct fetch_item *item = &f->items[f->next_item];
+        if (!read_item(item, item->partition->offset, 0))
+            return;
+        f->next_item++;
+    }
+    if (f->read_count == 0)
+        fetch_pass_done(f);
+}
+
+void fetch_pass_start(struct fetch_op *f)
+{
+    f->failed = false;
+    f->full = false;
+    f->discarded_bytes = 0;
+    f->next_item = 0;
+    f->started_ms = env_now_ms(f->service->env);
+    for (unsigned i = 0; i < f->call->partition_count; i++) {
+        struct fetch_partition *p = &f->call->partitions[i];
+        p->status = 0;
+        p->high_watermark = -1;
+        p->log_start_offset = -1;
+        p->next_offset = p->offset;
+        p->size_bytes = 0;
+    }
+    continue_pass(f);
+}
+
+void fetch_pass_cancel(struct fetch_op *f)
+{
+    QUEUE_FOREACH (node, &f->reads)
+        partition_fetch_cancel(&QUEUE_ENTRY(node, struct fetch_read, node)->req);
+}

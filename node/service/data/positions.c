@@ -1,0 +1,141 @@
+#include "node/service/data/positions.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/service/router.h"
+#include "proto/batch.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+_Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (int)OFFSET_START &&
+                   (int)POSITION_MAX_TIMESTAMP == (int)OFFSET_MAX_TIMESTAMP,
+               "targets are passed to the partition unchanged");
+
+/* ---- by timestamp ---- */
+
+static void on_listed(struct list_offset_req *req, int status)
+{
+    struct list_offset_call *call = req->data;
+    call->offset = req->offset;
+    call->timestamp_ms = req->timestamp_ms;
+    call->end_offset = req->end_offset;
+    call->leader_epoch = req->leader_epoch;
+    free(req);
+    router_finish(&call->partition, status);
+}
+
+static void run_list(struct partition_call *base, struct partition *partition)
+{
+    struct list_offset_call *call = container_of(base, struct list_offset_call, partition);
+    struct list_offset_req *req = memory_zalloc(sizeof(*req));
+    req->data = call;
+    partition_list_offset(partition, req, call->target_ms, on_listed);
+}
+
+static void list_done(struct partition_call *base, int status)
+{
+    struct list_offset_call *call = container_of(base, struct list_offset_call, partition);
+    call->cb(call, status);
+}
+
+void service_list_offset(const struct session *session, struct list_offset_call *call,
+                         void (*cb)(struct list_offset_call *call, int status))
+{
+    static const struct partition_call_ops ops = {.run = run_list, .done = list_done};
+    call->cb = cb;
+    router_start(&call->partition, session, &ops);
+}
+
+/* ---- by leader epoch ---- */
+
+enum { ONE_BATCH = 1 }; /* a read returns its first batch whatever the size limit */
+
+/* A binary search over batch headers; epochs never decrease along a log. Batches before `from` have an epoch
+ * that is not later than the wanted one, and batches from `to` on have a later one. */
+struct epoch_search {
+    struct epoch_end_call *call;
+    struct fetch_req fetch;
+    int64_t from;
+    int64_t to;
+};
+
+static void end_search(struct epoch_search *search, int status)
+{
+    search->call->end_offset = search->from;
+    router_finish_later(&search->call->partition, status);
+    free(search);
+}
+
+static int narrow(struct epoch_search *search, const struct log_read_req *read)
+{
+    struct batch_header header;
+    if (read->n == 0 ||
+        batch_header_decode(read->slices[0].data, read->slices[0].size, read->slices[0].size, &header) != 0)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    if (header.leader_epoch <= search->call->wanted_epoch) {
+        search->call->epoch = header.leader_epoch;
+        search->from = batch_next_offset(&header);
+    } else {
+        search->to = header.base_offset > search->from ? header.base_offset : search->from;
+    }
+    return 0;
+}
+
+static void on_batch_read(struct fetch_req *fetch, int status);
+
+static void continue_search(struct epoch_search *search)
+{
+    struct partition *partition = router_replica(&search->call->partition);
+    int64_t middle = search->from + (search->to - search->from) / 2;
+    if (search->from >= search->to)
+        end_search(search, 0);
+    else if (partition == NULL)
+        end_search(search, ERR_NOT_LEADER);
+    else
+        partition_fetch(partition, &search->fetch, middle, ONE_BATCH, 0, 0, NULL, on_batch_read);
+}
+
+static void on_batch_read(struct fetch_req *fetch, int status)
+{
+    struct epoch_search *search = container_of(fetch, struct epoch_search, fetch);
+    if (status == 0)
+        status = narrow(search, &fetch->read);
+    for (unsigned i = 0; i < fetch->read.n; i++)
+        slice_unref(&fetch->read.slices[i]);
+    if (status == 0)
+        continue_search(search);
+    else
+        end_search(search, status);
+}
+
+static void run_epoch(struct partition_call *base, struct partition *partition)
+{
+    struct epoch_end_call *call = container_of(base, struct epoch_end_call, partition);
+    int32_t current = base->route.leader_epoch;
+    if (call->wanted_epoch < 0 || call->wanted_epoch > current) {
+        call->epoch = -1;
+        call->end_offset = -1;
+        router_finish_later(base, 0);
+        return;
+    }
+    struct epoch_search *search = memory_zalloc(sizeof(*search));
+    search->call = call;
+    search->to = partition_high_watermark(partition);
+    search->from = call->wanted_epoch == current ? search->to : partition_start_offset(partition);
+    /* An epoch that is older than every retained batch ends at the log start offset. */
+    call->epoch = call->wanted_epoch;
+    continue_search(search);
+}
+
+static void epoch_done(struct partition_call *base, int status)
+{
+    struct epoch_end_call *call = container_of(base, struct epoch_end_call, partition);
+    call->cb(call, status);
+}
+
+void service_find_epoch_end(const struct session *session, struct epoch_end_call *call,
+                            void (*cb)(struct epoch_end_call *call, int status))
+{
+    static const struct partition_call_ops ops = {.run = run_epoch, .done = epoch_done};
+    call->cb = cb;
+    router_start(&call->partition, session, &ops);
+}

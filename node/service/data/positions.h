@@ -1,0 +1,48 @@
+/* Finds positions in a partition's log: by timestamp, and by leader epoch. See partition_call.h for the rules
+ * and errors that these calls share. */
+#ifndef SERVICE_DATA_POSITIONS_H
+#define SERVICE_DATA_POSITIONS_H
+
+#include "node/service/partition_call.h"
+
+/* Special values of `target_ms`. They equal the values of both client protocols. */
+enum { POSITION_END = -1, POSITION_START = -2, POSITION_MAX_TIMESTAMP = -3 };
+
+struct list_offset_call {
+    /* Set by the caller. */
+    void *data;
+    struct partition_call partition;
+    int64_t target_ms;
+
+    /* Results. */
+    int64_t offset; /* -1: no such record */
+    int64_t timestamp_ms;
+    int64_t end_offset; /* the high watermark that the result is based on */
+    int32_t leader_epoch;
+
+    void (*cb)(struct list_offset_call *call, int status); /* private */
+};
+
+/* Finds the first committed record at or after `target_ms`, or a special position. The result is
+ * linearizable. Any other negative target fails with ERR_INVALID_ARGUMENT. */
+void service_list_offset(const struct session *session, struct list_offset_call *call,
+                         void (*cb)(struct list_offset_call *call, int status));
+
+struct epoch_end_call {
+    /* Set by the caller. */
+    void *data;
+    struct partition_call partition;
+    int32_t wanted_epoch;
+
+    /* Results; both are -1 if `wanted_epoch` is negative or later than the leader's. */
+    int32_t epoch;      /* the latest epoch that is not later than the wanted one */
+    int64_t end_offset; /* the first offset of a later epoch, or the high watermark */
+
+    void (*cb)(struct epoch_end_call *call, int status); /* private */
+};
+
+/* Finds the offset at which a leader epoch ends. A consumer uses it to detect truncation (KIP-320). */
+void service_find_epoch_end(const struct session *session, struct epoch_end_call *call,
+                            void (*cb)(struct epoch_end_call *call, int status));
+
+#endif

@@ -1,0 +1,79 @@
+#include "node/service/data/produce.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/service/router.h"
+#include "node/service/service.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+static void on_produced(struct produce_req *req, int status)
+{
+    struct produce_call *call = container_of(req, struct produce_call, req);
+    call->rejection = status;
+    router_retry_or_finish(&call->partition, status);
+}
+
+static void run(struct partition_call *base, struct partition *partition)
+{
+    struct produce_call *call = container_of(base, struct produce_call, partition);
+    if (partition_is_internal(partition)) {
+        router_finish_later(base, ERR_INVALID_TOPIC);
+        return;
+    }
+    call->req.earlier = call->earlier;
+    partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);
+}
+
+static void done(struct partition_call *base, int status)
+{
+    struct produce_call *call = container_of(base, struct produce_call, partition);
+    if (status == 0) {
+        const struct partition *partition = router_replica(base);
+        call->base_offset = call->req.base_offset;
+        call->log_append_time_ms = call->req.log_append_time_ms;
+        call->log_start_offset = partition != NULL ? partition_start_offset(partition) : -1;
+        call->durability = call->req.durability;
+    } else if (status == call->rejection) {
+        call->message = call->req.message;
+    } else if (status == ERR_INVALID_TOPIC) {
+        call->message = "this topic is internal: only the nodes write to it";
+    }
+    call->cb(call, status);
+}
+
+uint32_t service_produce(const struct session *session, struct produce_call *call,
+                         void (*cb)(struct produce_call *call, int status))
+{
+    static const struct partition_call_ops ops = {.ordered = true, .run = run, .done = done};
+    call->cb = cb;
+    call->message = "";
+    call->rejection = 0;
+    router_start(&call->partition, session, &ops);
+    return session_charge(session, QUOTA_PRODUCE, call->quota_bytes);
+}
+
+/* ---- producer ids ---- */
+
+struct allocation {
+    struct cluster_op op;
+    struct producer_id_call *call;
+    void (*cb)(struct producer_id_call *call, int status);
+};
+
+static void on_allocated(struct cluster_op *op)
+{
+    struct allocation *a = container_of(op, struct allocation, op);
+    a->call->producer_id = op->producer_id;
+    a->call->message = op->message;
+    a->cb(a->call, op->status);
+    free(a);
+}
+
+void service_new_producer_id(const struct session *session, struct producer_id_call *call,
+                             void (*cb)(struct producer_id_call *call, int status))
+{
+    struct allocation *a = memory_zalloc(sizeof(*a));
+    a->call = call;
+    a->cb = cb;
+    cluster_new_producer_id(session->service->cluster, &a->op, on_allocated);
+}

@@ -1,0 +1,53 @@
+/* Appends record batches to partitions, and allocates the ids of idempotent producers.
+ *
+ * Invariant: the batches of one partition reach it in the order of the calls, across all protocols, also when
+ * some of them wait for a leader or for capacity. */
+#ifndef SERVICE_DATA_PRODUCE_H
+#define SERVICE_DATA_PRODUCE_H
+
+#include "node/partition/produce_req.h"
+#include "node/service/partition_call.h"
+
+struct produce_call {
+    /* Set by the caller. */
+    void *data;
+    struct partition_call partition;
+    struct slice batch;               /* one complete v2 batch; the caller keeps it until the callback */
+    int acks;                         /* ACKS_ALL, ACKS_LEADER or ACKS_NONE */
+    struct unacked_sequences earlier; /* all zeros if the frontend does not track them */
+    size_t quota_bytes;               /* bytes that the client sent for it, including protocol overhead */
+
+    /* Results. */
+    int64_t base_offset;
+    int64_t log_append_time_ms; /* -1: the topic uses the producer's timestamps */
+    int64_t log_start_offset;   /* -1: unknown */
+    int durability;             /* the acks that the result stands for */
+    const char *message;        /* details of an error, or ""; points into this struct */
+
+    /* Private. */
+    void (*cb)(struct produce_call *call, int status);
+    struct produce_req req;
+    int rejection;
+};
+
+/* Appends the batch, and calls back when it has the durability that `acks` requests. The batch's header may
+ * be rewritten in place. If the node has too many bytes in flight, the call waits for up to CAPACITY_WAIT_MS
+ * and then fails with ERR_OVERLOADED. An internal topic fails with ERR_INVALID_TOPIC. For other errors, see
+ * partition_call.h and partition_produce.
+ *
+ * Charges `quota_bytes` to the produce quota. Returns the time in milliseconds for which the frontend must
+ * not start another produce call for this connection. */
+uint32_t service_produce(const struct session *session, struct produce_call *call,
+                         void (*cb)(struct produce_call *call, int status));
+
+struct producer_id_call {
+    void *data;
+    int64_t producer_id; /* result; its epoch is 0 */
+    const char *message; /* details of an error, or ""; valid during the callback */
+};
+
+/* Allocates an id that no other producer of the cluster has. Calls back once, never from inside. */
+void service_new_producer_id(const struct session *session, struct producer_id_call *call,
+                             void (*cb)(struct producer_id_call *call, int status));
+
+#endif

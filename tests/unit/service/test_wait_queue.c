@@ -1,0 +1,188 @@
+/* The wait queues retry waiters in their order of arrival, on a simulated clock. */
+#include "node/base/memory.h"
+#include "node/service/wait_queue.h"
+#include "tests/sim/env/env_sim.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { WAITERS = 4, GROUP = 7, OTHER_GROUP = 8 };
+
+struct fixture;
+
+struct call {
+    struct waiter waiter;
+    struct fixture *fixture;
+    char name;
+    uint64_t group_id;
+    bool is_served;
+};
+
+struct fixture {
+    struct sim *sim;
+    struct wait_queues queues;
+    struct call waiters[WAITERS];
+    bool has_leader;
+    char retried[64]; /* names, in order */
+};
+
+static void on_retry(struct waiter *p)
+{
+    struct call *w = container_of(p, struct call, waiter);
+    struct fixture *f = w->fixture;
+    size_t n = strlen(f->retried);
+    assert_true(n + 1 < sizeof(f->retried));
+    f->retried[n] = w->name;
+    if (f->has_leader)
+        w->is_served = true;
+    else
+        wait_queue_add(&f->queues, p, w->group_id);
+}
+
+/* a, b and c for one partition, d for another; they arrive in this order. */
+static int set_up(void **state)
+{
+    static struct fixture f;
+    f = (struct fixture){.sim = sim_create(1)};
+    wait_queues_init(&f.queues, sim_host_env(sim_host_create(f.sim, "node")));
+    for (unsigned i = 0; i < WAITERS; i++) {
+        struct call *w = &f.waiters[i];
+        *w = (struct call){
+            .fixture = &f, .name = (char)('a' + i), .group_id = i == WAITERS - 1 ? OTHER_GROUP : GROUP};
+        waiter_init(&f.queues, &w->waiter, true, on_retry);
+    }
+    *state = &f;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+    wait_queues_close(&f->queues);
+    sim_destroy(f->sim);
+    return 0;
+}
+
+static void add_all(struct fixture *f)
+{
+    for (unsigned i = 0; i < WAITERS; i++)
+        wait_queue_add(&f->queues, &f->waiters[i].waiter, f->waiters[i].group_id);
+}
+
+static void poll_once(struct fixture *f)
+{
+    memset(f->retried, 0, sizeof(f->retried));
+    sim_run_for(f->sim, WAIT_QUEUE_POLL_MS * UINT64_C(1000000) * 11 / 10);
+}
+
+static void elect_leader(struct fixture *f)
+{
+    memset(f->retried, 0, sizeof(f->retried));
+    f->has_leader = true;
+    wait_queue_wake(&f->queues, GROUP);
+    wait_queue_wake(&f->queues, OTHER_GROUP);
+    sim_run_for(f->sim, UINT64_C(1000000));
+    for (unsigned i = 0; i < WAITERS; i++)
+        assert_true(f->waiters[i].is_served);
+}
+
+static void test_ordered_waiter_behind_another_is_not_retried(void **state)
+{
+    struct fixture *f = *state;
+    add_all(f);
+    for (unsigned i = 0; i < 3; i++) {
+        poll_once(f);
+        assert_string_equal(f->retried, "ad");
+    }
+    elect_leader(f);
+    assert_string_equal(f->retried, "abcd");
+}
+
+static void test_unordered_waiter_behind_another_is_retried(void **state)
+{
+    struct fixture *f = *state;
+    f->waiters[2].waiter.ordered = false;
+    add_all(f);
+    poll_once(f);
+    assert_string_equal(f->retried, "acd");
+    elect_leader(f);
+    assert_string_equal(f->retried, "abcd");
+}
+
+/* A call that the partition has rejected is added after later calls. */
+static void test_waiters_added_out_of_order_are_retried_by_arrival(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = WAITERS; i-- > 0;)
+        wait_queue_add(&f->queues, &f->waiters[i].waiter, f->waiters[i].group_id);
+    assert_false(wait_queue_must_follow(&f->queues, &f->waiters[0].waiter, GROUP));
+    assert_true(wait_queue_must_follow(&f->queues, &f->waiters[1].waiter, GROUP));
+    assert_false(wait_queue_must_follow(&f->queues, &f->waiters[3].waiter, OTHER_GROUP));
+    poll_once(f);
+    assert_string_equal(f->retried, "da");
+    elect_leader(f);
+    assert_string_equal(f->retried, "abcd");
+}
+
+static void test_second_waiter_after_removal_of_first_is_retried(void **state)
+{
+    struct fixture *f = *state;
+    add_all(f);
+    wait_queue_remove(&f->waiters[0].waiter);
+    poll_once(f);
+    assert_string_equal(f->retried, "bd");
+    f->waiters[0].is_served = true;
+    elect_leader(f);
+    assert_string_equal(f->retried, "bcd");
+}
+
+static void test_wake_of_one_partition_retries_no_other(void **state)
+{
+    struct fixture *f = *state;
+    add_all(f);
+    wait_queue_wake(&f->queues, OTHER_GROUP);
+    wait_queue_wake(&f->queues, OTHER_GROUP);
+    wait_queue_wake(&f->queues, OTHER_GROUP + 1);
+    sim_run_for(f->sim, UINT64_C(1000000));
+    assert_string_equal(f->retried, "d");
+    elect_leader(f);
+}
+
+/* Each for a partition of its own, as after the death of a node that led them all. */
+static void test_poll_with_thousands_of_queues_runs_less_often(void **state)
+{
+    struct fixture *f = *state;
+    enum { MANY = 4000 };
+    struct call *many = calloc(MANY, sizeof(*many));
+    for (unsigned i = 0; i < MANY; i++) {
+        many[i] = (struct call){.fixture = f, .name = i == 0 ? 'a' : 0, .group_id = 100 + i};
+        waiter_init(&f->queues, &many[i].waiter, true, on_retry);
+        assert_false(wait_queue_must_follow(&f->queues, &many[i].waiter, many[i].group_id));
+        wait_queue_add(&f->queues, &many[i].waiter, many[i].group_id);
+    }
+    sim_run_for(f->sim, 100 * UINT64_C(1000000));
+    assert_string_equal(f->retried, "aa"); /* not twenty times */
+    for (unsigned i = 0; i < MANY; i++)
+        wait_queue_remove(&many[i].waiter);
+    free(many);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_ordered_waiter_behind_another_is_not_retried),
+        TEST(test_unordered_waiter_behind_another_is_retried),
+        TEST(test_waiters_added_out_of_order_are_retried_by_arrival),
+        TEST(test_second_waiter_after_removal_of_first_is_retried),
+        TEST(test_wake_of_one_partition_retries_no_other),
+        TEST(test_poll_with_thousands_of_queues_runs_less_often),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
