@@ -65,7 +65,7 @@ static bool fill_listeners(struct request *r, Flotilla__NodeStatus *node)
 {
     unsigned count;
     const struct endpoint *listeners =
-        service_node_listeners(&r->connection->base.session, node->node->id, &count);
+        service_node_listeners(&r->connection->session, node->node->id, &count);
     if (count == 0)
         return true;
     Flotilla__ListenerInfo *infos = request_array(r, count, sizeof(*infos));
