@@ -54,6 +54,7 @@ struct raft_group_options {
     uint64_t segment_bytes;
     uint64_t segment_ms;
     uint64_t cache_bytes;
+    uint64_t entry_memory_bytes; /* 0: the value of consensus_options */
     /* A replica that knows nothing yet might stand on a disk that has been replaced, and must not help to
      * elect a leader that lacks what the old disk had acknowledged: it votes for nobody whose log goes beyond
      * the first configuration until a leader has brought it up to date, whatever happens to it meanwhile. New
@@ -74,6 +75,10 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *option
                     void (*cb)(void *data, struct raft_group *group, int status, const char *message));
 /* Completes outstanding proposals (outcome unknown) and reads, closes the log, then calls `closed`. */
 void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *data), void *data);
+
+/* Stops the replica; the `failed` callback follows later. The state machine may call this from `apply`, and
+ * must then ignore the entries that are still passed to it. No further snapshot is taken. */
+void raft_group_fail(struct raft_group *g, int status, const char *message);
 
 struct log *raft_group_log(const struct raft_group *g);
 uint64_t raft_group_id(const struct raft_group *g);
@@ -169,5 +174,8 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
 /* Moves the log's start (retention); the core's snapshot bounds how far. Returns the start offset in force.
  */
 int64_t raft_group_trim(struct raft_group *g, int64_t offset);
+/* Like raft_group_trim, to the highest segment boundary that leaves at least `retained_bytes`. Returns true
+ * if the log start offset has moved. */
+bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes);
 
 #endif

@@ -40,8 +40,9 @@ struct raft_group {
     char *name;
     const struct raft_group_callbacks *callbacks;
     void *data;
-    bool abstains_when_new; /* see struct raft_group_options */
-    bool running;           /* libraft is started */
+    uint64_t entry_memory_bytes; /* see struct raft_group_options; never 0 */
+    bool abstains_when_new;      /* likewise */
+    bool running;                /* libraft is started */
     struct libraft *libraft;
     struct log *log; /* NULL until it is open */
     /* The journal position of the newest term, vote or other hard state. Messages and log entries must not

@@ -49,8 +49,6 @@ struct reload {
 int raft_group_start(struct raft_group *g, char *message, size_t message_size);
 /* Fails all pending requests and closes libraft. Has no effect unless it is running. */
 void raft_group_stop(struct raft_group *g);
-/* Stops the replica permanently. May be called inside libraft: the stop is deferred. */
-void raft_group_fail(struct raft_group *g, int status, const char *message);
 /* Carries out a close that had to wait. */
 void raft_group_close_now(struct raft_group *g);
 /* Frees a group whose log is not open. */

@@ -268,6 +268,8 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
                                  .cache_bytes = o->cache_bytes,
                                  .is_blank = o->is_blank,
                                  .opening = true};
+    g->entry_memory_bytes =
+        o->entry_memory_bytes != 0 ? o->entry_memory_bytes : c->options.entry_memory_bytes;
     g->libraft = libraft_create(g);
     set_replicas(g, o->replicas, o->replica_count);
     raft_inbox_init(&g->inbox);

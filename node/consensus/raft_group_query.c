@@ -148,3 +148,12 @@ int64_t raft_group_trim(struct raft_group *g, int64_t offset)
         log_truncate_prefix(g->log, offset, snapshot_index);
     return log_start_offset(g->log);
 }
+
+bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)
+{
+    if (g->log == NULL || log_size_bytes(g->log) <= retained_bytes)
+        return false;
+    int64_t start_offset = log_start_offset(g->log);
+    int64_t offset = log_retention_offset(g->log, (int64_t)retained_bytes, -1, log_end_offset(g->log));
+    return raft_group_trim(g, offset) > start_offset;
+}

@@ -17,7 +17,7 @@ static bool is_plenty(const struct consensus *c)
 uint64_t entry_memory_budget(const struct libraft *lr)
 {
     const struct consensus *c = lr->consensus;
-    uint64_t own = c->options.entry_memory_bytes, half = c->options.entry_memory_total_bytes / 2;
+    uint64_t own = lr->group->entry_memory_bytes, half = c->options.entry_memory_total_bytes / 2;
     if (is_plenty(c))
         return own;
     uint64_t share = half / (c->groups_by_id.count > 0 ? c->groups_by_id.count : 1);

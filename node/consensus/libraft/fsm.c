@@ -86,7 +86,8 @@ static int64_t offset_after_applied(const struct libraft *lr)
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
     struct libraft *lr = fsm->data;
-    if (guard_configuration_snapshot(lr) || lr->raft.last_applied < lr->apply_floor)
+    if (raft_group_failure(lr->group, NULL) != 0 || guard_configuration_snapshot(lr) ||
+        lr->raft.last_applied < lr->apply_floor)
         return RAFT_BUSY;
     struct bytes state;
     bytes_init(&state);
