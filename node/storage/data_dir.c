@@ -14,6 +14,7 @@ struct data_dir {
     char *path;
     char journal_path[FORMAT_PATH_MAX];
     char groups_path[FORMAT_PATH_MAX];
+    struct identity identity; /* as it is on disk */
     uint64_t owner;
     struct env_file *lock;
 };
@@ -208,8 +209,8 @@ static int data_dir_renew_identity(struct data_dir *d, const struct identity *wa
 
 enum data_dir_owned { OWNED_BY_US, OWNED_BY_NOBODY, OWNED_WITHOUT_IDENTITY };
 
-/* Whose it is; changes nothing. */
-static int data_dir_look(const struct data_dir *d, const struct identity *wanted, const struct complaint *c,
+/* Finds the owner and the feature level. Changes nothing on disk. */
+static int data_dir_look(struct data_dir *d, const struct identity *wanted, const struct complaint *c,
                          enum data_dir_owned *owned)
 {
     char path[FORMAT_PATH_MAX];
@@ -227,8 +228,10 @@ static int data_dir_look(const struct data_dir *d, const struct identity *wanted
         return data_dir_check_empty(d, c);
     }
     if (status == ERR_UNSUPPORTED_VERSION)
-        return complain(c, status, "%s has format version %u; this flotillad reads version %d", d->path,
-                        found.version, FORMAT_VERSION);
+        return complain(c, status,
+                        "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %d: "
+                        "run the version that the other nodes of the cluster run",
+                        d->path, found.feature_level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX);
     if (status == ERR_CORRUPT)
         return complain(c, status, "%s is damaged (its checksum does not match): restore it from a backup",
                         path);
@@ -236,6 +239,7 @@ static int data_dir_look(const struct data_dir *d, const struct identity *wanted
         return data_dir_complain_of_file(d, status, c);
     if (status != 0)
         return complain(c, status, "cannot read %s: %s%s", path, error_text(status), data_dir_advice(status));
+    d->identity.feature_level = found.feature_level;
     return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
                                                             : data_dir_check_identity(d, &found, wanted, c);
 }
@@ -307,12 +311,13 @@ static int data_dir_create(struct env *env, const char *path, uint32_t node_id, 
         strchr(cluster_id, '\n') != NULL)
         return complain(c, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
                         IDENTITY_CLUSTER_MAX);
-    *wanted = (struct identity){.version = FORMAT_VERSION, .node_id = node_id};
+    *wanted = (struct identity){.feature_level = FEATURE_LEVEL_MIN, .node_id = node_id};
     snprintf(wanted->cluster_id, sizeof(wanted->cluster_id), "%s", cluster_id);
 
     struct data_dir *d = memory_zalloc(sizeof(*d));
     d->env = env;
     d->path = memory_strdup(path);
+    d->identity = *wanted;
     d->owner = identity_owner(wanted);
     format_path(d->journal_path, path, "journal");
     format_path(d->groups_path, path, "groups");
@@ -375,6 +380,39 @@ const char *data_dir_journal_path(const struct data_dir *dir)
 uint64_t data_dir_owner(const struct data_dir *dir)
 {
     return dir->owner;
+}
+
+/* ---- the feature level ---- */
+
+uint32_t data_dir_feature_level(const struct data_dir *dir)
+{
+    return dir->identity.feature_level;
+}
+
+static void raise_level_work(struct env_work *job)
+{
+    struct data_dir_level_req *req = container_of(job, struct data_dir_level_req, job);
+    struct identity identity = req->dir->identity;
+
+    identity.feature_level = req->level;
+    req->status = identity_write(req->dir->env, req->dir->path, &identity);
+}
+
+static void raise_level_done(struct env_work *job)
+{
+    struct data_dir_level_req *req = container_of(job, struct data_dir_level_req, job);
+
+    if (req->status == 0)
+        req->dir->identity.feature_level = req->level;
+    req->cb(req, req->status);
+}
+
+void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
+                                  void (*cb)(struct data_dir_level_req *req, int status))
+{
+    req->dir = dir;
+    req->cb = cb;
+    env_work(dir->env, &req->job, raise_level_work, raise_level_done);
 }
 
 /* ---- groups ---- */

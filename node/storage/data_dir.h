@@ -1,6 +1,6 @@
 /* The node's data directory: bound to one node and cluster identity, and locked for the life of the process.
  *
- *   <data>/identity            node id, cluster id, format version (text, CRC)
+ *   <data>/identity            node id, cluster id, feature level (text, CRC)
  *   <data>/lock
  *   <data>/journal             and journal.copy, the same once more
  *   <data>/groups/<16 hex digits of the group id>/   one partition replica's segments */
@@ -26,6 +26,21 @@ void data_dir_close(struct data_dir *dir);
 void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size);
 const char *data_dir_journal_path(const struct data_dir *dir);
 uint64_t data_dir_owner(const struct data_dir *dir); /* for the journal's header */
+
+/* Returns the feature level that a binary must support to open the directory: 1 for a new one. */
+uint32_t data_dir_feature_level(const struct data_dir *dir);
+struct data_dir_level_req {
+    uint32_t level;
+    struct data_dir *dir; /* private from here */
+    struct env_work job;
+    int status;
+    void (*cb)(struct data_dir_level_req *req, int status);
+};
+/* Durably raises that level to `req->level`, on a worker, and calls `cb` on the loop. At most one request may
+ * be in flight; it and the directory must live until `cb`. After an error the disk has either level. */
+void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
+                                  void (*cb)(struct data_dir_level_req *req, int status));
+
 /* Makes the directories of new replicas ahead, on a worker: one sync serves all of them. `cb` on the loop;
  * `req` must live until then. What could not be made is left to the replica's first write. */
 enum { DATA_DIR_MAKE_MAX = 64 };

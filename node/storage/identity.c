@@ -10,7 +10,7 @@ enum { IDENTITY_MAX = 1024 };
 static size_t identity_encode(char out[IDENTITY_MAX], const struct identity *id)
 {
     int n = snprintf(out, IDENTITY_MAX, "flotilla-data\nversion=%" PRIu32 "\nnode=%" PRIu32 "\ncluster=%s\n",
-                     id->version, id->node_id, id->cluster_id);
+                     id->feature_level, id->node_id, id->cluster_id);
     uint32_t crc = crc32c(0, out, (size_t)n);
 
     return (size_t)n + (size_t)snprintf(out + n, (size_t)(IDENTITY_MAX - n), "crc=%08" PRIx32 "\n", crc);
@@ -25,9 +25,11 @@ static int identity_decode(const char *text, size_t size, struct identity *id)
         crc != crc32c(0, text, (size_t)(crc_line + 1 - text)))
         return ERR_CORRUPT;
     if (sscanf(text, "flotilla-data\nversion=%" SCNu32 "\nnode=%" SCNu32 "\ncluster=%255[^\n]\n",
-               &id->version, &id->node_id, id->cluster_id) < 2)
+               &id->feature_level, &id->node_id, id->cluster_id) < 2)
         return ERR_CORRUPT;
-    return id->version == FORMAT_VERSION ? 0 : ERR_UNSUPPORTED_VERSION;
+    return id->feature_level >= FEATURE_LEVEL_MIN && id->feature_level <= FEATURE_LEVEL_MAX
+               ? 0
+               : ERR_UNSUPPORTED_VERSION;
 }
 
 static int identity_read_file(struct env_file *file, struct identity *id)

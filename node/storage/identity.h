@@ -2,13 +2,16 @@
 #ifndef STORAGE_IDENTITY_H
 #define STORAGE_IDENTITY_H
 
+#include "node/base/feature_level.h"
 #include "node/env/env.h"
 #include "node/storage/format.h"
 
 enum { IDENTITY_CLUSTER_MAX = 255 };
 
 struct identity {
-    uint32_t version;
+    /* The feature level that a binary must support to open the directory. The file calls it "version": a
+     * binary of level 1 accepts no other value than 1 there. */
+    uint32_t feature_level;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
 };

@@ -141,7 +141,7 @@ static int inspect_identity_file(struct inspect *in, const char *directory)
     }
     if (status != 0)
         return inspect_failed(in, status, path);
-    struct inspect_identity shown = {path, id.node_id, id.cluster_id, id.version};
+    struct inspect_identity shown = {path, id.node_id, id.cluster_id, id.feature_level};
     if (in->callbacks->identity != NULL)
         in->callbacks->identity(in->data, &shown);
     return 0;
