@@ -18,6 +18,7 @@ struct inbound {
     struct rpc *rpc;
     struct rpc_peer *peer; /* NULL before the handshake */
     uint64_t session;
+    uint32_t max_feature_level;
     struct env_timer handshake_timer;
     struct env_stream *stream;
     struct frame_reader reader;
@@ -106,6 +107,13 @@ void inbound_close_other_session(const struct rpc_peer *p)
         inbound_close(in);
 }
 
+void inbound_close_below_level(const struct rpc_peer *p, uint32_t level)
+{
+    struct inbound *in = inbound_find(p->rpc, p);
+    if (in != NULL && in->max_feature_level < level)
+        inbound_close(in);
+}
+
 void inbound_close_all(struct rpc *rpc)
 {
     while (!queue_empty(&rpc->inbounds))
@@ -150,7 +158,8 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                  hello->node_id, p->host, p->port);
         return ERR_NODE_MISMATCH;
     }
-    return 0;
+    return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
+                                    message, size);
 }
 
 /* A peer has one inbound connection. It opens a new one only after it has given up the previous one. */
@@ -180,6 +189,8 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     response.node_id = rpc->options.node_id;
     response.session = rpc->session;
     response.wall_ms = env_wall_ms(rpc->options.env);
+    response.min_feature_level = rpc->feature_levels.min;
+    response.max_feature_level = rpc->feature_levels.max;
     respond(in, frame, &response.base);
     if (response.error != 0) {
         char quoted[300];
@@ -188,6 +199,7 @@ static int on_hello(struct inbound *in, const struct frame *frame)
                     env_stream_peer(in->stream), logger_quote(quoted, sizeof quoted, message));
         return 0; /* the other node closes the connection after it has read the reason */
     }
+    in->max_feature_level = feature_level_decode(hello->max_feature_level);
     attach_to_peer(in, peer_find(rpc, hello->node_id), hello->session);
     return 0;
 }

@@ -54,7 +54,8 @@ struct rpc_peer {
     char *host;
     uint16_t port;
     enum peer_state state;
-    uint64_t session; /* of the process that completed the last handshake */
+    uint64_t session;           /* of the process that completed the last handshake */
+    uint32_t max_feature_level; /* while the link is up, or fails only because of the levels; otherwise 0 */
     struct rpc_node_status status;
     bool blocked; /* by rpc_block_peers */
     bool suspect; /* a connection broke, so a refused reconnect means that the process has exited */
@@ -88,6 +89,7 @@ struct rpc {
     struct rpc_options options; /* with the defaults filled in */
     char *cluster_id;
     uint64_t session;
+    struct feature_range feature_levels;
     struct env_listener *listener;
     struct queue peers;    /* struct rpc_peer; they exist until the last stream has closed */
     struct queue inbounds; /* accepted connections, oldest first */
@@ -135,6 +137,10 @@ struct rpc {
 
 /* Unpacks a frame's header. Returns a message that is valid until the next call, or NULL if malformed. */
 void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame);
+/* Checks the feature levels that a peer has sent, as they are in its message. Returns 0, or
+ * ERR_UNSUPPORTED_VERSION and an explanation in `message`. */
+int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
+                             char *message, size_t size);
 /* Passes a frame from the peer's process `session` to its handler. */
 void rpc_dispatch(struct rpc_peer *p, uint64_t session, const struct frame *frame);
 /* Must be called from every stream's close callback. After rpc_close, the last call frees `rpc`. */
@@ -174,6 +180,8 @@ void inbound_accept(struct rpc *rpc, struct env_stream *stream);
 /* Closes the connections that claim the peer's id but come from another process than the one at its address:
  * from its previous process, or from a host that is configured with the wrong id. */
 void inbound_close_other_session(const struct rpc_peer *p);
+/* Closes the peer's connection if its process does not support feature level `level`. */
+void inbound_close_below_level(const struct rpc_peer *p, uint32_t level);
 void inbound_close_all(struct rpc *rpc);
 
 /* ---- request.c ---- */

@@ -160,6 +160,8 @@ void peer_fail(struct rpc_peer *p, int status, const char *stage)
     bool was_up = p->state == PEER_UP;
     LOG(p->rpc->options.logger, was_up ? LOG_WARN : LOG_DEBUG, "peer link down", "peer=%u at=%s cause=%s",
         p->id, stage, error_name(status));
+    if (status != ERR_UNSUPPORTED_VERSION)
+        p->max_feature_level = 0;
     log_unreachable(p, status, stage);
     peer_disconnect(p);
     p->suspect = p->suspect || was_up;
@@ -185,6 +187,8 @@ static void send_hello(struct rpc_peer *p)
     hello.to_node_id = p->id;
     hello.session = rpc->session;
     hello.software = "flotilla " FLOTILLA_VERSION;
+    hello.min_feature_level = rpc->feature_levels.min;
+    hello.max_feature_level = rpc->feature_levels.max;
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_send(p,
               &(struct rpc_message){.type = FRAME_PEER_HELLO, .correlation = 1, .body.header = &hello.base});
@@ -198,6 +202,23 @@ static void report_clock(const struct rpc_peer *p, int64_t wall_ms)
         NOTIFY_OBSERVERS(p->rpc, clock_sample, p->id, wall_ms);
 }
 
+/* A binary of level 1 accepts every HELLO, so this end must check too. Fails the link if it returns false. */
+static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
+{
+    struct rpc *rpc = p->rpc;
+    char message[200], quoted[256];
+    int status = rpc_check_feature_levels(rpc, p->id, r->min_feature_level, r->max_feature_level, message,
+                                          sizeof message);
+    if (status == 0)
+        return true;
+    LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
+                LOG_ERROR, "refused a peer", "from=%s reason=%s", env_stream_peer(p->stream),
+                logger_quote(quoted, sizeof quoted, message));
+    p->backoff_ms = BACKOFF_MAX_MS;
+    peer_fail(p, status, "hello");
+    return false;
+}
+
 static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
 {
     struct rpc *rpc = p->rpc;
@@ -206,6 +227,7 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         peer_fail(p, ERR_PROTOCOL, "hello");
         return;
     }
+    p->max_feature_level = feature_level_decode(r->max_feature_level);
     if (r->error != 0 || r->node_id != p->id) {
         char quoted[256];
         LOG_LIMITED(
@@ -217,6 +239,8 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         peer_fail(p, r->error ? (int)r->error : ERR_NODE_MISMATCH, "hello");
         return;
     }
+    if (!accept_feature_levels(p, r))
+        return;
     bool restarted = p->session != r->session;
     p->session = r->session;
     p->state = PEER_UP;

@@ -1,4 +1,5 @@
 #include "node/rpc/internal.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -48,6 +49,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
     rpc->cluster_id = memory_strdup(options->cluster_id);
     rpc->options.cluster_id = rpc->cluster_id;
     env_random_bytes(options->env, &rpc->session, sizeof rpc->session);
+    rpc->feature_levels = (struct feature_range){FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX};
     queue_init(&rpc->peers);
     queue_init(&rpc->inbounds);
     queue_init(&rpc->observers);
@@ -173,4 +175,40 @@ void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const 
     arena_reset(&rpc->arena);
     return protobuf_c_message_unpack(type, arena_allocator(&rpc->arena), frame->head.header_length,
                                      frame->header);
+}
+
+/* ---- feature levels ---- */
+
+int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
+                             char *message, size_t size)
+{
+    const struct feature_range own = rpc->feature_levels;
+    const struct feature_range peer = {feature_level_decode(min), feature_level_decode(max)};
+    if (peer.max >= own.min && own.max >= peer.min)
+        return 0;
+    bool peer_is_older = peer.max < own.min;
+    snprintf(
+        message, size,
+        "the cluster needs feature level %u, but node %u supports only level %u: install the version that "
+        "the other nodes run",
+        peer_is_older ? own.min : peer.min, peer_is_older ? node_id : rpc->options.node_id,
+        peer_is_older ? peer.max : own.max);
+    return ERR_UNSUPPORTED_VERSION;
+}
+
+void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
+{
+    rpc->feature_levels = levels;
+    QUEUE_FOREACH (node, &rpc->peers) {
+        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+        inbound_close_below_level(p, levels.min);
+        if (p->state == PEER_UP && p->max_feature_level < levels.min)
+            peer_fail(p, ERR_UNSUPPORTED_VERSION, "upgrade");
+    }
+}
+
+uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL && !p->blocked ? p->max_feature_level : 0;
 }

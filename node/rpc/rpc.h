@@ -18,6 +18,7 @@
 #ifndef RPC_RPC_H
 #define RPC_RPC_H
 
+#include "node/base/feature_level.h"
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/env/env.h"
@@ -58,6 +59,12 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
 /* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
+/* Sets the feature levels at which this node may run; at first, all that the binary supports. The handshake
+ * rejects a peer whose range does not overlap, and connections to peers below `levels.min` are closed now.
+ * The caller must not be an observer. */
+void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels);
+/* Returns the highest feature level that the peer supports, or 0 if it cannot be reached. */
+uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id);
 /* Fault injection: drops all traffic from and to exactly these nodes, until the next call. */
 void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count);
 
@@ -141,8 +148,9 @@ void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler
 
 /* These numbers are part of the wire format. The comments name the headers (proto/). */
 enum rpc_request_type {
-    RPC_REQUEST_CONTROLLER = 1, /* ControllerRequest, ControllerAnswer */
-    RPC_REQUEST_WATERMARKS = 2, /* WatermarksRequest, WatermarksResponse */
+    RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerAnswer */
+    RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
+    RPC_REQUEST_PREPARE_LEVEL = 3, /* PrepareLevelRequest, none */
     RPC_REQUEST_TYPE_END
 };
 

@@ -154,6 +154,29 @@ static void test_ping_carries_clock_and_status(void **state)
     assert_false(rpc_peer_status(s->node[1].rpc, 3).disk_is_full);
 }
 
+static void test_feature_level_above_peer_maximum_closes_and_rejects_its_connections(void **state)
+{
+    struct nodes *s = *state;
+    rpc_set_feature_levels(s->node[2].rpc, (struct feature_range){1, 1});
+    sim_link_reset(s->node[1].host, s->node[2].host);
+    run_ms(s, 1000);
+    assert_true(rpc_peer_is_up(s->node[1].rpc, 2));
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 1);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 3), FEATURE_LEVEL_MAX);
+
+    rpc_set_feature_levels(s->node[1].rpc, (struct feature_range){2, FEATURE_LEVEL_MAX});
+    run_ms(s, 3000);
+    assert_false(rpc_peer_is_up(s->node[1].rpc, 2));
+    assert_false(rpc_peer_is_up(s->node[2].rpc, 1));
+    assert_int_equal(s->node[1].downs[3], 0);
+    assert_int_not_equal(count_log_lines(s, "needs feature level 2, but node 2 supports only level 1"), 0);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 1);
+
+    sim_host_kill(s->node[2].host);
+    run_ms(s, 1000);
+    assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
@@ -168,6 +191,7 @@ int main(void)
         TEST(test_handshake_with_duplicate_id_prefers_process_at_configured_address),
         TEST(test_connections_without_handshake_are_limited_and_time_out),
         TEST(test_ping_carries_clock_and_status),
+        TEST(test_feature_level_above_peer_maximum_closes_and_rejects_its_connections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
