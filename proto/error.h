@@ -74,7 +74,8 @@ enum error_class {
     X(NOT_A_FILE, -55, FATAL, "not a regular file")                                                          \
     X(EARLIER_BATCH_MISSING, -56, RETRIABLE, "an earlier batch of this producer must be retried first")      \
     X(TOO_MANY_PRODUCERS, -57, RETRIABLE, "the limit on idempotent producers is reached")                    \
-    X(DUPLICATE_SEQUENCE, -58, FATAL, "the batch is already stored, at an unknown offset")
+    X(DUPLICATE_SEQUENCE, -58, FATAL, "the batch is already stored, at an unknown offset")                   \
+    X(UPGRADE_BLOCKED, -59, FATAL, "a node is down or too old for the next feature level")
 
 enum error_code {
     ERROR_OK = 0,

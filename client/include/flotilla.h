@@ -93,7 +93,8 @@ enum flotilla_error {
     FLOTILLA_ERR_NOT_A_FILE = -55,
     FLOTILLA_ERR_EARLIER_BATCH_MISSING = -56,
     FLOTILLA_ERR_TOO_MANY_PRODUCERS = -57,
-    FLOTILLA_ERR_DUPLICATE_SEQUENCE = -58
+    FLOTILLA_ERR_DUPLICATE_SEQUENCE = -58,
+    FLOTILLA_ERR_UPGRADE_BLOCKED = -59
 };
 
 /* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */

@@ -108,6 +108,16 @@ static int open_data_dir(struct start *s)
     return rv;
 }
 
+/* data_dir_open has checked the limit of the binary; the simulator sets a lower one. */
+static int check_feature_level(struct start *s)
+{
+    uint32_t level = data_dir_feature_level(s->node->data_dir);
+    if (level <= s->node->config.max_feature_level)
+        return 0;
+    snprintf(s->message, s->message_size, "the data directory needs feature level %" PRIu32, level);
+    return ERR_UNSUPPORTED_VERSION;
+}
+
 static void count_replica(void *data, uint64_t group_id)
 {
     *(uint64_t *)data += group_id != METADATA_GROUP_ID;
@@ -246,6 +256,7 @@ static void describe_self(struct node *n)
                                  .peer_address = n->peer_address,
                                  .rack = n->config.rack,
                                  .replica_capacity = n->files.replica_capacity,
+                                 .feature_levels = {FEATURE_LEVEL_MIN, n->config.max_feature_level},
                                  .software = (char *)(uintptr_t)SOFTWARE};
     listeners_describe(n, &n->self);
 }
@@ -347,9 +358,9 @@ static void log_started(struct node *n)
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {check_file_limit, open_data_dir, divide_files,
-                                                     listen_clients,   open_journal,  start_rpc,
-                                                     start_consensus,  create_broker, start_cluster};
+    static int (*const steps[])(struct start * s) = {
+        check_file_limit, open_data_dir, check_feature_level, divide_files,  listen_clients,
+        open_journal,     start_rpc,     start_consensus,     create_broker, start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

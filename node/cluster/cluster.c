@@ -15,7 +15,12 @@ static void on_turn(struct env_task *task)
     if (c->is_opening || c->phase == CLUSTER_CLOSED) {
         return;
     }
+    if (c->phase == CLUSTER_CLOSING && c->prepared.is_writing) {
+        return;
+    }
     if (c->phase == CLUSTER_RUNNING) {
+        prepared_level_step(c);
+        group0_trim(&c->group0);
         membership_step(c);
         controller_step(c);
         requests_step(c);
@@ -127,6 +132,7 @@ static struct cluster *create(const struct cluster_options *options,
     queue_init(&c->peer_observer.node); /* it is removed even if the start fails */
     queue_init(&c->requests);
     queue_init(&c->operations);
+    queue_init(&c->upgrades);
     queue_init(&c->controller.placing);
     queue_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
@@ -237,6 +243,7 @@ static void register_with_rpc(struct cluster *c)
         (struct rpc_observer){.data = c, .peer_changed = on_peer_changed, .clock_sample = clock_on_sample};
     rpc_add_observer(c->options.rpc, &c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
 }
 
 static void connect_peers(struct cluster *c)
@@ -261,6 +268,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
         return 0;
     }
     copy_peers(c, options);
+    prepared_level_start(c);
     connect_peers(c);
     int rc = open_group0(c);
     if (rc != 0) {
@@ -284,6 +292,7 @@ static void on_closed(struct env_task *task)
     void *data = c->closed_data;
     rpc_remove_observer(&c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
     destroy(c);
     closed(data);
 }
@@ -314,6 +323,8 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     c->phase = CLUSTER_CLOSING;
     clock_stop(c);
     leadership_stop(c);
+    prepared_level_stop(c);
+    upgrades_close(c);
     controller_close(c);
     requests_close(c);
     operations_close(c);

@@ -111,6 +111,13 @@ bool cluster_tables_current(const struct cluster *c);
  */
 bool cluster_tables_left_behind(const struct cluster *c);
 
+/* ---- feature levels (base/feature_level.h); the current one is metadata_feature_level ---- */
+
+/* Returns the highest level that the node's running binary supports, or 0 if this node does not reach it. */
+uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id);
+/* Returns the level that cluster_upgrade would reach now: the current one while a node is down or too old. */
+uint32_t cluster_available_feature_level(const struct cluster *c);
+
 /* ---- wall-clock time ---- */
 
 /* Returns the wall-clock time of the majority of nodes, in milliseconds since the epoch; without a majority,
@@ -134,14 +141,17 @@ int64_t cluster_clock_offset_ms(const struct cluster *c);
 
 struct cluster_op {
     void *data;
-    bool only_check; /* of create and alter: nothing is changed, the results are what they would be */
-    int status;      /* results, filled before cb */
+    bool
+        only_check; /* of create, alter and upgrade: nothing is changed, the results are what they would be */
+    int status;     /* results, filled before cb */
     char message[256];
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint32_t partitions;
     uint32_t replicas;
     int64_t producer_id;
     uint32_t still_leads;
+    uint32_t previous_feature_level;
+    uint32_t feature_level;
     void (*cb)(struct cluster_op *op); /* private from here */
     void *private_;
 };
@@ -174,6 +184,12 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
                             void (*cb)(struct cluster_op *op));
 void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_id, bool drain,
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+/* Raises the feature level to the highest that all nodes support; succeeds without a change if no node
+ * supports a higher one. Fails with ERR_UPGRADE_BLOCKED, having changed nothing, if a node is down or too
+ * old; the message names them. After any other error some nodes may already exclude older binaries
+ * (upgrade.h). */
+void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
+                     void (*cb)(struct cluster_op *op));
 /* A producer id that no other producer has; taken from a range reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 

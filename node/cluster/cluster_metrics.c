@@ -25,6 +25,23 @@ static double read_version(void *data)
     return (double)metadata_version(c->group0.metadata);
 }
 
+static double read_feature_level(void *data)
+{
+    const struct cluster *c = data;
+    return metadata_feature_level(c->group0.metadata);
+}
+
+static double read_feature_level_available(void *data)
+{
+    return cluster_available_feature_level(data);
+}
+
+static double read_feature_level_supported(void *data)
+{
+    const struct cluster *c = data;
+    return c->self.feature_levels.max;
+}
+
 static double read_nodes(void *data)
 {
     const struct cluster *c = data;
@@ -168,6 +185,12 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_controller_is_self", "1 when this node is the controller", read_is_controller},
     {"flotilla_controller_id", "Node that leads the metadata group, 0: none known", read_controller},
     {"flotilla_metadata_version", "Changes applied to the metadata", read_version},
+    {"flotilla_feature_level", "The cluster's feature level", read_feature_level},
+    {"flotilla_feature_level_available",
+     "Feature level that an upgrade would reach now; above the cluster's while one is pending",
+     read_feature_level_available},
+    {"flotilla_feature_level_supported", "Highest feature level that this node's binary supports",
+     read_feature_level_supported},
     {"flotilla_nodes", "Nodes in the metadata", read_nodes},
     {"flotilla_nodes_alive", "Nodes that this node reaches, itself included", read_nodes_alive},
     {"flotilla_topics", "Topics in the metadata", read_topics},

@@ -11,6 +11,7 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/retry.h"
+#include "node/cluster/upgrade.h"
 #include "proto/util/units.h"
 
 enum {
@@ -106,6 +107,8 @@ struct controller {
     uint64_t since_ns;   /* controller since; 0: not */
     bool is_registering; /* a static node is on its way into the tables */
     bool is_creating_offsets;
+    struct cluster_op first_upgrade; /* of a new cluster */
+    bool is_upgrading;
 };
 
 struct membership {
@@ -165,6 +168,8 @@ struct cluster {
     struct readiness readiness;
     struct cluster_clock clock;
     struct id_range ids;
+    struct prepared_level prepared;
+    struct queue upgrades;     /* upgrade.c */
     struct queue requests;     /* forward.c */
     unsigned placing_attempts; /* of these, under way to the controller's queue or in it */
     struct queue operations;   /* operations.c */
@@ -282,6 +287,8 @@ void requests_close(struct cluster *c);
 
 /* A random UUID (RFC 9562, version 4). */
 void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
+/* The second phase of an upgrade: raises the level to `op->feature_level`, and calls `op->cb`. */
+void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms);
 void operations_step(struct cluster *c);
 void operations_close(struct cluster *c);
 void membership_step(struct cluster *c);

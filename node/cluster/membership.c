@@ -14,6 +14,19 @@ static bool publishes_listeners(const struct cluster *c)
     return metadata_feature_level(c->group0.metadata) >= FEATURE_LISTENER_LISTS;
 }
 
+/* A field that the metadata does not store at the current level must not be compared, or the node would
+ * register again and again. */
+static bool stores_level_ranges(const struct cluster *c)
+{
+    return metadata_feature_level(c->group0.metadata) >= FEATURE_NODE_LEVEL_RANGES;
+}
+
+static bool has_own_levels(const struct cluster *c, const struct node_meta *node)
+{
+    return !stores_level_ranges(c) || (node->feature_levels.min == c->self.feature_levels.min &&
+                                       node->feature_levels.max == c->self.feature_levels.max);
+}
+
 static bool is_registered(const struct cluster *c)
 {
     const struct node_meta *self = &c->self;
@@ -23,7 +36,7 @@ static bool is_registered(const struct cluster *c)
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
            (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
-           node->replica_capacity == self->replica_capacity;
+           node->replica_capacity == self->replica_capacity && has_own_levels(c, node);
 }
 
 static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer, bool uncertain)
@@ -107,6 +120,10 @@ void membership_step(struct cluster *c)
     struct listener_records listeners;
     if (publishes_listeners(c)) {
         node_listeners_encode(&c->self, &listeners, &node);
+    }
+    if (stores_level_ranges(c)) {
+        node.min_feature_level = c->self.feature_levels.min;
+        node.max_feature_level = c->self.feature_levels.max;
     }
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;

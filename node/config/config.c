@@ -1,5 +1,6 @@
 #include "node/config/config.h"
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "node/config/cluster_id.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
@@ -17,6 +18,7 @@ void config_defaults(struct node_config *config)
     size_t count;
     const struct setting *table = settings_table(&count);
     memset(config, 0, sizeof(*config));
+    config->max_feature_level = FEATURE_LEVEL_MAX;
     for (size_t i = 0; i < count; i++) {
         char message[320];
         if (table[i].standard[0] != '\0')

@@ -80,6 +80,7 @@ struct node_config {
      * guard of consensus switched off (a mask of enum consensus_guard) it must find what that prevents. */
     bool http_off;
     unsigned guards_off;
+    uint32_t max_feature_level; /* FEATURE_LEVEL_MAX; a lower one imitates an older binary */
 };
 
 /* All settings at their defaults, those that depend on others left empty. */

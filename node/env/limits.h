@@ -13,7 +13,8 @@
     X(LOAD_CHUNK, "load_chunks")                                                                             \
     X(INLINE_VALIDATION, "worker_validations")                                                               \
     X(JOURNAL, "journal_compactions")                                                                        \
-    X(COMPACTED_LOG, "log_compactions")
+    X(COMPACTED_LOG, "log_compactions")                                                                      \
+    X(METADATA_LOG, "metadata_log_trims")
 
 enum bound {
 #define X(name, text) BOUND_##name,

@@ -1,5 +1,6 @@
 /* What the controller does without being asked: nodes of the static list into the tables, so that they appear
- * before they have come up for the first time, and the topic for committed offsets. */
+ * before they have come up for the first time, the feature level of a new cluster, and the topic for
+ * committed offsets. */
 #include "node/cluster/controller/controller_request.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -93,11 +94,33 @@ static bool all_in_sync(const struct cluster *c)
     return true;
 }
 
+static void on_first_upgrade_done(struct cluster_op *op)
+{
+    struct cluster *c = container_of(op, struct cluster, controller.first_upgrade);
+    c->controller.is_upgrading = false;
+    cluster_wake(c);
+}
+
+/* A new cluster begins at level 1, because one of its nodes may run an older binary, and is upgraded before
+ * it gets its offsets topic. So that topic marks a cluster that only the operator may upgrade. Returns true
+ * while the topic must wait. */
+static bool upgrade_new_cluster(struct cluster *c)
+{
+    struct controller *controller = &c->controller;
+    uint64_t waited_ns = env_now_ns(c->env) - controller->since_ns;
+    if (!controller->is_upgrading && waited_ns < gather_ns &&
+        cluster_available_feature_level(c) > metadata_feature_level(c->group0.metadata)) {
+        controller->is_upgrading = true;
+        cluster_upgrade(c, &controller->first_upgrade, gather_ns / NS_PER_MS, on_first_upgrade_done);
+    }
+    return controller->is_upgrading;
+}
+
 static void create_offsets_topic(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     if (controller->is_creating_offsets || controller->is_placing ||
-        metadata_topic(c->group0.metadata, OFFSETS_TOPIC) != NULL) {
+        metadata_topic(c->group0.metadata, OFFSETS_TOPIC) != NULL || upgrade_new_cluster(c)) {
         return;
     }
     if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < gather_ns) {

@@ -70,7 +70,11 @@ static bool propose(struct controller_request *r, const Flotilla__MetadataComman
 {
     r->proposal.data = r;
     int rc = group0_propose(&r->cluster->group0, &r->proposal, command, on_applied);
-    if (rc != 0) {
+    if (rc == ERR_UNSUPPORTED) {
+        (void)controller_refuse(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
+                                metadata_command_level(command));
+        finish(r, 0);
+    } else if (rc != 0) {
         finish(r, rc);
     }
     return rc == 0;
@@ -244,6 +248,26 @@ static void serve_delete_records(struct controller_request *r)
     (void)propose(r, &command);
 }
 
+/* The sender has seen every node prepare for the level (upgrade.h). */
+static void serve_raise_level(struct controller_request *r)
+{
+    Flotilla__RaiseFeatureLevel *body = r->request->raise_feature_level;
+    if (body->level > r->cluster->self.feature_levels.max) {
+        (void)controller_refuse(r, ERR_UPGRADE_BLOCKED,
+                                "node %" PRIu32 " is too old for feature level %" PRIu32, r->cluster->self.id,
+                                body->level);
+    }
+    if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->group0.metadata)) {
+        answer_now(r);
+        return;
+    }
+    (void)snprintf(r->summary, sizeof r->summary, "change=upgrade feature_level=%" PRIu32, body->level);
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
+    command.raise_feature_level = body;
+    (void)propose(r, &command);
+}
+
 static void serve(struct controller_request *r)
 {
     char reason[sizeof r->message];
@@ -272,6 +296,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_RECORDS:
         serve_delete_records(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL:
+        serve_raise_level(r);
         break;
     default:
         (void)controller_refuse(r, ERR_UNSUPPORTED,

@@ -14,7 +14,8 @@ enum operation_kind {
     OPERATION_ALTER,
     OPERATION_DELETE,
     OPERATION_DELETE_RECORDS,
-    OPERATION_DRAIN
+    OPERATION_DRAIN,
+    OPERATION_RAISE_LEVEL,
 };
 
 struct operation {
@@ -160,6 +161,7 @@ static void check(struct operation *o, bool is_late)
         break;
     case OPERATION_DELETE:
     case OPERATION_DELETE_RECORDS:
+    case OPERATION_RAISE_LEVEL:
         finish(o, 0, "%s", "");
         break;
     case OPERATION_DRAIN:
@@ -430,4 +432,15 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE;
     request.drain_node = &body;
     begin(c, op, OPERATION_DRAIN, "", &request, timeout_ms, cb, o);
+}
+
+void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms)
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__RaiseFeatureLevel body = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
+    body.level = op->feature_level;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL;
+    request.raise_feature_level = &body;
+    begin(c, op, OPERATION_RAISE_LEVEL, "", &request, timeout_ms, op->cb,
+          memory_zalloc(sizeof(struct operation)));
 }

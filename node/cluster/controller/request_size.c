@@ -1,5 +1,5 @@
-/* How large a request to the controller may be. What it names goes over a peer link, into a log that is never
- * trimmed, and into every snapshot of the tables. Commands that are committed are not held to this. */
+/* How large a request to the controller may be. What it names goes over a peer link, into the metadata log,
+ * and into every snapshot of the tables. Commands that are committed are not held to this. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"

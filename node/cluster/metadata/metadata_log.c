@@ -1,13 +1,22 @@
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 enum {
     SEGMENT_BYTES = 16 << 20,
+    /* Kept although the snapshot covers it: a replica that falls behind the start of the leader's log has to
+     * discard its own, and does not vote freely until it is repaired. */
+    RETAINED_BYTES = 64 << 20,
+    SMALL_SEGMENT_BYTES = 1 << 10,
+    SMALL_RETAINED_BYTES = 1 << 10,
+    SMALL_ENTRY_MEMORY_BYTES = 1 << 9, /* so that snapshots are frequent */
     CACHE_BYTES = 1 << 20,
     COMMAND_MAX_BYTES = 16 << 20,
 };
@@ -48,15 +57,29 @@ static struct group0_proposal *proposal_at(struct group0 *g, uint64_t index, int
     return NULL;
 }
 
+/* Skipping the entry would make this node's metadata differ from the others' permanently. */
+static void stop_at_unknown_entry(struct group0 *g, uint64_t index, int error)
+{
+    char message[200];
+    (void)snprintf(message, sizeof message,
+                   "entry %" PRIu64 " %s: this flotillad supports feature levels up to %d", index,
+                   error == ERR_UNSUPPORTED_VERSION ? "is an unknown command" : "cannot be decoded",
+                   FEATURE_LEVEL_MAX);
+    g->has_unknown_entry = true;
+    raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION, message);
+}
+
 static void apply_command(struct group0 *g, uint64_t index, const struct batch_header *header,
                           const struct record *record)
 {
+    if (env_sabotaged(g->options.env, SABOTAGE_METADATA_COMMAND_SKIPPED) && !g->is_ready && index % 8 == 0) {
+        return;
+    }
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
     int result = metadata_apply(applied_tables(g), record->value, record->value_size);
     if (result == ERR_CORRUPT || result == ERR_UNSUPPORTED_VERSION) {
-        LOG(g->options.logger, LOG_WARN,
-            "metadata command not understood: is a newer version in the cluster?",
-            "index=%" PRIu64 " error=%s", index, error_name(result));
+        stop_at_unknown_entry(g, index, result);
+        return;
     }
     struct group0_proposal *p = proposal_at(g, index, header->leader_epoch);
     if (p != NULL) {
@@ -87,14 +110,19 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     struct group0 *g = data;
     struct batch_reader reader;
     struct record record;
-    int rc = batch_reader_init(&reader, bytes->data, bytes->size, COMMAND_MAX_BYTES);
-    if (rc != 0) {
-        LOG(g->options.logger, LOG_ERROR, "unreadable batch in the metadata log",
-            "index=%" PRIu64 " error=%s", index, error_name(rc));
+    if (g->has_unknown_entry) {
         return;
     }
-    while (batch_reader_next(&reader, &record) == 1) {
+    int rc = batch_reader_init(&reader, bytes->data, bytes->size, COMMAND_MAX_BYTES);
+    if (rc != 0) {
+        stop_at_unknown_entry(g, index, rc);
+        return;
+    }
+    while (!g->has_unknown_entry && (rc = batch_reader_next(&reader, &record)) == 1) {
         apply_command(g, index, header, &record);
+    }
+    if (rc < 0) {
+        stop_at_unknown_entry(g, index, rc);
     }
     batch_reader_close(&reader);
     take_reloaded_when_due(g);
@@ -148,6 +176,10 @@ static void on_failed(void *data, int status, const char *message)
         : status == RAFT_GROUP_CONTRADICTED
             ? "a leader contradicts the committed metadata: the replica keeps its files and stays stopped; "
               "see 'A lost majority' in docs/operations.md"
+        : status == ERR_UNSUPPORTED_VERSION
+            ? "the metadata replica stopped at an entry that it cannot interpret: install the version that "
+              "the "
+              "other nodes run"
             : "the metadata replica of this node failed: repair its disk and restart the node",
         "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
     if (is_reopened && g->reopening == GROUP0_STAYS) {
@@ -198,7 +230,8 @@ static int open_group(struct group0 *g, struct raft_group **group,
         .directory = directory,
         .replicas = g->voters,
         .replica_count = g->options.voter_count,
-        .segment_bytes = SEGMENT_BYTES,
+        .segment_bytes = env_bound(g->options.env, BOUND_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
+        .entry_memory_bytes = env_bound(g->options.env, BOUND_METADATA_LOG, 0, SMALL_ENTRY_MEMORY_BYTES),
         .segment_ms = segment_ms,
         .cache_bytes = CACHE_BYTES,
         .campaign_at_once = g->options.campaign_at_once,
@@ -241,6 +274,18 @@ bool group0_is_open(const struct group0 *g)
 bool group0_caught_up(const struct group0 *g)
 {
     return g->group != NULL && raft_group_caught_up(g->group);
+}
+
+void group0_trim(struct group0 *g)
+{
+    if (g->group == NULL || metadata_feature_level(g->metadata) < FEATURE_METADATA_TRIMMING) {
+        return;
+    }
+    struct env *env = g->options.env;
+    if (raft_group_trim_to_size(g->group,
+                                env_bound(env, BOUND_METADATA_LOG, RETAINED_BYTES, SMALL_RETAINED_BYTES))) {
+        env_bound_passed(env, BOUND_METADATA_LOG);
+    }
 }
 
 void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data)
@@ -348,8 +393,7 @@ static void on_proposal_done(struct proposal *proposal, int status)
 {
     struct group0_proposal *p = proposal->data;
     queue_remove(&p->node);
-    ASSERT(status != 0 || p->applied);
-    p->cb(p, status);
+    p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status); /* behind an unknown entry */
 }
 
 static struct slice command_batch(struct env *env, const Flotilla__MetadataCommand *command)
@@ -379,6 +423,11 @@ int group0_propose(struct group0 *g, struct group0_proposal *p, const Flotilla__
 {
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;
+    }
+    uint32_t level = metadata_command_level(command);
+    ASSERT(level != 0);
+    if (level > metadata_feature_level(g->metadata)) {
+        return ERR_UNSUPPORTED;
     }
     p->cb = cb;
     p->applied = false;

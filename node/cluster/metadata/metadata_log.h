@@ -32,6 +32,7 @@ struct group0 {
     bool is_ready;             /* read-only: this node leads and has applied everything before its term */
     struct queue proposals;    /* private from here */
     struct metadata *reloaded; /* what the log has been applied to while that is behind `metadata`; or NULL */
+    bool has_unknown_entry;    /* nothing more is applied */
     bool has_failed;
     int failure;    /* the error, while has_failed */
     bool is_joined; /* when it was open last */
@@ -58,6 +59,9 @@ bool group0_caught_up(const struct group0 *g);
 /* False while this node knows nothing, or stands on a replaced disk and the tables do not show yet what there
  * was before it came. */
 bool group0_joined(struct group0 *g);
+/* Deletes the segments that the durable snapshot covers, except for the last 64 MiB of the log. Does nothing
+ * below FEATURE_METADATA_TRIMMING. Cheap; must not be called from inside a callback of the replica. */
+void group0_trim(struct group0 *g);
 /* Outstanding proposals complete first. */
 void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data);
 /* After closing: frees the tables. */
@@ -77,7 +81,7 @@ struct group0_proposal {
     bool applied;
 };
 
-/* A nonzero return: not proposed, no callback. */
+/* A nonzero return: not proposed, no callback. ERR_UNSUPPORTED: the command needs a higher feature level. */
 int group0_propose(struct group0 *g, struct group0_proposal *p, const Flotilla__MetadataCommand *command,
                    void (*cb)(struct group0_proposal *p, int status));
 

@@ -612,7 +612,9 @@ static void on_forward_arrived(struct env_task *task)
 void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_request_handler handler,
                              void *data)
 {
-    assert_int_equal(type, RPC_REQUEST_CONTROLLER);
+    if (type != RPC_REQUEST_CONTROLLER) {
+        return;
+    }
     rpc->handler = handler;
     rpc->handler_data = data;
 }
@@ -718,4 +720,43 @@ int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t 
         each(data, node->disk[i]);
     }
     return 0;
+}
+
+/* ---- feature levels: all nodes stay at level 1. tests/unit/app/test_upgrade.c covers the others. ---- */
+
+void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
+{
+    (void)rpc;
+    assert_int_equal(levels.min, FEATURE_BASE);
+}
+
+uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
+{
+    return rpc_peer_is_up(rpc, node_id) ? FEATURE_BASE : 0;
+}
+
+uint32_t data_dir_feature_level(const struct data_dir *dir)
+{
+    (void)dir;
+    return FEATURE_BASE;
+}
+
+void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
+                                  void (*cb)(struct data_dir_level_req *req, int status))
+{
+    (void)dir, (void)req, (void)cb;
+    fail();
+}
+
+bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)
+{
+    (void)g, (void)retained_bytes;
+    fail();
+    return false;
+}
+
+void raft_group_fail(struct raft_group *g, int status, const char *message)
+{
+    (void)g;
+    fail_msg("%s: %s", error_name(status), message);
 }

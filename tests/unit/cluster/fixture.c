@@ -105,8 +105,11 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
 {
     struct test_node *n = &f->nodes[id - 1];
     struct consensus *consensus = fake_node(&f->world, id);
-    const struct node_meta self = {
-        .id = id, .peer_address = "peer", .client_host = "host", .client_port = 9192};
+    const struct node_meta self = {.id = id,
+                                   .peer_address = "peer",
+                                   .client_host = "host",
+                                   .client_port = 9192,
+                                   .feature_levels = {FEATURE_BASE, FEATURE_BASE}};
     const struct cluster_options options = {
         .env = &f->world.env.env,
         .rpc = &consensus->rpc,

@@ -633,6 +633,81 @@ static void garbage_is_refused(void **state)
     metadata_destroy(m);
 }
 
+/* ---- feature levels ---- */
+
+static int raise_level(struct metadata *m, uint32_t level)
+{
+    Flotilla__RaiseFeatureLevel body = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    body.level = level;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
+    command.raise_feature_level = &body;
+    return apply_message(m, &command);
+}
+
+static void register_with_levels(struct metadata *m, uint32_t min, uint32_t max)
+{
+    Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
+    Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    node.id = 1;
+    node.min_feature_level = min;
+    node.max_feature_level = max;
+    body.node = &node;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
+    command.register_node = &body;
+    assert_int_equal(apply_message(m, &command), 0);
+}
+
+static void test_every_command_has_a_supported_level(void **state)
+{
+    (void)state;
+    const ProtobufCMessageDescriptor *descriptor = &flotilla__metadata_command__descriptor;
+    for (unsigned i = 0; i < descriptor->n_fields; i++) {
+        Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+        command.command_case = descriptor->fields[i].id;
+        assert_in_range(metadata_command_level(&command), FEATURE_BASE, FEATURE_LEVEL_MAX);
+    }
+}
+
+static void test_snapshot_at_level_1_has_no_newer_field(void **state)
+{
+    (void)state;
+    /* version 1, next_group_id 1, and one node that has only its id */
+    static const unsigned char expected[] = {0x10, 1, 0x18, 1, 0x2a, 2, 0x08, 1};
+    struct metadata *m = metadata_create();
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    register_with_levels(m, 1, 2);
+    metadata_snapshot(m, &snapshot);
+    assert_int_equal(snapshot.size, sizeof expected);
+    assert_memory_equal(snapshot.data, expected, sizeof expected);
+    bytes_close(&snapshot);
+    metadata_destroy(m);
+}
+
+static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
+{
+    (void)state;
+    struct metadata *m = metadata_create(), *restored = metadata_create();
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    assert_int_equal(raise_level(m, FEATURE_LEVEL_MAX + 1), ERR_UNSUPPORTED_VERSION);
+    assert_int_equal(raise_level(m, FEATURE_LEVEL_MAX), 0);
+    assert_int_equal(raise_level(m, FEATURE_BASE), 0);
+    register_with_levels(m, 2, 7);
+    metadata_snapshot(m, &snapshot);
+    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
+    assert_int_equal(metadata_feature_level(restored), FEATURE_LEVEL_MAX);
+    assert_int_equal(metadata_node(restored, 1)->feature_levels.min, 2);
+    assert_int_equal(metadata_node(restored, 1)->feature_levels.max, 7);
+    bytes_append(&snapshot, (unsigned char[]){0x48, FEATURE_LEVEL_MAX + 1}, 2); /* feature_level */
+    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), ERR_UNSUPPORTED_VERSION);
+    bytes_close(&snapshot);
+    metadata_destroy(restored);
+    metadata_destroy(m);
+}
+
 int main(void)
 {
     prng_init(&prng, unit_seed());
@@ -649,6 +724,9 @@ int main(void)
         cmocka_unit_test(test_recreated_topic_inherits_the_producer_ids_before_the_deletion),
         cmocka_unit_test(restored_tables_go_on_the_same_way),
         cmocka_unit_test(garbage_is_refused),
+        cmocka_unit_test(test_every_command_has_a_supported_level),
+        cmocka_unit_test(test_snapshot_at_level_1_has_no_newer_field),
+        cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -304,8 +304,11 @@ static void open_cluster(struct fixture *f, struct test_node *n)
         peers[i] = (struct cluster_peer){i + 1, "127.0.0.1", f->nodes[i].port};
     }
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", n->port);
-    const struct node_meta self = {
-        .id = n->id, .peer_address = address, .client_host = "h", .client_port = 1};
+    const struct node_meta self = {.feature_levels = {FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX},
+                                   .id = n->id,
+                                   .peer_address = address,
+                                   .client_host = "h",
+                                   .client_port = 1};
     const struct cluster_options options = {
         .env = n->env,
         .logger = n->logger,

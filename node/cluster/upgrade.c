@@ -1,0 +1,238 @@
+/* The coordinator of an upgrade: checks the nodes, has them all prepare, and then asks the controller to
+ * raise the level. See upgrade.h. */
+#include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Preparing takes two syncs. The coordinator polls, so that a node keeps no state for a request. */
+static const uint64_t poll_interval_ns = 10 * NS_PER_MS;
+
+struct participant {
+    struct upgrade *upgrade;
+    struct rpc_request request;
+    bool is_in_flight;
+    int status; /* of its last response: 0 once it has prepared */
+};
+
+struct upgrade {
+    struct queue node;
+    struct cluster *cluster;
+    struct cluster_op *op; /* NULL once the first phase is over: only requests in flight keep the struct */
+    uint64_t deadline_ns;
+    struct env_timer timer;
+    unsigned in_flight;
+    struct participant participants[STATIC_NODES_MAX]; /* in the order of cluster.peers */
+};
+
+uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id)
+{
+    return node_id == c->self.id ? c->self.feature_levels.max
+                                 : rpc_peer_max_feature_level(c->options.rpc, node_id);
+}
+
+uint32_t cluster_available_feature_level(const struct cluster *c)
+{
+    uint32_t current = metadata_feature_level(c->group0.metadata);
+    uint32_t common = c->self.feature_levels.max;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+        common = max < common ? max : common;
+    }
+    return common > current ? common : current;
+}
+
+/* ---- the end of the first phase ---- */
+
+static void free_if_unused(struct upgrade *u)
+{
+    if (u->op == NULL && u->in_flight == 0) {
+        free(u);
+    }
+}
+
+/* Returns the caller's operation. `u` must not be used afterwards. */
+static struct cluster_op *detach(struct upgrade *u)
+{
+    struct cluster_op *op = u->op;
+    queue_remove(&u->node);
+    env_timer_stop(u->cluster->env, &u->timer);
+    u->op = NULL;
+    free_if_unused(u);
+    return op;
+}
+
+static void finish(struct upgrade *u, int status)
+{
+    struct cluster_op *op = detach(u);
+    op->status = status;
+    op->cb(op);
+}
+
+/* Appends to the operation's message. */
+__attribute__((format(printf, 2, 3))) static void explain(struct upgrade *u, const char *format, ...)
+{
+    size_t used = strlen(u->op->message);
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(u->op->message + used, sizeof u->op->message - used, format, arguments);
+    va_end(arguments);
+}
+
+/* ---- preparing ---- */
+
+void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_received *received)
+{
+    struct cluster *c = data;
+    Flotilla__PrepareLevelRequest *request =
+        flotilla__prepare_level_request__unpack(NULL, received->header_size, received->header);
+    int status = request == NULL               ? ERR_PROTOCOL
+                 : c->phase != CLUSTER_RUNNING ? ERR_INTERRUPTED
+                                               : prepared_level_raise(c, request->level);
+    flotilla__prepare_level_request__free_unpacked(request, NULL);
+    rpc_respond(call, status, NULL);
+}
+
+static void on_prepare_response(struct rpc_request *request, int status, const struct rpc_received *response)
+{
+    (void)response;
+    struct participant *p = container_of(request, struct participant, request);
+    p->is_in_flight = false;
+    p->status = status;
+    p->upgrade->in_flight--;
+    free_if_unused(p->upgrade);
+}
+
+static void ask_to_prepare(struct upgrade *u, struct participant *p, uint32_t node_id)
+{
+    struct cluster *c = u->cluster;
+    if (node_id == c->self.id) {
+        p->status = prepared_level_raise(c, u->op->feature_level);
+        return;
+    }
+    Flotilla__PrepareLevelRequest request = FLOTILLA__PREPARE_LEVEL_REQUEST__INIT;
+    request.level = u->op->feature_level;
+    int rc = rpc_request_send(c->options.rpc, &p->request, node_id, RPC_REQUEST_PREPARE_LEVEL,
+                              &(struct rpc_body){.header = &request.base}, ATTEMPT_TIMEOUT_MS,
+                              on_prepare_response);
+    if (rc != 0) {
+        p->status = rc;
+        return;
+    }
+    p->is_in_flight = true;
+    u->in_flight++;
+}
+
+static void fail_unprepared(struct upgrade *u)
+{
+    explain(u, "not all nodes have prepared for feature level %" PRIu32 "; run the upgrade again",
+            u->op->feature_level);
+    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
+        int status = u->participants[i].status;
+        if (status != 0) {
+            explain(u, "; node %" PRIu32 ": %s", u->cluster->peers[i].id,
+                    error_text(status == ERR_INTERRUPTED ? ERR_TIMED_OUT : status));
+        }
+    }
+    finish(u, ERR_TIMED_OUT);
+}
+
+static void poll_participants(struct env_timer *timer)
+{
+    struct upgrade *u = container_of(timer, struct upgrade, timer);
+    struct cluster *c = u->cluster;
+    uint64_t now = env_now_ns(c->env);
+    if (now >= u->deadline_ns) {
+        fail_unprepared(u);
+        return;
+    }
+    bool all_prepared = true;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        struct participant *p = &u->participants[i];
+        if (p->status != 0 && !p->is_in_flight) {
+            ask_to_prepare(u, p, c->peers[i].id);
+        }
+        all_prepared = all_prepared && p->status == 0;
+    }
+    if (!all_prepared && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED)) {
+        env_timer_start(c->env, &u->timer, poll_interval_ns, poll_participants);
+        return;
+    }
+    uint64_t remaining_ms = (u->deadline_ns - now) / NS_PER_MS + 1;
+    operation_raise_feature_level(c, detach(u), remaining_ms);
+}
+
+/* ---- checking ---- */
+
+/* Returns the highest level that any reachable node supports. */
+static uint32_t highest_supported(const struct cluster *c)
+{
+    uint32_t highest = 0;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+        highest = max > highest ? max : highest;
+    }
+    return highest;
+}
+
+static void fail_blocked(struct upgrade *u, uint32_t level)
+{
+    const struct cluster *c = u->cluster;
+    const char *separator = ":";
+    explain(u, "feature level %" PRIu32 " needs every node up and on the new version", level);
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+        if (max < level) {
+            explain(u, "%s node %" PRIu32 " is %s", separator, c->peers[i].id, max == 0 ? "down" : "too old");
+            separator = ",";
+        }
+    }
+    finish(u, ERR_UPGRADE_BLOCKED);
+}
+
+/* Preparing cannot be undone, so it begins only if every node appears able to. */
+static void check_nodes(struct env_timer *timer)
+{
+    struct upgrade *u = container_of(timer, struct upgrade, timer);
+    struct cluster *c = u->cluster;
+    struct cluster_op *op = u->op;
+    op->previous_feature_level = metadata_feature_level(c->group0.metadata);
+    op->feature_level = cluster_available_feature_level(c);
+    bool can_rise = op->feature_level > op->previous_feature_level;
+    if (!can_rise && highest_supported(c) > op->feature_level) {
+        fail_blocked(u, op->feature_level + 1);
+    } else if (!can_rise || op->only_check) {
+        finish(u, 0);
+    } else {
+        poll_participants(timer);
+    }
+}
+
+void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
+                     void (*cb)(struct cluster_op *op))
+{
+    struct upgrade *u = memory_zalloc(sizeof *u);
+    op->cb = cb;
+    op->message[0] = '\0';
+    u->cluster = c;
+    u->op = op;
+    u->deadline_ns = env_now_ns(c->env) + (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        u->participants[i] = (struct participant){.upgrade = u, .status = ERR_INTERRUPTED};
+    }
+    queue_push(&c->upgrades, &u->node);
+    env_timer_start(c->env, &u->timer, 0, check_nodes);
+}
+
+void upgrades_close(struct cluster *c)
+{
+    while (!queue_empty(&c->upgrades)) {
+        struct upgrade *u = QUEUE_ENTRY(queue_first(&c->upgrades), struct upgrade, node);
+        explain(u, "%s", error_text(ERR_SHUTTING_DOWN));
+        finish(u, ERR_SHUTTING_DOWN);
+    }
+}

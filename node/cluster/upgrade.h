@@ -1,0 +1,47 @@
+/* Raising the cluster's feature level (base/feature_level.h, docs/decisions/0039).
+ *
+ * An upgrade has two phases. First every node *prepares*: it stops accepting peers that do not support the
+ * new level, and records the level in its data directory, which older binaries then cannot open. Only when
+ * all nodes have prepared is the command that raises the level proposed to the metadata log. Any node can
+ * coordinate an upgrade; an interrupted one is simply run again.
+ *
+ * Invariant: the cluster's level is at most the prepared level of every data directory, except one that was
+ * replaced since. Such a node prepares when it loads the metadata, and until then its peers reject it if its
+ * binary is too old. */
+#ifndef CLUSTER_UPGRADE_H
+#define CLUSTER_UPGRADE_H
+
+#include "node/base/queue.h"
+#include "node/cluster/cluster.h"
+#include "node/storage/data_dir.h"
+
+/* The level that this node has prepared for, or is preparing for. */
+struct prepared_level {
+    uint32_t wanted; /* peers below it are rejected; the data directory follows */
+    struct data_dir_level_req write;
+    bool is_writing;
+    int error;                /* of the last write */
+    struct env_timer backoff; /* after a write that failed */
+    bool is_backing_off;
+};
+
+/* ---- prepared_level.c ---- */
+
+void prepared_level_start(struct cluster *c);
+/* Prepares for the level of the metadata, if the node has not yet. */
+void prepared_level_step(struct cluster *c);
+/* A write may still be in flight afterwards; its completion calls cluster_wake. */
+void prepared_level_stop(struct cluster *c);
+/* Begins or continues to prepare for `level`; the caller polls. Returns 0 once the level is durable,
+ * ERR_INTERRUPTED while it is being written, ERR_UNSUPPORTED_VERSION if this binary does not support it, or
+ * the error of the last write. */
+int prepared_level_raise(struct cluster *c, uint32_t level);
+
+/* ---- upgrade.c ---- */
+
+/* The handler of RPC_REQUEST_PREPARE_LEVEL. `data` is the cluster. */
+void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_received *received);
+/* Fails the upgrades that are in their first phase. */
+void upgrades_close(struct cluster *c);
+
+#endif

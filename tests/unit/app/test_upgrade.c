@@ -1,0 +1,364 @@
+/* Feature levels on three simulated nodes: the upgrade, the exclusion of older binaries, unknown metadata
+ * commands and the trimming of the metadata log. A lower max_feature_level imitates an older binary. */
+#include "node/app/node_internal.h"
+#include "node/cluster/internal.h"
+#include "node/env/env_ops.h"
+#include "node/env/limits.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, OLD = 2 /* the index of the node with the older binary */, WAIT_MAX_MS = 30000 };
+
+#define AWAIT(f, condition)                                                                                  \
+    for (unsigned waited_ms_ = 0; !(condition); waited_ms_++) {                                              \
+        assert_true(waited_ms_ < WAIT_MAX_MS);                                                               \
+        sim_run_for((f)->sim, NS_PER_MS);                                                                    \
+    }
+
+static struct cluster *cluster_of(const struct fleet *f, unsigned index)
+{
+    return f->nodes[index]->cluster;
+}
+
+static const struct metadata *metadata_of(const struct fleet *f, unsigned index)
+{
+    return cluster_metadata(cluster_of(f, index));
+}
+
+static const struct log *metadata_log_of(const struct fleet *f, unsigned index)
+{
+    return raft_group_log(cluster_of(f, index)->group0.group);
+}
+
+/* Returns true if all nodes are ready and connected, and have the same version of the metadata. */
+static bool is_settled(const struct fleet *f)
+{
+    char reason[256];
+    for (unsigned i = 0; i < NODES; i++) {
+        if (!cluster_ready(cluster_of(f, i), reason, sizeof reason) ||
+            metadata_version(metadata_of(f, i)) != metadata_version(metadata_of(f, 0)))
+            return false;
+        for (uint32_t id = 1; id <= NODES; id++)
+            if (!cluster_node_alive(cluster_of(f, i), id))
+                return false;
+    }
+    return true;
+}
+
+static void restart_with_max_level(struct fleet *f, unsigned index, uint32_t max_level)
+{
+    fleet_stop_node(f, index, true);
+    f->configs[index].max_feature_level = max_level;
+    fleet_start_node(f, index);
+    AWAIT(f, is_settled(f));
+}
+
+static void replace_disk(struct fleet *f, unsigned index)
+{
+    strcat(f->configs[index].data_dir, "-new");
+}
+
+static void on_done(struct cluster_op *op)
+{
+    *(bool *)op->data = true;
+}
+
+static struct cluster_op upgrade(struct fleet *f, bool only_check)
+{
+    bool done = false;
+    struct cluster_op op = {.data = &done, .only_check = only_check};
+    cluster_upgrade(cluster_of(f, 0), &op, 5000, on_done);
+    AWAIT(f, done);
+    return op;
+}
+
+static void append_commands(struct fleet *f, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        bool done = false;
+        struct cluster_op op = {.data = &done};
+        cluster_drain_node(cluster_of(f, 0), &op, 1, false, 0, on_done);
+        AWAIT(f, done);
+        assert_int_equal(op.status, 0);
+    }
+}
+
+static void assert_levels(const struct fleet *f, uint32_t level)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        assert_int_equal(metadata_feature_level(metadata_of(f, i)), level);
+        assert_int_equal(data_dir_feature_level(f->nodes[i]->data_dir), level);
+    }
+}
+
+static void limit_old_node(struct node_config *config)
+{
+    if (config->node_id == OLD + 1)
+        config->max_feature_level = FEATURE_BASE;
+}
+
+static int open_fleet(void **state, void (*adjust)(struct node_config *config))
+{
+    static struct fleet fleet;
+    *state = &fleet;
+    fleet_open_simulated(&fleet, unit_seed(), NODES, adjust);
+    AWAIT(&fleet, is_settled(&fleet));
+    return 0;
+}
+
+static int set_up_new(void **state)
+{
+    return open_fleet(state, NULL);
+}
+
+static int set_up_mixed(void **state)
+{
+    return open_fleet(state, limit_old_node);
+}
+
+/* ---- the upgrade ---- */
+
+static void test_new_cluster_starts_at_highest_level(void **state)
+{
+    struct fleet *f = *state;
+    assert_levels(f, FEATURE_LEVEL_MAX);
+    for (uint32_t id = 1; id <= NODES; id++)
+        AWAIT(f, metadata_node(metadata_of(f, 0), id)->feature_levels.max == FEATURE_LEVEL_MAX);
+    struct cluster_op op = upgrade(f, false);
+    assert_int_equal(op.status, 0);
+    assert_int_equal(op.previous_feature_level, FEATURE_LEVEL_MAX);
+    assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
+}
+
+static void test_mixed_cluster_stays_at_level_1_and_registers_once(void **state)
+{
+    struct fleet *f = *state;
+    sim_run_for(f->sim, NS_PER_S);
+    uint64_t version = metadata_version(metadata_of(f, 0));
+    sim_run_for(f->sim, 10 * NS_PER_S);
+    assert_int_equal(metadata_version(metadata_of(f, 0)), version);
+    assert_levels(f, FEATURE_BASE);
+}
+
+static void test_upgrade_with_old_and_stopped_nodes_names_them_and_changes_nothing(void **state)
+{
+    struct fleet *f = *state;
+    fleet_stop_node(f, 1, true);
+    AWAIT(f, !cluster_node_alive(cluster_of(f, 0), 2));
+    struct cluster_op op = upgrade(f, false);
+    assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
+    assert_non_null(strstr(op.message, ": node 2 is down, node 3 is too old"));
+    fleet_start_node(f, 1);
+    AWAIT(f, is_settled(f));
+    assert_levels(f, FEATURE_BASE);
+}
+
+static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
+{
+    struct fleet *f = *state;
+    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
+    sim_run_for(f->sim, 10 * NS_PER_S); /* the level does not rise by itself */
+    struct cluster_op op = upgrade(f, true);
+    assert_int_equal(op.status, 0);
+    assert_int_equal(op.previous_feature_level, FEATURE_BASE);
+    assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
+    restart_with_max_level(f, OLD, FEATURE_BASE);
+    assert_levels(f, FEATURE_BASE);
+}
+
+static void test_upgrade_makes_every_data_directory_reject_old_binary(void **state)
+{
+    struct fleet *f = *state;
+    char message[1024];
+    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
+    assert_int_equal(upgrade(f, false).status, 0);
+    assert_int_equal(metadata_feature_level(metadata_of(f, 0)), FEATURE_LEVEL_MAX);
+    for (unsigned i = 0; i < NODES; i++) {
+        assert_int_equal(env_dir_sync(fleet_env(f, i), "/"), 0); /* for the fleet's own directory */
+        sim_host_crash(f->hosts[i]);
+        f->nodes[i] = NULL;
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        f->configs[i].max_feature_level = FEATURE_BASE;
+        assert_int_equal(
+            node_start(sim_host_restart(f->hosts[i]), &f->configs[i], &f->nodes[i], message, sizeof message),
+            ERR_UNSUPPORTED_VERSION);
+    }
+}
+
+static void test_upgrade_with_frozen_node_does_not_raise_level_until_repeated(void **state)
+{
+    struct fleet *f = *state;
+    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
+    sim_host_freeze(f->hosts[OLD]);
+    struct cluster_op op = upgrade(f, false);
+    assert_int_equal(op.status, ERR_TIMED_OUT);
+    assert_non_null(strstr(op.message, "node 3: "));
+    assert_null(strstr(op.message, "node 2"));
+    assert_int_equal(metadata_feature_level(metadata_of(f, 0)), FEATURE_BASE);
+    sim_host_thaw(f->hosts[OLD]);
+    AWAIT(f, is_settled(f));
+    assert_int_equal(upgrade(f, false).status, 0);
+    AWAIT(f, is_settled(f));
+    assert_levels(f, FEATURE_LEVEL_MAX);
+}
+
+static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
+{
+    struct fleet *f = *state;
+    fleet_stop_node(f, OLD, true);
+    replace_disk(f, OLD);
+    f->configs[OLD].max_feature_level = FEATURE_BASE;
+    fleet_start_node(f, OLD);
+    sim_run_for(f->sim, 10 * NS_PER_S);
+    assert_false(cluster_node_alive(cluster_of(f, 0), OLD + 1));
+    assert_int_equal(metadata_version(metadata_of(f, OLD)), 0);
+    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
+    AWAIT(f, data_dir_feature_level(f->nodes[OLD]->data_dir) == FEATURE_LEVEL_MAX);
+}
+
+/* ---- unknown commands ---- */
+
+static void on_proposal_done(struct proposal *p, int status)
+{
+    (void)p, (void)status;
+}
+
+/* Proposes, in one loop iteration, a command from the future and then enough valid ones for a snapshot. */
+static void propose_unknown_command(struct fleet *f)
+{
+    enum { COMMANDS = 60 };
+    static const uint8_t unknown[] = {0xfa, 0x07, 0x00};           /* field 127, an empty message */
+    static const uint8_t valid[] = {0x32, 0x04, 0x08, 1, 0x10, 1}; /* AllocateProducerIds */
+    static struct proposal proposals[COMMANDS];
+    struct group0 *g = &cluster_of(f, cluster_controller(cluster_of(f, 0)) - 1)->group0;
+    const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    for (unsigned i = 0; i < COMMANDS; i++) {
+        struct batch_builder builder;
+        struct bytes batch;
+        bytes_init(&batch);
+        batch_builder_init(&builder);
+        batch_builder_add(&builder, 0, NULL, 0, i == 0 ? unknown : valid,
+                          i == 0 ? sizeof unknown : sizeof valid, NULL, 0);
+        assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
+        struct slice slice = slice_copy(batch.data, batch.size);
+        assert_int_equal(raft_group_propose(g->group, &proposals[i], &slice, on_proposal_done), 0);
+        slice_unref(&slice);
+        batch_builder_close(&builder);
+        bytes_close(&batch);
+    }
+}
+
+/* Makes snapshots of the metadata frequent and its log short. */
+static void use_small_limits(struct fleet *f)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        fleet_env(f, i)->small_bounds = 1u << BOUND_METADATA_LOG;
+        restart_with_max_level(f, i, f->configs[i].max_feature_level);
+    }
+    sim_run_for(f->sim, 10 * NS_PER_S); /* leadership has stopped moving */
+}
+
+static void await_stopped_replica(struct fleet *f, unsigned index, uint64_t version)
+{
+    const struct group0 *g = &cluster_of(f, index)->group0;
+    const char *reason;
+    AWAIT(f, g->has_failed);
+    assert_int_equal(raft_group_failure(g->group, &reason), ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(reason, "is an unknown command"));
+    assert_int_equal(metadata_version(g->metadata), version);
+}
+
+static void test_unknown_command_stops_metadata_replica_also_after_restart(void **state)
+{
+    struct fleet *f = *state;
+    use_small_limits(f);
+    unsigned leader = cluster_controller(cluster_of(f, 0)) - 1;
+    uint64_t version = metadata_version(metadata_of(f, leader));
+    propose_unknown_command(f);
+    await_stopped_replica(f, leader, version);
+    sim_run_for(f->sim, 5 * NS_PER_S);
+    /* No snapshot may have covered the command, so whichever node leads next reaches it again. */
+    for (unsigned i = 0; i < NODES; i++)
+        fleet_stop_node(f, i, false);
+    for (unsigned i = 0; i < NODES; i++)
+        fleet_start_node(f, i);
+    sim_run_for(f->sim, 5 * NS_PER_S);
+    unsigned stopped = 0;
+    for (unsigned i = 0; i < NODES; i++) {
+        assert_true(metadata_version(metadata_of(f, i)) <= version);
+        stopped += cluster_of(f, i)->group0.has_failed;
+    }
+    assert_true(stopped >= 2);
+}
+
+/* ---- trimming ---- */
+
+static void test_metadata_log_is_trimmed_only_after_upgrade(void **state)
+{
+    struct fleet *f = *state;
+    use_small_limits(f);
+    append_commands(f, 200);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_int_equal(log_first_index(metadata_log_of(f, i)), 1);
+    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
+    assert_int_equal(upgrade(f, false).status, 0);
+    for (unsigned i = 0; i < NODES; i++) {
+        AWAIT(f, log_first_index(metadata_log_of(f, i)) > 100);
+        assert_true(log_size_bytes(metadata_log_of(f, i)) >= 1024); /* the retained part */
+    }
+}
+
+static void recover_from_trimmed_log(struct fleet *f, bool has_new_disk)
+{
+    use_small_limits(f);
+    uint64_t last_index = log_last_index(metadata_log_of(f, 2));
+    fleet_stop_node(f, 2, true);
+    append_commands(f, 200);
+    for (unsigned i = 0; i < 2; i++)
+        AWAIT(f, log_first_index(metadata_log_of(f, i)) > last_index + 1);
+    if (has_new_disk)
+        replace_disk(f, 2);
+    fleet_start_node(f, 2);
+    AWAIT(f, is_settled(f) && data_dir_feature_level(f->nodes[2]->data_dir) == FEATURE_LEVEL_MAX);
+    /* The recovered node is needed for a majority. */
+    fleet_stop_node(f, 1, false);
+    append_commands(f, 1);
+}
+
+static void test_node_behind_trimmed_log_recovers_from_snapshot(void **state)
+{
+    recover_from_trimmed_log(*state, false);
+}
+
+static void test_wiped_node_recovers_from_snapshot_of_trimmed_log(void **state)
+{
+    recover_from_trimmed_log(*state, true);
+}
+
+#define NEW(name)   cmocka_unit_test_setup_teardown(name, set_up_new, fleet_tear_down)
+#define MIXED(name) cmocka_unit_test_setup_teardown(name, set_up_mixed, fleet_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        NEW(test_new_cluster_starts_at_highest_level),
+        MIXED(test_mixed_cluster_stays_at_level_1_and_registers_once),
+        MIXED(test_upgrade_with_old_and_stopped_nodes_names_them_and_changes_nothing),
+        MIXED(test_dry_run_reports_level_and_still_allows_rollback),
+        MIXED(test_upgrade_makes_every_data_directory_reject_old_binary),
+        MIXED(test_upgrade_with_frozen_node_does_not_raise_level_until_repeated),
+        NEW(test_old_binary_on_empty_disk_is_rejected_as_peer),
+        NEW(test_unknown_command_stops_metadata_replica_also_after_restart),
+        MIXED(test_metadata_log_is_trimmed_only_after_upgrade),
+        NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
+        NEW(test_wiped_node_recovers_from_snapshot_of_trimmed_log),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
