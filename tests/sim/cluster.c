@@ -19,6 +19,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->http_off = true;
     c->http_port = 0;
     c->guards_off = options->guards_off;
+    if ((options->old_binaries >> (n->id - 1) & 1) != 0)
+        c->max_feature_level = FEATURE_BASE;
     c->client_port = CLUSTER_CLIENT_PORT;
     c->kafka_port = CLUSTER_KAFKA_PORT;
     c->peer_port = CLUSTER_PEER_PORT;
@@ -73,6 +75,10 @@ static bool start(struct sim_node *n)
     env->small_bounds = n->cluster->small_bounds;
     n->life++;
     int rv = node_start(env, &n->config, &n->node, message, sizeof(message));
+    if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
+        counters_add(n->cluster->counters, "rollbacks_rejected", 1);
+        n->config.max_feature_level = FEATURE_LEVEL_MAX; /* as the operator would */
+    }
     if (rv != 0) {
         fprintf(stderr, "node %u does not start: %s\n", n->id, message);
         counters_add(n->cluster->counters, "start_refused", 1);

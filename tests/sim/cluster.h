@@ -57,6 +57,7 @@ struct sim_cluster_options {
     unsigned guards_off;
     uint64_t sabotage;     /* a mask of 1 << enum sabotage */
     unsigned small_bounds; /* likewise of enum bound */
+    unsigned old_binaries; /* a mask of 1 << (id - 1): nodes that start limited to feature level 1 */
 };
 
 /* Creates the machines "n1", "n2", ... and starts their nodes. */

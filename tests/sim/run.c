@@ -2,11 +2,14 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "tests/sim/checkers/checks.h"
+#include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
+#include "tests/sim/faults/upgrader.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,7 +34,9 @@ struct run {
     struct nemesis nemesis;
     enum plot_kind plot;
     struct checks checks;
+    struct metadata_checks metadata_checks;
     struct votes votes;
+    struct upgrader upgrader;
 };
 
 static uint64_t now_ms(const struct run *r)
@@ -47,6 +52,7 @@ static bool step(struct run *r)
     workload_step(&r->workload);
     members_step(&r->members);
     checks_step(&r->checks);
+    metadata_checks_step(&r->metadata_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
     return r->history.violation[0] == '\0';
 }
@@ -97,6 +103,16 @@ static unsigned small_bounds(const struct run_options *o)
     return mixed % 8 == 0 ? (1u << BOUNDS) - 1 : mixed % 8 < 4 ? 1u << (mixed >> 3) % BOUNDS : 0;
 }
 
+/* Returns a mask of the nodes that start with a binary of feature level 1: some in every third run. */
+static unsigned old_binaries(struct run *r)
+{
+    const struct run_options *o = r->options;
+    bool is_upgrade_run = o->sabotage != 0 || o->guards_off != 0
+                              ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
+                              : o->seed % 3 == 0;
+    return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
+}
+
 static void set_up(struct run *r, struct run_result *result)
 {
     static const unsigned counts[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 7};
@@ -111,6 +127,7 @@ static void set_up(struct run *r, struct run_result *result)
     unsigned memory = (unsigned)sim_random(r->sim, 8);
     if (r->plot == PLOT_AMNESIA)
         memory = 0; /* it waits for snapshots */
+    unsigned old_nodes = old_binaries(r);
     const struct sim_cluster_options options = {.count = r->options->nodes != 0 ? r->options->nodes : count,
                                                 .heartbeat_ms = paces[pace].heartbeat_ms,
                                                 .election_timeout_ms = paces[pace].election_timeout_ms,
@@ -121,11 +138,14 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .log_level = r->options->verbose ? LOG_DEBUG : LOG_INFO,
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,
-                                                .small_bounds = small_bounds(r->options)};
+                                                .small_bounds = small_bounds(r->options),
+                                                .old_binaries = old_nodes};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
     cluster_init(&r->cluster, r->sim, &options, r->counters);
     checks_init(&r->checks, &r->cluster, &r->history);
+    metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
+    upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     votes_init(&r->votes, &r->cluster, &r->history);
     workload_init(&r->workload, r->sim, &r->history, options.count);
     if (r->options->clients != 0)
@@ -214,6 +234,7 @@ static void run_faults(struct run *r)
     while (now_ms(r) < end_ms && step(r)) {
         betray_the_unsure(r);
         nemesis_step(&r->nemesis);
+        upgrader_step(&r->upgrader, &r->nemesis);
     }
 }
 
@@ -258,6 +279,8 @@ static void converge(struct run *r)
     note(r, "converge");
     while (now_ms(r) < end_ms && step(r)) {
         restart_failed(r);
+        if (!upgrader_finish(&r->upgrader, why, sizeof(why)))
+            continue;
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients still wait for answers");
         else if (checks_converged(&r->checks, why, sizeof(why)) &&

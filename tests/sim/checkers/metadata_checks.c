@@ -1,0 +1,78 @@
+#include "tests/sim/checkers/metadata_checks.h"
+#include "node/cluster/internal.h"
+#include "proto/crc32c.h"
+#include "tests/sim/checkers/probe.h"
+#include <inttypes.h>
+#include <string.h>
+
+void metadata_checks_init(struct metadata_checks *c, struct sim_cluster *cluster, struct history *history)
+{
+    *c = (struct metadata_checks){.cluster = cluster, .history = history, .feature_level = FEATURE_BASE};
+}
+
+static struct metadata_digest *digest_at(struct metadata_checks *c, uint64_t index)
+{
+    if (index >= c->digest_count) {
+        uint64_t count = 2 * index + 256;
+        c->digests = memory_realloc(c->digests, count * sizeof(*c->digests));
+        memset(c->digests + c->digest_count, 0, (count - c->digest_count) * sizeof(*c->digests));
+        c->digest_count = count;
+    }
+    return &c->digests[index];
+}
+
+static uint32_t crc_of(const struct metadata *m)
+{
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    metadata_snapshot(m, &snapshot);
+    uint32_t crc = crc32c(0, snapshot.data, snapshot.size);
+    bytes_close(&snapshot);
+    return crc;
+}
+
+static void check_identical(struct metadata_checks *c, const struct sim_node *n, const struct group0 *g)
+{
+    uint64_t index = raft_group_applied_index(g->group);
+    /* While a replica is reloaded or repaired, its metadata can be ahead of its applied index. */
+    if (index == c->checked_index[n->id - 1] || g->reloaded != NULL || probe_is_damaged(g->group))
+        return;
+    c->checked_index[n->id - 1] = index;
+    struct metadata_digest now = {n->id, crc_of(g->metadata)}, *first = digest_at(c, index);
+    if (first->node_id == 0) {
+        *first = now;
+        return;
+    }
+    counters_add(c->history->counters, "metadata_compared", 1);
+    if (first->crc != now.crc)
+        history_fail(c->history, "nodes %u and %u have different metadata at index %" PRIu64, first->node_id,
+                     n->id, index);
+}
+
+static void check_trimming(struct metadata_checks *c, const struct sim_node *n, const struct group0 *g)
+{
+    if (c->feature_level < FEATURE_METADATA_TRIMMING && log_start_offset(raft_group_log(g->group)) > 0)
+        history_fail(c->history, "node %u has trimmed the metadata log at feature level %u", n->id,
+                     c->feature_level);
+}
+
+void metadata_checks_step(struct metadata_checks *c)
+{
+    for (unsigned i = 0; i < c->cluster->count; i++) {
+        const struct sim_node *n = &c->cluster->nodes[i];
+        if (n->node == NULL || n->stopping)
+            continue;
+        const struct cluster *cluster = n->node->cluster;
+        uint32_t level = metadata_feature_level(cluster->group0.metadata);
+        c->feature_level = level > c->feature_level ? level : c->feature_level;
+        if (c->feature_level > n->node->config.max_feature_level)
+            history_fail(c->history, "the feature level is %u, but node %u runs a binary of level %u",
+                         c->feature_level, n->id, n->node->config.max_feature_level);
+        if (cluster->is_opening || cluster->group0.group == NULL ||
+            raft_group_log(cluster->group0.group) == NULL ||
+            raft_group_failure(cluster->group0.group, NULL) != 0)
+            continue;
+        check_identical(c, n, &cluster->group0);
+        check_trimming(c, n, &cluster->group0);
+    }
+}

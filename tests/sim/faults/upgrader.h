@@ -1,0 +1,26 @@
+/* The simulated operator who upgrades the cluster. In an upgrade run some nodes start with a binary of
+ * feature level 1. While the nemesis injects faults, the operator replaces binaries, rolls nodes back (above
+ * all just after requesting an upgrade), and requests upgrades whether or not they can succeed. Every run
+ * must end at the highest level. */
+#ifndef SIM_FAULTS_UPGRADER_H
+#define SIM_FAULTS_UPGRADER_H
+
+#include "tests/sim/faults/nemesis.h"
+
+struct upgrader {
+    struct sim_cluster *cluster;
+    bool is_upgrade_run;
+    bool rolls_back_next;
+    uint64_t next_action_ns;
+    uint64_t next_command_ns;
+};
+
+void upgrader_init(struct upgrader *u, struct sim_cluster *cluster, bool is_upgrade_run);
+/* Call between events while faults are injected. If the limit of the metadata log is small, this also fills
+ * that log with commands, so that it is trimmed. */
+void upgrader_step(struct upgrader *u, const struct nemesis *nemesis);
+/* Call between events after the faults have ended: completes the upgrade. Returns true when every node is at
+ * the highest level; otherwise `why` says what is missing. */
+bool upgrader_finish(struct upgrader *u, char *why, size_t why_size);
+
+#endif
