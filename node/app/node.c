@@ -235,10 +235,10 @@ static int create_broker(struct start *s)
                                            .producer_state_bytes = n->config.producer_state_bytes,
                                            .retention_check_ms = n->config.retention_check_ms,
                                            .scrub_interval_ms = n->config.scrub_interval_ms,
-                                           .scrub_bytes_per_s = n->config.scrub_bytes_per_s,
-                                           .offsets =
-                                               groups_state_machine(group_front_groups(n->server.groups))};
+                                           .scrub_bytes_per_s = n->config.scrub_bytes_per_s};
     n->broker = broker_create(&options);
+    broker_register_state_machine(n->broker, OFFSETS_TOPIC,
+                                  groups_state_machine(group_front_groups(n->server.groups)));
     n->service.broker = n->broker;
     n->server.broker = n->broker;
     return 0;

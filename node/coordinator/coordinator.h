@@ -41,7 +41,7 @@ struct groups_stats {
 
 struct groups *groups_create(const struct groups_options *options);
 void groups_destroy(struct groups *g); /* no partition may have its state machine any more */
-/* For broker_options.offsets. */
+/* Returns the state machine to register for OFFSETS_TOPIC. */
 const struct partition_state_machine *groups_state_machine(const struct groups *g);
 const struct groups_stats *groups_stats(const struct groups *g);
 

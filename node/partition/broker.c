@@ -28,7 +28,25 @@ void broker_destroy(struct broker *b)
     env_task_cancel(b->env, &b->complete);
     produce_complete_due(b);
     broker_metrics_close(&b->metrics);
+    free(b->state_machines);
     free(b);
+}
+
+const struct partition_state_machine *broker_state_machine(const struct broker *b, const char *topic)
+{
+    for (size_t i = 0; i < b->state_machine_count; i++)
+        if (strcmp(b->state_machines[i].topic, topic) == 0)
+            return b->state_machines[i].machine;
+    return NULL;
+}
+
+void broker_register_state_machine(struct broker *b, const char *topic,
+                                   const struct partition_state_machine *machine)
+{
+    ASSERT(b->by_group == NULL && broker_state_machine(b, topic) == NULL);
+    b->state_machines =
+        memory_realloc(b->state_machines, (b->state_machine_count + 1) * sizeof(b->state_machines[0]));
+    b->state_machines[b->state_machine_count++] = (struct state_machine_entry){topic, machine};
 }
 
 void broker_set_cluster(struct broker *b, struct cluster *cluster)

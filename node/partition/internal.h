@@ -11,10 +11,17 @@
 #include "node/partition/scrub.h"
 #include "node/partition/validation.h"
 
+struct state_machine_entry {
+    const char *topic;
+    const struct partition_state_machine *machine;
+};
+
 struct broker {
     struct broker_options options;
     struct env *env; /* of the options */
     struct cluster *cluster;
+    struct state_machine_entry *state_machines;
+    size_t state_machine_count;
     struct partition *by_group;
     size_t in_flight_bytes; /* proposed by produce requests and not yet committed */
     size_t producer_count;  /* entries in the producer tables of all replicas */
@@ -156,5 +163,8 @@ void retention_follow(struct partition *p);
  * what is left of it is found at the next start. */
 void erase_replica(struct broker *b, uint64_t raft_group_id,
                    void (*done)(struct broker *b, uint64_t raft_group_id));
+
+/* Returns the state machine that is registered for the topic, or NULL. */
+const struct partition_state_machine *broker_state_machine(const struct broker *b, const char *topic);
 
 #endif

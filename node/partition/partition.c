@@ -173,8 +173,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     produce_queue_init(&p->produce_queue);
     queue_init(&p->throttled);
     queue_init(&p->watchers);
-    if (strcmp(topic->name, OFFSETS_TOPIC) == 0)
-        p->machine = b->options.offsets;
+    p->machine = broker_state_machine(b, topic->name);
     if (p->machine != NULL) {
         compaction_configure(p->broker->env, &p->config);
         p->state = p->machine->create(p->machine->data, p);

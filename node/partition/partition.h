@@ -45,13 +45,16 @@ struct broker_options {
     uint64_t retention_check_ms;   /* 0: never */
     uint64_t scrub_interval_ms;    /* 0: never */
     uint64_t scrub_bytes_per_s;
-    const struct partition_state_machine *offsets; /* for OFFSETS_TOPIC; may be NULL */
 };
 
 /* ---- broker.c: the partitions of this node ---- */
 
 struct broker *broker_create(const struct broker_options *options);
 void broker_destroy(struct broker *b); /* no partition may run; answers that are still due are given now */
+/* Attaches `machine` to every replica of the internal topic. Call it at most once per topic, before the first
+ * replica starts. Both arguments must outlive the broker. */
+void broker_register_state_machine(struct broker *b, const char *topic,
+                                   const struct partition_state_machine *machine);
 /* The cluster is created after the broker and drives it through these callbacks. */
 void broker_set_cluster(struct broker *b, struct cluster *cluster);
 extern const struct cluster_replica_callbacks broker_replica_callbacks; /* data = the broker */

@@ -170,9 +170,9 @@ void node_open(struct node *n, const char *directory)
         .produce_bytes = 32 << 20,
         .producer_expiry_ms = 24 * 60 * 60 * 1000,
         .producer_state_bytes = 128 << 20,
-        .offsets = &offsets_state_machine,
     };
     n->broker = broker_create(&broker);
+    broker_register_state_machine(n->broker, OFFSETS_TOPIC, &offsets_state_machine);
     broker_set_cluster(n->broker, (struct cluster *)n);
     describe(&n->orders, &n->orders_partition, "orders", 1, ORDERS_GROUP);
     describe(&n->offsets, &n->offsets_partition, OFFSETS_TOPIC, 2, OFFSETS_GROUP);
