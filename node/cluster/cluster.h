@@ -155,23 +155,18 @@ struct cluster_op {
     void (*cb)(struct cluster_op *op); /* private from here */
     void *private_;
 };
-struct cluster_config_entry {
-    const char *name;
-    const char *value; /* NULL in an alter: back to the default */
-    enum topic_config_operation operation;
-};
 /* A timeout of 0 stands for 15 s. Messages say what failed and why, also beside a status of 0 when there is
  * something to know.
  *
  * Done once every partition has a ready leader, or with ERR_TIMED_OUT while the topic exists and is still on
  * its way. */
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                          uint32_t replicas, const struct cluster_config_entry *config, size_t config_count,
+                          uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
                           void (*cb)(struct cluster_op *op));
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                         const struct cluster_config_entry *config, size_t config_count, uint64_t timeout_ms,
+                         const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
                          void (*cb)(struct cluster_op *op));
 struct cluster_partition_start {
     uint32_t index;

@@ -307,7 +307,7 @@ struct settings {
     size_t reset_count;
 };
 
-static void settings_fill(struct settings *s, const struct cluster_config_entry *config, size_t count)
+static void settings_fill(struct settings *s, const struct topic_config_entry *config, size_t count)
 {
     *s = (struct settings){
         .records = memory_zalloc((count + 1) * sizeof *s->records),
@@ -338,7 +338,7 @@ static void settings_free(struct settings *s)
 }
 
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                          uint32_t replicas, const struct cluster_config_entry *config, size_t config_count,
+                          uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
@@ -374,7 +374,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
 }
 
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
-                         const struct cluster_config_entry *config, size_t config_count, uint64_t timeout_ms,
+                         const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
                          void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;

@@ -87,6 +87,13 @@ enum topic_config_operation {
     TOPIC_CONFIG_APPEND,   /* adds the items that the list does not have yet */
     TOPIC_CONFIG_SUBTRACT, /* removes items from the list */
 };
+/* One change to a topic's settings. */
+struct topic_config_entry {
+    const char *name;
+    const char *value; /* NULL: restores the default */
+    enum topic_config_operation operation;
+};
+
 /* Writes to `result` the value that a key has after an operation with `operand`. `current` NULL is the
  * default. Does not validate the result. Returns 0, or ERR_INVALID_CONFIG with a reason if a list operation
  * names a key that is not a list, or if the result is too long. */

@@ -25,16 +25,16 @@ static uint64_t bounded_timeout(uint32_t timeout_ms)
 }
 
 /* The entries to set, then the ones to reset. */
-static struct cluster_config_entry *config_entries(struct request *r, Flotilla__ConfigEntry **set,
-                                                   size_t set_count, char **reset, size_t reset_count)
+static struct topic_config_entry *config_entries(struct request *r, Flotilla__ConfigEntry **set,
+                                                 size_t set_count, char **reset, size_t reset_count)
 {
-    struct cluster_config_entry *entries = request_array(r, set_count + reset_count, sizeof(*entries));
+    struct topic_config_entry *entries = request_array(r, set_count + reset_count, sizeof(*entries));
     if (entries == NULL)
         return NULL;
     for (size_t i = 0; i < set_count; i++)
-        entries[i] = (struct cluster_config_entry){.name = set[i]->name, .value = set[i]->value};
+        entries[i] = (struct topic_config_entry){.name = set[i]->name, .value = set[i]->value};
     for (size_t i = 0; i < reset_count; i++)
-        entries[set_count + i] = (struct cluster_config_entry){.name = reset[i]};
+        entries[set_count + i] = (struct topic_config_entry){.name = reset[i]};
     return entries;
 }
 
@@ -56,7 +56,7 @@ static void on_created(struct cluster_op *op)
 void native_create_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__CreateTopicRequest *m = (const Flotilla__CreateTopicRequest *)message;
-    struct cluster_config_entry *config = config_entries(r, m->config, m->n_config, NULL, 0);
+    struct topic_config_entry *config = config_entries(r, m->config, m->n_config, NULL, 0);
     if (config == NULL) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
@@ -83,7 +83,7 @@ void native_delete_topic(struct request *r, const ProtobufCMessage *message)
 void native_alter_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__AlterTopicRequest *m = (const Flotilla__AlterTopicRequest *)message;
-    struct cluster_config_entry *config = config_entries(r, m->config, m->n_config, m->reset, m->n_reset);
+    struct topic_config_entry *config = config_entries(r, m->config, m->n_config, m->reset, m->n_reset);
     if (config == NULL) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;

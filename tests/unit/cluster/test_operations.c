@@ -123,7 +123,7 @@ static void wrong_requests_are_explained(void **state)
 {
     struct fixture *f = *state;
     struct operation o = {0};
-    const struct cluster_config_entry config = {.name = "retention.mss", .value = "1"};
+    const struct topic_config_entry config = {.name = "retention.mss", .value = "1"};
     cluster_create_topic(cluster_of(f, 1), &o.op, "t", 1, 1, &config, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, ERR_INVALID_CONFIG);
@@ -147,7 +147,7 @@ static void wrong_requests_are_explained(void **state)
 }
 
 /* Neither as a new topic nor as a change of "t" do the settings leave node 1, which is not the controller. */
-static void assert_refused_here(struct fixture *f, const struct cluster_config_entry *config, size_t count,
+static void assert_refused_here(struct fixture *f, const struct topic_config_entry *config, size_t count,
                                 const char *says)
 {
     struct operation o[2] = {0};
@@ -166,10 +166,10 @@ static void assert_refused_here(struct fixture *f, const struct cluster_config_e
 static void repeated_settings_do_not_fill_the_log(void **state)
 {
     struct fixture *f = *state;
-    struct cluster_config_entry config[65];
+    struct topic_config_entry config[65];
     for (size_t i = 0; i < 65; i++) {
-        config[i] = (struct cluster_config_entry){.name = "retention.ms",
-                                                  .value = i % 2 == 0 ? "9223372036854775807" : NULL};
+        config[i] = (struct topic_config_entry){.name = "retention.ms",
+                                                .value = i % 2 == 0 ? "9223372036854775807" : NULL};
     }
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
     struct operation o = {0};
@@ -188,12 +188,12 @@ static void long_texts_are_not_forwarded(void **state)
     char zeros[1000] = {0};
     memset(zeros, '0', sizeof zeros - 1);
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
-    assert_refused_here(f, &(struct cluster_config_entry){.name = "retention.ms", .value = zeros}, 1,
+    assert_refused_here(f, &(struct topic_config_entry){.name = "retention.ms", .value = zeros}, 1,
                         "retention.ms");
-    assert_refused_here(f, &(struct cluster_config_entry){.name = zeros, .value = "1"}, 1, "unknown setting");
+    assert_refused_here(f, &(struct topic_config_entry){.name = zeros, .value = "1"}, 1, "unknown setting");
 
     struct operation o[3] = {0};
-    const struct cluster_config_entry reset = {.name = zeros, .value = NULL};
+    const struct topic_config_entry reset = {.name = zeros, .value = NULL};
     uint64_t forwarded = f->world.next_ticket;
     assert_int_equal(create_on(f, 1, zeros, 1, 1), ERR_INVALID_TOPIC);
     cluster_alter_topic(cluster_of(f, 1), &o[0].op, "t", 0, &reset, 1, 0, on_done);
@@ -344,7 +344,7 @@ static void a_deletion_is_given_up_in_time(void **state)
 /* Each node is asked for `count` changes of "t" at once. */
 static struct operation *alter_many(struct fixture *f, unsigned count)
 {
-    static const struct cluster_config_entry set = {.name = "retention.ms", .value = "1000"};
+    static const struct topic_config_entry set = {.name = "retention.ms", .value = "1000"};
     struct operation *many = memory_zalloc(NODES * count * sizeof *many);
     for (unsigned i = 0; i < NODES * count; i++) {
         cluster_alter_topic(cluster_of(f, i % NODES + 1), &many[i].op, "t", 0, &set, 1, 600000, on_done);
@@ -506,7 +506,7 @@ static void altering_configures_and_grows(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "t", 2, 3), 0);
-    const struct cluster_config_entry set = {.name = "retention.ms", .value = "1234"};
+    const struct topic_config_entry set = {.name = "retention.ms", .value = "1234"};
     struct operation o = {0};
     cluster_alter_topic(cluster_of(f, 3), &o.op, "t", 5, &set, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);
@@ -517,7 +517,7 @@ static void altering_configures_and_grows(void **state)
     for (uint32_t i = 0; i < 5; i++) {
         assert_int_equal(find_running(&f->nodes[2], topic->partitions[i].raft_group_id)->retention_ms, 1234);
     }
-    const struct cluster_config_entry reset = {.name = "retention.ms", .value = NULL};
+    const struct topic_config_entry reset = {.name = "retention.ms", .value = NULL};
     o = (struct operation){0};
     cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, &reset, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);

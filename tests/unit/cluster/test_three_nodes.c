@@ -486,7 +486,7 @@ static void topics_live_on_all_nodes(void **state)
     for (uint32_t id = 1; id <= NODES; id++) {
         RUN_UNTIL(f, topic_on(f, id, "orders") != NULL);
     }
-    const struct cluster_config_entry set = {.name = "retention.ms", .value = "4321"};
+    const struct topic_config_entry set = {.name = "retention.ms", .value = "4321"};
     struct operation o = {0};
     cluster_alter_topic(cluster_of(f, asked), &o.op, "orders", 8, &set, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);

@@ -24,7 +24,7 @@ bool config_change_add(struct config_change *c, struct kafka_string name,
     const char *name_text = kafka_request_text(r, name), *value_text = kafka_request_text(r, value);
     if (name_text == NULL || value_text == NULL)
         return refuse(c, "a setting cannot be read");
-    c->entries[c->count++] = (struct cluster_config_entry){name_text, value_text, operation};
+    c->entries[c->count++] = (struct topic_config_entry){name_text, value_text, operation};
     return true;
 }
 
@@ -34,6 +34,6 @@ bool config_change_reset(struct config_change *c, struct kafka_string name)
     if (text == NULL)
         return refuse(c, "a setting cannot be read");
     if (topic_config_key(text) != NULL)
-        c->entries[c->count++] = (struct cluster_config_entry){.name = text};
+        c->entries[c->count++] = (struct topic_config_entry){.name = text};
     return true;
 }

@@ -6,7 +6,7 @@
 
 struct config_change {
     struct admin_item *item;
-    struct cluster_config_entry *entries; /* in the arena */
+    struct topic_config_entry *entries; /* in the arena */
     size_t count;
 };
 
