@@ -111,11 +111,6 @@ layer(service node/service coordinator)
 layer(frontend node/frontend service PkgConfig::MICROHTTPD)
 layer(app node/app frontend)
 
-# These dependencies point upwards and are to be removed.
-
-target_link_libraries(service PUBLIC frontend)
-target_link_libraries(frontend PUBLIC app)
-
 add_executable(flotillad node/app/main.c)
 target_link_libraries(flotillad PRIVATE app)
 optimise_across_files(flotillad)

@@ -46,7 +46,7 @@ static struct lag_watermark *find_watermark(const struct consumer_lag *lag, uint
 
 static const struct lag_watermark *need_watermark(struct consumer_lag *lag, uint64_t raft_group_id)
 {
-    const struct server *s = lag->server;
+    const struct service *s = lag->service;
     struct lag_watermark *w = find_watermark(lag, raft_group_id);
     if (w == NULL) {
         w = memory_zalloc(sizeof(*w));
@@ -116,7 +116,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     response.group_ids = m->group_ids; /* filtered in place */
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     for (size_t i = 0; i < m->n_group_ids; i++) {
-        const struct partition *p = broker_partition(lag->server->broker, m->group_ids[i]);
+        const struct partition *p = broker_partition(lag->service->broker, m->group_ids[i]);
         if (p == NULL || !raft_group_is_ready_leader(partition_group(p)))
             continue;
         response.group_ids[response.n_group_ids++] = m->group_ids[i];
@@ -178,7 +178,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
         return;
     }
     const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(lag->server->cluster), commit->topic_id);
+        metadata_topic_by_id(cluster_metadata(lag->service->cluster), commit->topic_id);
     if (topic == NULL || commit->partition >= topic->partition_count || commit->offset < 0)
         return;
     walk->budget--;
@@ -193,7 +193,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
         memcpy(series->labels, labels, length);
         HASH_ADD(hh, lag->series, labels, length, series);
         metrics_add_gauge(
-            lag->server->metrics, &series->metric, "flotilla_consumer_lag_records",
+            lag->service->metrics, &series->metric, "flotilla_consumer_lag_records",
             "High watermark minus the committed offset, for the consumer groups that this node coordinates.",
             labels, read_lag, series);
     }
@@ -234,7 +234,7 @@ static void sweep(struct consumer_lag *lag)
 static void on_refresh(struct env_timer *timer)
 {
     struct consumer_lag *lag = container_of(timer, struct consumer_lag, timer);
-    const struct server *s = lag->server;
+    const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
     struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX};
     lag->round++;
@@ -251,9 +251,9 @@ static void on_refresh(struct env_timer *timer)
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void consumer_lag_start(struct consumer_lag *lag, struct server *s, struct rpc *rpc)
+void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc)
 {
-    lag->server = s;
+    lag->service = s;
     lag->rpc = rpc;
     rpc_set_request_handler(rpc, RPC_REQUEST_WATERMARKS, on_request, lag);
     metrics_add_gauge(s->metrics, &lag->omitted_metric, "flotilla_consumer_lag_omitted_groups",
@@ -264,12 +264,12 @@ void consumer_lag_start(struct consumer_lag *lag, struct server *s, struct rpc *
 
 void consumer_lag_stop(struct consumer_lag *lag)
 {
-    if (lag->server == NULL)
+    if (lag->service == NULL)
         return;
-    env_timer_stop(lag->server->env, &lag->timer);
+    env_timer_stop(lag->service->env, &lag->timer);
     rpc_set_request_handler(lag->rpc, RPC_REQUEST_WATERMARKS, NULL, NULL);
     metrics_remove(&lag->omitted_metric);
     lag->round++;
     sweep(lag);
-    lag->server = NULL;
+    lag->service = NULL;
 }

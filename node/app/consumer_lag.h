@@ -7,8 +7,10 @@
 #ifndef APP_CONSUMER_LAG_H
 #define APP_CONSUMER_LAG_H
 
-#include "node/frontend/common/server.h"
+#include "node/base/metrics.h"
+#include "node/config/config.h"
 #include "node/rpc/rpc.h"
+#include "node/service/service.h"
 
 enum {
     CONSUMER_LAG_REFRESH_MS = 2000,
@@ -22,7 +24,7 @@ struct lag_query {
 };
 
 struct consumer_lag {
-    struct server *server; /* private; NULL while stopped */
+    struct service *service; /* private; NULL while stopped */
     struct rpc *rpc;
     struct env_timer timer;
     uint64_t round;                   /* counts refreshes */
@@ -34,7 +36,7 @@ struct consumer_lag {
 };
 
 /* `lag` must be zeroed, and must stay in place until `rpc` is closed, which completes its requests. */
-void consumer_lag_start(struct consumer_lag *lag, struct server *s, struct rpc *rpc);
+void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);
 

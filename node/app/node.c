@@ -1,8 +1,8 @@
-#include "node/app/coordinator_wiring.h"
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
+#include "node/service/groups/coordinators.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -57,7 +57,6 @@ static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, u
     if (n->cluster != NULL)
         cluster_leader_changed(n->cluster, group_id, node_id, term);
     service_leader_changed(&n->service, group_id);
-    server_leader_changed(&n->server, group_id);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -65,7 +64,7 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
     struct node *n = data;
     (void)node_id;
     (void)up;
-    server_peer_changed(&n->server);
+    service_peer_changed(&n->service);
 }
 
 static void on_cluster_started(void *data, int status, const char *message)
@@ -150,8 +149,7 @@ static int listen_clients(struct start *s)
                                 .config = &n->config,
                                 .service = &n->service,
                                 .overflow_max = n->files.overflow_connections,
-                                .admin_max = n->files.admin_connections,
-                                .cluster = NULL};
+                                .admin_max = n->files.admin_connections};
     server_init(&n->server);
     n->server_open = true;
     return listeners_open(n, s->message, s->message_size);
@@ -214,14 +212,12 @@ static int start_consensus(struct start *s)
                                               .data = n};
     n->consensus = consensus_create(&options);
     n->service.consensus = n->consensus;
-    n->server.consensus = n->consensus;
     return 0;
 }
 
 static int create_broker(struct start *s)
 {
     struct node *n = s->node;
-    n->server.groups = group_front_create(&n->server);
     const struct broker_options options = {.env = n->env,
                                            .logger = n->logger,
                                            .metrics = &n->metrics,
@@ -237,10 +233,8 @@ static int create_broker(struct start *s)
                                            .scrub_interval_ms = n->config.scrub_interval_ms,
                                            .scrub_bytes_per_s = n->config.scrub_bytes_per_s};
     n->broker = broker_create(&options);
-    broker_register_state_machine(n->broker, OFFSETS_TOPIC,
-                                  groups_state_machine(group_front_groups(n->server.groups)));
     n->service.broker = n->broker;
-    n->server.broker = n->broker;
+    n->service.coordinators = coordinators_create(&n->service);
     return 0;
 }
 
@@ -305,8 +299,7 @@ static int start_cluster(struct start *s)
     /* Added last, so that the layers below have handled an event before clients are notified. */
     n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = on_peer_changed};
     rpc_add_observer(n->rpc, &n->peer_observer);
-    n->server.cluster = n->cluster;
-    n->endpoints.cluster = n->cluster;
+    n->endpoints.service = &n->service;
     broker_set_cluster(n->broker, n->cluster);
     return 0;
 }
@@ -370,7 +363,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
         return rv;
     }
     node_metrics_add(s.node);
-    consumer_lag_start(&s.node->consumer_lag, &s.node->server, s.node->rpc);
+    consumer_lag_start(&s.node->consumer_lag, &s.node->service, s.node->rpc);
     s.node->started = true;
     log_started(s.node);
     listeners_log(s.node);

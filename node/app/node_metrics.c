@@ -42,7 +42,7 @@ static double read_one(void *data)
 static double read_uptime(void *data)
 {
     const struct node *n = data;
-    return (double)(env_now_ns(n->env) - n->server.started_ns) / 1e9;
+    return (double)(env_now_ns(n->env) - n->service.started_ns) / 1e9;
 }
 
 /* ---- resources of the host ---- */

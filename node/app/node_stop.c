@@ -3,8 +3,8 @@
  *
  *   hand leaderships over -> answer and close clients -> close replicas and group 0 -> links -> journal ->
  * the rest */
-#include "node/app/coordinator_wiring.h"
 #include "node/app/node_internal.h"
+#include "node/service/groups/coordinators.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -59,8 +59,8 @@ static void close_consensus(void *data)
     node_metrics_remove(n);
     if (n->broker != NULL)
         broker_destroy(n->broker);
-    group_front_destroy(n->server.groups);
-    n->server.groups = NULL;
+    coordinators_destroy(n->service.coordinators);
+    n->service.coordinators = NULL;
     if (n->consensus != NULL)
         consensus_close(n->consensus, close_rpc, n);
     else
@@ -70,7 +70,7 @@ static void close_consensus(void *data)
 static void close_cluster(void *data)
 {
     struct node *n = data;
-    n->endpoints.cluster = NULL;
+    n->endpoints.service = NULL;
     consumer_lag_stop(&n->consumer_lag);
     if (n->cluster != NULL)
         cluster_close(n->cluster, n->clean, close_consensus, n);

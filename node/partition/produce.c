@@ -173,7 +173,7 @@ static bool gets_append_time(const struct partition *p, const struct produce_req
     return p->config.log_append_time || !req->has_timestamps;
 }
 
-/* A batch whose asker may let it wait here (service/leader_wait_queue.h), and does not know of it yet: later
+/* A batch whose asker may let it wait here (service/router.h), and does not know of it yet: later
  * ones must not pass it, nor hear that it is missing. */
 static bool follows_refused(const struct partition *p)
 {

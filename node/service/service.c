@@ -15,6 +15,7 @@ void service_init(struct service *s)
 {
     ASSERT(s->env != NULL && s->config != NULL);
     s->draining = false;
+    s->started_ns = env_now_ns(s->env);
     wait_queues_init(&s->waits, s->env);
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
                         "Times that a request was queued to wait for a leader or for capacity.", "",
@@ -25,7 +26,13 @@ void service_init(struct service *s)
 
 void service_leader_changed(struct service *s, uint64_t raft_group_id)
 {
+    s->liveness_changes++;
     wait_queue_wake(&s->waits, raft_group_id);
+}
+
+void service_peer_changed(struct service *s)
+{
+    s->liveness_changes++;
 }
 
 size_t service_read_bytes(const struct service *s)

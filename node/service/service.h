@@ -18,6 +18,7 @@
 struct broker;
 struct cluster;
 struct consensus;
+struct coordinators;
 struct env;
 struct logger;
 struct metrics;
@@ -43,6 +44,7 @@ struct service {
     struct consensus *consensus;
     struct cluster *cluster;
     struct broker *broker;
+    struct coordinators *coordinators; /* groups/coordinators.h */
 
     /* Read-only. */
     bool draining; /* the node is stopping: calls no longer wait */
@@ -54,11 +56,15 @@ struct service {
     size_t fetched_bytes; /* records that fetches have read and not delivered yet */
     uint64_t fetch_waits;
     struct metric waits_metric;
+    uint64_t started_ns;
+    uint64_t liveness_changes; /* of partition leaders and of peers */
 };
 
 void service_init(struct service *s);
 /* Retries the calls that wait for the partition. */
 void service_leader_changed(struct service *s, uint64_t raft_group_id);
+/* Records that the connection to a peer has come up or gone down. */
+void service_peer_changed(struct service *s);
 /* Returns the memory of records that are being read, or have been read and not passed to a frontend yet. */
 size_t service_read_bytes(const struct service *s);
 /* Makes waiting calls complete soon, and keeps new calls from waiting. */

@@ -10,7 +10,6 @@
 #define FRONTEND_COMMON_REQUEST_H
 
 #include "node/frontend/common/connection.h"
-#include "node/service/leader_wait_queue.h"
 #include "proto/arena.h"
 #include "proto/kafka/codec.h"
 
@@ -37,8 +36,6 @@ struct request {
     struct slice
         *response; /* an encoded response that waits for earlier ones; released when the request ends */
     unsigned response_count;
-    void (*handle)(struct request *r, const ProtobufCMessage *message);
-    struct parked parked;
 
     /* Set by the handler. Both functions may be NULL. */
     void *state; /* see request_state */

@@ -1,9 +1,7 @@
 #include "node/frontend/common/server.h"
 #include "node/base/assert.h"
-#include "node/cluster/metadata/metadata.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
-#include "node/service/leader_wait_queue.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -20,8 +18,6 @@ void server_init(struct server *s)
     queue_init(&s->input_line);
     queue_init(&s->trickle_line);
     queue_init(&s->spare_requests);
-    queue_init(&s->parking_news);
-    s->started_ns = env_now_ns(s->env);
     server_metrics_add(s);
 }
 
@@ -115,28 +111,6 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     env_timer_start(s->env, &s->drain_timer, wait_ms * NS_PER_MS, on_drain_timeout);
 }
 
-void server_leader_changed(struct server *s, uint64_t group_id)
-{
-    s->news++;
-    parking_look_soon(s, group_id);
-}
-
-void server_peer_changed(struct server *s)
-{
-    s->news++;
-}
-
-/* Both parts only grow, so their sum is never the same again once either has changed. */
-uint64_t server_view(const struct server *s)
-{
-    return 1 + s->news + metadata_version(cluster_metadata(s->cluster));
-}
-
-size_t server_partitions_told(const struct server *s)
-{
-    return metadata_partition_count(cluster_metadata(s->cluster)) + TOPIC_PARTITIONS_MAX;
-}
-
 void server_connection_closed(struct server *s)
 {
     s->connection_count--;
@@ -147,7 +121,6 @@ void server_connection_closed(struct server *s)
 void server_close(struct server *s)
 {
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
-    parking_close(s);
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->trickle_timer);
     server_metrics_remove(s);

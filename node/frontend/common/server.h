@@ -8,9 +8,9 @@
 #define FRONTEND_COMMON_SERVER_H
 
 #include "node/base/log_limit.h"
+#include "node/base/metrics.h"
 #include "node/config/config.h"
 #include "node/net/frame_reader.h"
-#include "node/partition/partition.h"
 #include "node/service/service.h"
 
 enum {
@@ -24,7 +24,6 @@ struct server_counters {
     uint64_t refused;
     uint64_t protocol_errors;
     uint64_t pauses; /* reading stopped because of unanswered bytes */
-    uint64_t parked; /* requests that waited out a change of leader */
     uint64_t received_bytes;
     uint64_t sent_bytes;
 };
@@ -33,7 +32,6 @@ struct server_counters {
 enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIONS };
 
 struct server_metrics;
-struct parking_line;
 
 struct connection_protocol;
 
@@ -58,12 +56,8 @@ struct server {
     struct metrics *metrics;
     const struct node_config *config;
     struct service *service;
-    struct consensus *consensus;
-    struct cluster *cluster;
-    struct broker *broker;
     unsigned overflow_max; /* see struct file_budget */
     unsigned admin_max;
-    uint64_t started_ns;
 
     struct frontend frontends[LISTENER_PROTOCOLS]; /* private from here */
     struct listener listeners[LISTENERS_MAX];
@@ -82,15 +76,8 @@ struct server {
     struct queue spare_requests;
     unsigned spare_count;
     unsigned live_requests;
-    uint64_t news; /* changes of leaders and of peers that are up */
-    uint64_t next_sequence;
-    struct parking_line *parking_lines; /* leader_wait_queue.c */
-    struct queue parking_news;
-    struct env_timer parking_timer;
-    struct env_task parking_task;
     struct server_counters counters;
-    struct group_front *groups; /* coordinator_wiring.h */
-    struct log_limit refusals;  /* what strangers can make this node say */
+    struct log_limit refusals; /* what strangers can make this node say */
     struct server_metrics *registered;
     bool draining;
     struct env_timer drain_timer;
@@ -98,7 +85,7 @@ struct server {
     void *drained_data;
 };
 
-/* The public fields have been filled; cluster and broker may follow until the first loop turn. */
+/* The public fields have been filled. */
 void server_init(struct server *s);
 /* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
  * outlive the server. Returns 0 and the bound port, or the error of env_listen. */
@@ -128,15 +115,6 @@ size_t server_fair_share(const struct server *s);
 bool server_may_wait(const struct server *s, size_t held_bytes);
 /* How much a fetch that asks for `wanted` bytes may read. */
 size_t server_fetch_bytes(const struct server *s, size_t wanted);
-/* Somebody else leads a partition now, or nobody does. */
-void server_leader_changed(struct server *s, uint64_t group_id);
-/* A peer has come or gone. */
-void server_peer_changed(struct server *s);
-/* A number that grows, while this process lives, with everything that an answer about topics, their leaders
- * and the nodes tells. Never 0. */
-uint64_t server_view(const struct server *s);
-/* Partitions that one answer may tell of: all there are, and some of them more than once. */
-size_t server_partitions_told(const struct server *s);
 /* A connection of this server is gone. */
 void server_connection_closed(struct server *s);
 

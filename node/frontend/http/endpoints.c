@@ -1,6 +1,6 @@
 #include "node/frontend/http/endpoints.h"
 #include "node/base/memory.h"
-#include "node/cluster/health.h"
+#include "node/service/metadata_view.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,10 +23,10 @@ static bool answer_ready(struct endpoints *e, struct http_answer *answer)
     struct problem_list list = {.count = 0};
     unsigned next = 0;
     const char *reason = e->stopping ? "the node is stopping" : NULL;
-    if (e->cluster == NULL)
+    if (e->service == NULL)
         reason = "the cluster's metadata is not open yet";
     else
-        cluster_problems(e->cluster, &list);
+        view_problems(e->service, &list);
     if (list.count > 0 && list.items[0].severity == SEVERITY_NOT_READY)
         reason = list.items[next++].message;
     if (reason != NULL) {

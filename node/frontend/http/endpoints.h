@@ -3,11 +3,11 @@
 #define FRONTEND_HTTP_ENDPOINTS_H
 
 #include "node/base/metrics.h"
-#include "node/cluster/cluster.h"
 #include "node/frontend/http/http.h"
+#include "node/service/service.h"
 
 struct endpoints {
-    struct cluster *cluster; /* NULL before it has started */
+    const struct service *service; /* NULL while the metadata log is not open */
     struct metrics *metrics;
     bool stopping;
 };

@@ -1,67 +1,55 @@
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/lookup.h"
 
-static bool fill_replicas(struct kafka_request *r, const struct partition_meta *meta,
-                          struct kafka_partition_view *view)
+static int32_t copy_ids(int32_t *to, const uint32_t *from, unsigned count)
 {
-    int32_t *ids = arena_alloc(&r->arena, 3 * meta->replica_count * sizeof(*ids));
-    if (ids == NULL)
-        return false;
-    view->replicas = ids;
-    view->in_sync = ids + meta->replica_count;
-    view->offline = ids + 2 * (size_t)meta->replica_count;
-    for (unsigned i = 0; i < meta->replica_count; i++) {
-        view->replicas[view->replica_count++] = (int32_t)meta->replicas[i];
-        if (!cluster_node_alive(r->server->cluster, meta->replicas[i]))
-            view->offline[view->offline_count++] = (int32_t)meta->replicas[i];
-    }
-    uint32_t in_sync[PARTITION_REPLICAS_MAX];
-    unsigned count = cluster_in_sync(r->server->cluster, meta, in_sync);
     for (unsigned i = 0; i < count; i++)
-        view->in_sync[view->in_sync_count++] = (int32_t)in_sync[i];
-    return true;
+        to[i] = (int32_t)from[i];
+    return (int32_t)count;
 }
 
-/* The partition is new and has had no leader yet. Its first replica is about to campaign, and all replicas
- * are empty. Some clients give up on a partition without a leader, none on a node that does not lead yet. */
-static void expect_first(const struct cluster *cluster, struct kafka_partition_view *view,
-                         const struct partition_meta *meta)
+/* Names the preferred replica as the leader of a new partition, and all its live replicas, which are empty,
+ * as in sync. Some clients give up on a partition without a leader, but all retry on a node that does not
+ * lead yet. */
+static void anticipate_first_leader(const struct service *s, const struct partition_meta *meta,
+                                    struct partition_view *view)
 {
-    view->leader_id = (int32_t)meta->replicas[0];
+    view->leader_id = meta->replicas[0];
     view->leader_epoch = -1;
+    view->leader_is_alive = true;
     for (unsigned i = 0; i < meta->replica_count; i++)
-        if (cluster_node_alive(cluster, meta->replicas[i]))
-            view->in_sync[view->in_sync_count++] = (int32_t)meta->replicas[i];
+        if (view_node_is_alive(s, meta->replicas[i]))
+            view->in_sync[view->in_sync_count++] = meta->replicas[i];
 }
 
 bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *meta,
-                          struct kafka_partition_view *view)
+                          struct kafka_partition_view *out)
 {
-    const struct cluster *cluster = r->server->cluster;
-    *view = (struct kafka_partition_view){0};
-    if (!fill_replicas(r, meta, view))
+    struct partition_view view;
+    int32_t *ids = arena_alloc(&r->arena, 3 * meta->replica_count * sizeof(*ids));
+    if (ids == NULL)
         return false;
-    uint32_t leader = cluster_leader(cluster, meta->raft_group_id, &view->leader_epoch);
-    view->leader_id = (int32_t)leader;
-    if (leader == 0 && view->leader_epoch == 0 && cluster_partition_is_new(cluster, meta) &&
-        cluster_node_alive(cluster, meta->replicas[0])) {
-        expect_first(cluster, view, meta);
-    } else if (leader == 0 || !cluster_node_alive(cluster, leader)) {
-        view->leader_id = -1;
-        view->error = KAFKA_ERR_LEADER_NOT_AVAILABLE;
-    }
-    /* The leader has no listener for this client. All clients retry after this error. */
-    if (view->leader_id > 0 && kafka_node_address(r, (uint32_t)view->leader_id).port == 0) {
-        view->leader_id = -1;
-        view->error = KAFKA_ERR_LEADER_NOT_AVAILABLE;
-    }
+    view_partition(r->server->service, meta, &view);
+    if (view.awaits_first_leader)
+        anticipate_first_leader(r->server->service, meta, &view);
+
+    /* A leader without a listener for this client is of no use to it. All clients retry after this error. */
+    bool has_leader = view.leader_is_alive && kafka_node_address(r, view.leader_id).port != 0;
+    out->error = has_leader ? KAFKA_ERR_NONE : KAFKA_ERR_LEADER_NOT_AVAILABLE;
+    out->leader_id = has_leader ? (int32_t)view.leader_id : -1;
+    out->leader_epoch = view.leader_epoch;
+    out->replicas = ids;
+    out->in_sync = ids + meta->replica_count;
+    out->offline = ids + 2 * (size_t)meta->replica_count;
+    out->replica_count = copy_ids(out->replicas, meta->replicas, meta->replica_count);
+    out->in_sync_count = copy_ids(out->in_sync, view.in_sync, view.in_sync_count);
+    out->offline_count = copy_ids(out->offline, view.offline, view.offline_count);
     return true;
 }
 
 int32_t kafka_controller_id(const struct kafka_request *r)
 {
-    const struct server *s = r->server;
-    uint32_t controller = cluster_controller(s->cluster);
-    bool usable = cluster_node_alive(s->cluster, controller) && kafka_node_address(r, controller).port != 0;
-    return (int32_t)(usable ? controller : cluster_self(s->cluster));
+    uint32_t controller_id = view_controller(r->server->service);
+    bool is_usable = controller_id != 0 && kafka_node_address(r, controller_id).port != 0;
+    return (int32_t)(is_usable ? controller_id : r->server->config->node_id);
 }

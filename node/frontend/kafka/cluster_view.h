@@ -3,13 +3,14 @@
 #define FRONTEND_KAFKA_CLUSTER_VIEW_H
 
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/service/metadata_view.h"
 
 struct kafka_partition_view {
     int16_t error;        /* LEADER_NOT_AVAILABLE, or none */
     int32_t leader_id;    /* -1: nobody */
     int32_t leader_epoch; /* -1: not known */
     int32_t *replicas;    /* in the arena; the first is the preferred leader */
-    int32_t *in_sync;     /* see cluster_in_sync */
+    int32_t *in_sync;     /* see struct partition_view */
     int32_t *offline;
     int32_t replica_count;
     int32_t in_sync_count;

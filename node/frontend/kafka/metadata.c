@@ -1,42 +1,26 @@
-/* Who is in the cluster, and who leads what. Topics that are asked for and missing are created first, where
- * both the client and the node's settings want that; elsewhere the controller is asked whether they exist, as
- * another node may have created them a moment ago. */
-#include "node/cluster/metadata/metadata.h"
-#include "node/base/memory.h"
+/* Metadata: the brokers, and the partitions and leaders of topics. Missing topics are created or looked up at
+ * the controller first (service/admin/auto_create.h), and then elections are awaited (service/discovery.h).
+ */
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
-#include "node/frontend/kafka/leader_wait.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/service/discovery.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <string.h>
 
 enum {
-    /* The client hears meanwhile that there is no leader yet, and asks again. */
-    CREATE_TIMEOUT_MS = 5000,
-    CHECK_TIMEOUT_MS = 1000,
-    CREATE_MAX = 100, /* topics at a time for one request */
-    /* Only for topics that are named, and not for long lists of them, is a change of leaders waited out. */
-    AWAIT_MAX = 100,
     /* How long a lost node is still named. librdkafka (2.10 to 2.16) forgets a node that is not named, and
      * with it, when the answer also moves a partition away from there, who leads that: for up to a second. */
     LOST_NODE_S = 30,
 };
 
-struct creation {
-    struct cluster_op op; /* only_check: it must not be created, but may exist */
-    struct metadata_call *call;
-    const char *name;
-};
-
 struct metadata_call {
-    struct leader_wait wait; /* first */
     struct kafka_request *request;
-    struct creation *creations; /* in the arena */
-    unsigned creation_count;
-    unsigned pending;
+    struct auto_create_req creation;
+    struct discovery discovery;
     bool full; /* the arena's limit is reached */
 };
 
@@ -52,7 +36,7 @@ static void add_broker(void *data, const struct node_meta *node)
     struct brokers *b = data;
     struct kafka_request *r = b->call->request;
     struct node_address address = kafka_node_address(r, node->id);
-    if (address.port == 0 || cluster_node_down_for(r->server->cluster, node->id, LOST_NODE_S * NS_PER_S))
+    if (address.port == 0 || view_node_is_down(r->server->service, node->id, LOST_NODE_S * NS_PER_S))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;
@@ -65,15 +49,14 @@ static void add_broker(void *data, const struct node_meta *node)
 static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_response *response)
 {
     struct kafka_request *r = call->request;
-    struct cluster *cluster = r->server->cluster;
-    const struct metadata *tables = cluster_metadata(cluster);
+    const struct metadata *tables = view_metadata(r->server->service);
     struct brokers b = {call, response};
     response->brokers.items = KAFKA_NEW(&r->arena, metadata_response_broker, metadata_node_count(tables));
     if (response->brokers.items == NULL)
         return false;
     metadata_each_node(tables, add_broker, &b);
     response->controller_id = kafka_controller_id(r);
-    response->cluster_id = kafka_string_of(cluster_id(cluster));
+    response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     return true;
 }
 
@@ -118,26 +101,10 @@ static void add_topic(void *data, const struct topic_meta *topic)
         fill_topic(t->call, topic, &t->response->topics.items[t->response->topics.count++]);
 }
 
-/* What became of creating it: why there is nothing to tell yet. */
-static int16_t creation_error(const struct metadata_call *call, struct kafka_string name)
-{
-    for (unsigned i = 0; i < call->creation_count; i++) {
-        const struct creation *c = &call->creations[i];
-        if (!kafka_string_is(name, c->name))
-            continue;
-        bool created = !c->op.only_check && (c->op.status == 0 || c->op.status == ERR_TIMED_OUT);
-        if (created || c->op.status == ERR_TOPIC_EXISTS)
-            return KAFKA_ERR_LEADER_NOT_AVAILABLE;
-        return c->op.only_check ? KAFKA_ERR_NONE : kafka_error_from(c->op.status);
-    }
-    return KAFKA_ERR_NONE;
-}
-
 static int16_t missing_error(struct metadata_call *call, struct kafka_string name)
 {
-    int16_t error = kafka_missing_topic(call->request, name);
-    int16_t creation = creation_error(call, name);
-    return error != KAFKA_ERR_INVALID_TOPIC_EXCEPTION && creation != KAFKA_ERR_NONE ? creation : error;
+    int error = name.size > 0 ? auto_create_error(&call->creation, name.data, (size_t)name.size) : 0;
+    return error != 0 ? kafka_error_from(error) : kafka_missing_topic(call->request, name);
 }
 
 static const struct topic_meta *find_topic(const struct server *s,
@@ -179,7 +146,7 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
 {
     struct kafka_request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
-    const struct metadata *tables = cluster_metadata(r->server->cluster);
+    const struct metadata *tables = view_metadata(r->server->service);
     size_t count = wants_all(r, m) ? metadata_topic_count(tables) : (size_t)m->topics.count;
     response->topics.items = KAFKA_NEW(&r->arena, metadata_response_topic, count);
     if (response->topics.items == NULL) {
@@ -198,40 +165,7 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
             answer_topic(call, &m->topics.items[i], &response->topics.items[response->topics.count++]);
 }
 
-/* ---- what is on its way: leaders that are just changing, topics that are new ---- */
-
-/* Of the topics that are named. */
-static bool all_are_led(const struct kafka_request *r, uint64_t *leaderless)
-{
-    const struct kafka_metadata_request *m = r->message;
-    uint32_t looks = TOPIC_PARTITIONS_MAX;
-    for (int32_t i = 0; i < m->topics.count && m->topics.count <= AWAIT_MAX; i++) {
-        const struct topic_meta *topic = find_topic(r->server, &m->topics.items[i]);
-        for (uint32_t k = 0; topic != NULL && k < topic->partition_count && looks > 0; k++, looks--) {
-            *leaderless = topic->partitions[k].raft_group_id;
-            if (!kafka_is_led(r->server, *leaderless))
-                return false;
-        }
-    }
-    return true;
-}
-
-/* The controller has it, this node will. */
-static bool awaits_topic(const struct metadata_call *call)
-{
-    for (unsigned i = 0; i < call->creation_count; i++) {
-        const struct creation *c = &call->creations[i];
-        if (c->op.status == ERR_TOPIC_EXISTS &&
-            metadata_topic(cluster_metadata(call->request->server->cluster), c->name) == NULL)
-            return true;
-    }
-    return false;
-}
-
-static bool settled(struct kafka_request *r, uint64_t *group_id)
-{
-    return all_are_led(r, group_id) && !awaits_topic(r->state);
-}
+/* ---- the request ---- */
 
 static void fill_authorized_operations(const struct kafka_metadata_request *m,
                                        struct kafka_metadata_response *response)
@@ -258,78 +192,64 @@ static void answer(struct kafka_request *r)
         kafka_respond(r, &response);
 }
 
-/* ---- creating what is missing ---- */
-
-static void on_created(struct cluster_op *op)
+static void on_leaders_known(struct discovery *discovery)
 {
-    struct creation *creation = op->data;
-    struct metadata_call *call = creation->call;
-    call->pending--;
-    if (call->pending > 0)
-        return;
-    if (call->request->connection != NULL)
-        kafka_await_leaders(call->request, settled, answer);
-    else
-        answer(call->request);
+    struct kafka_request *r = discovery->data;
+    r->cancel = NULL;
+    answer(r);
 }
 
-static bool may_create(const struct kafka_request *r)
+static void cancel_discovery(struct kafka_request *r)
 {
-    const struct kafka_metadata_request *m = r->message;
-    return m->allow_auto_topic_creation && r->server->config->auto_create_topics;
+    struct metadata_call *call = r->state;
+    discovery_stop(&call->discovery);
+    answer(r);
 }
 
-/* The controller knows all topics, and without one nobody can tell. */
-static bool may_ask(const struct kafka_request *r)
-{
-    const struct cluster *cluster = r->server->cluster;
-    return cluster_tables_current(cluster) &&
-           (may_create(r) || cluster_controller(cluster) != cluster_self(cluster));
-}
-
-static const char *missing_name(struct kafka_request *r, const struct kafka_metadata_request_topic *asked)
-{
-    if (!kafka_uuid_is_zero(asked->topic_id) || kafka_topic_by_name(r->server, asked->name) != NULL)
-        return NULL;
-    const char *name = kafka_request_text(r, asked->name);
-    return name != NULL && topic_name_check(name) == 0 ? name : NULL;
-}
-
-static void collect_missing(struct metadata_call *call)
+static void await_leaders(struct metadata_call *call)
 {
     struct kafka_request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
-    int32_t most = m->topics.count < CREATE_MAX ? m->topics.count : CREATE_MAX;
-    if (most <= 0 || !may_ask(r))
+    size_t count =
+        m->topics.count > 0 && m->topics.count <= DISCOVERY_NAMES_MAX ? (size_t)m->topics.count : 0;
+    struct topic_ref *topics = arena_alloc(&r->arena, count * sizeof(*topics));
+    if (topics == NULL || r->connection == NULL) {
+        answer(r);
         return;
-    call->creations = arena_alloc(&r->arena, (size_t)most * sizeof(*call->creations));
-    for (int32_t i = 0; call->creations != NULL && i < m->topics.count && call->creation_count < CREATE_MAX;
-         i++) {
-        const char *name = missing_name(r, &m->topics.items[i]);
-        if (name != NULL)
-            call->creations[call->creation_count++] =
-                (struct creation){.op.only_check = !may_create(r), .call = call, .name = name};
     }
+    for (size_t i = 0; i < count; i++) {
+        const struct kafka_metadata_request_topic *asked = &m->topics.items[i];
+        bool by_id = !kafka_uuid_is_zero(asked->topic_id);
+        topics[i] = by_id ? (struct topic_ref){.id = asked->topic_id.bytes}
+                          : (struct topic_ref){.name = kafka_request_text(r, asked->name)};
+    }
+    r->cancel = cancel_discovery;
+    call->discovery.data = r;
+    discovery_await_leaders(request_session(r), &call->discovery, topics, count, &call->creation,
+                            on_leaders_known);
+}
+
+static void on_topics_created(struct auto_create_req *creation)
+{
+    await_leaders(creation->data);
 }
 
 void kafka_metadata(struct kafka_request *r)
 {
-    if (wants_all(r, r->message) && cluster_tables_left_behind(r->server->cluster)) {
+    const struct kafka_metadata_request *m = r->message;
+    if (wants_all(r, m) && view_has_failed(r->server->service)) {
         kafka_refuse_all_topics(r);
         return;
     }
     struct metadata_call *call = kafka_request_state(r, sizeof(*call));
     call->request = r;
-    collect_missing(call);
-    call->pending = call->creation_count;
-    if (call->pending == 0) {
-        kafka_await_leaders(r, settled, answer);
-        return;
+    call->creation.data = call;
+    auto_create_init(&call->creation, r->server->service, &r->arena, m->allow_auto_topic_creation);
+    for (int32_t i = 0; i < m->topics.count; i++) {
+        const struct kafka_metadata_request_topic *asked = &m->topics.items[i];
+        if (kafka_uuid_is_zero(asked->topic_id) && asked->name.size > 0)
+            auto_create_add(&call->creation, asked->name.data, (size_t)asked->name.size);
     }
-    for (unsigned i = 0; i < call->creation_count; i++) {
-        struct creation *c = &call->creations[i];
-        c->op.data = c;
-        uint64_t timeout_ms = c->op.only_check ? CHECK_TIMEOUT_MS : CREATE_TIMEOUT_MS;
-        cluster_create_topic(r->server->cluster, &c->op, c->name, 0, 0, NULL, 0, timeout_ms, on_created);
-    }
+    if (!auto_create_start(request_session(r), &call->creation, on_topics_created))
+        await_leaders(call);
 }

@@ -1,19 +1,10 @@
 #include "node/frontend/kafka/metadata_wait.h"
-#include "node/base/memory.h"
-#include "proto/util/units.h"
-
-enum {
-    /* Longer than an election after a restart of all nodes: each closed connection doubles the client's
-     * reconnect backoff, which has already grown during the outage. */
-    WAIT_MAX_MS = 3000,
-    POLL_MS = 20,
-};
+#include "node/service/discovery.h"
+#include "node/service/metadata_view.h"
 
 struct metadata_wait {
-    struct kafka_request *request;
+    struct discovery discovery;
     void (*handler)(struct kafka_request *r);
-    struct env_timer timer;
-    uint64_t deadline_ns;
 };
 
 /* All other APIs name their partitions or groups, and have a retriable error for each. */
@@ -34,38 +25,39 @@ static bool describes_cluster(int16_t key)
     }
 }
 
-/* Leaves the request as its handler expects to find it. */
-static void stop_waiting(struct kafka_request *r)
+static void reject(struct kafka_request *r)
 {
-    struct metadata_wait *w = r->state;
-    env_timer_stop(r->server->env, &w->timer);
-    r->state = NULL;
-    r->cancel = NULL;
-}
-
-static void give_up(struct kafka_request *r)
-{
-    stop_waiting(r);
     kafka_refuse(r, "this node has not loaded the cluster metadata since it started");
 }
 
-static void on_poll(struct env_timer *timer)
+/* Leaves the request as its handler expects to find it. */
+static struct metadata_wait *take_wait(struct kafka_request *r)
 {
-    struct metadata_wait *w = container_of(timer, struct metadata_wait, timer);
-    struct kafka_request *r = w->request;
-    if (cluster_metadata_loaded(r->server->cluster)) {
-        stop_waiting(r);
+    struct metadata_wait *w = r->state;
+    r->state = NULL;
+    r->cancel = NULL;
+    return w;
+}
+
+static void cancel(struct kafka_request *r)
+{
+    discovery_stop(&take_wait(r)->discovery);
+    reject(r);
+}
+
+static void on_waited(struct discovery *discovery)
+{
+    struct kafka_request *r = discovery->data;
+    struct metadata_wait *w = take_wait(r);
+    if (view_is_loaded(r->server->service))
         w->handler(r);
-    } else if (r->server->draining || env_now_ns(r->server->env) >= w->deadline_ns) {
-        give_up(r);
-    } else {
-        env_timer_start(r->server->env, &w->timer, POLL_MS * NS_PER_MS, on_poll);
-    }
+    else
+        reject(r);
 }
 
 void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_request *r))
 {
-    if (!describes_cluster(r->header.api_key) || cluster_metadata_loaded(r->server->cluster)) {
+    if (!describes_cluster(r->header.api_key) || view_is_loaded(r->server->service)) {
         handler(r);
         return;
     }
@@ -74,10 +66,9 @@ void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_
         kafka_refuse_too_large(r);
         return;
     }
-    *w = (struct metadata_wait){.request = r,
-                                .handler = handler,
-                                .deadline_ns = env_now_ns(r->server->env) + WAIT_MAX_MS * NS_PER_MS};
+    w->discovery.data = r;
+    w->handler = handler;
     r->state = w;
-    r->cancel = give_up;
-    env_timer_start(r->server->env, &w->timer, POLL_MS * NS_PER_MS, on_poll);
+    r->cancel = cancel;
+    discovery_await_metadata(request_session(r), &w->discovery, on_waited);
 }

@@ -1,5 +1,5 @@
 /* Delays requests that describe the cluster until this node has loaded its metadata
- * (cluster_metadata_loaded). Their responses cannot express "not known yet": a client takes an empty list of
+ * (view_is_loaded). Their responses cannot express "not known yet": a client takes an empty list of
  * brokers or topics as a fact, and librdkafka then drops every broker that it knows. */
 #ifndef FRONTEND_KAFKA_METADATA_WAIT_H
 #define FRONTEND_KAFKA_METADATA_WAIT_H

@@ -62,9 +62,8 @@ static void run_handler(struct request *r, const struct handler *handler, const 
     native_frontend(r->server)->requests[r->type]++;
     if (message != NULL) {
         request_hold(r, r->arena.allocated_bytes);
-        r->handle = handler->handle;
         r->message = message;
-        r->handle(r, message);
+        handler->handle(r, message);
         return;
     }
     char text[96];
@@ -88,13 +87,6 @@ static bool frame_is_allowed(struct native_connection *c, const struct frame *fr
     return true;
 }
 
-static void on_look(struct parked *p)
-{
-    struct request *r = container_of(p, struct request, parked);
-    r->cancel = NULL;
-    r->handle(r, r->message);
-}
-
 void dispatch_frame(struct native_connection *c, struct frame *frame)
 {
     const struct handler *handler = find_handler(frame->head.type);
@@ -110,7 +102,6 @@ void dispatch_frame(struct native_connection *c, struct frame *frame)
     struct request *r = request_create(&c->base, &c->requests, frame->payload, frame_size(&frame->head));
     r->type = frame->head.type;
     r->correlation = frame->head.correlation;
-    parking_arrive(r->server, &r->parked, on_look);
     if (c->base.server->draining)
         request_fail(r, ERR_SHUTTING_DOWN, NULL);
     else

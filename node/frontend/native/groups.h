@@ -1,30 +1,28 @@
-/* Consumer groups over the native protocol: group_members.c for members, groups.c for operators, group_push.c
- * for what coordinators have to say. Internal to this room. */
+/* Shared by the handlers of consumer group requests: group_members.c, groups.c and offsets.c. */
 #ifndef FRONTEND_NATIVE_GROUPS_H
 #define FRONTEND_NATIVE_GROUPS_H
 
-#include "node/coordinator/coordinator.h"
 #include "node/frontend/native/request.h"
+#include "node/service/groups/committed.h"
 
-/* What a member's request keeps until it is answered. */
-struct group_call {
-    uint64_t group_id; /* of the coordinator's partition */
-};
+/* Allocates the request's state: a service request of `size` bytes whose first member is a struct group_req.
+ * The call is canceled if the connection closes. */
+void *native_group_call(struct request *r, size_t size, const char *group);
+/* A group_cb that responds with a status alone, which names the coordinator if that may have moved. */
+void native_group_respond(struct group_req *req, int error);
 
-/* Effects of the coordinators (struct groups_options). */
-bool native_push_assignment(void *data, struct engine_connection *c, const struct engine_push *push);
-void native_answer_member(void *data, void *request, int status, const char *message, int64_t epoch);
+/* The `push` function of a connection's member_channel. */
+bool native_push_assignment(struct member_channel *channel, const struct engine_push *push);
 
-/* The partition whose coordinator on this node (coordinator_of, never NULL) is the group's; NULL: the request
- * has been dealt with. */
-struct partition *native_coordinator(struct request *r, const char *group);
-
-/* Committed offsets for an answer, in the request's arena: incomplete if that ran out. */
+/* Committed offsets for a response, in the request's arena. */
 struct offset_list {
     struct request *request;
     Flotilla__CommitOffset **items;
     size_t count, capacity;
 };
-void offset_list_add(void *list, const struct offset_commit *commit);
+/* Encodes the offsets of one topic, or of all if `topic_id` is NULL. Returns 0, or the error for the
+ * response.
+ */
+int offset_list_build(struct offset_list *list, const struct group_read_req *req, const uint8_t *topic_id);
 
 #endif

@@ -56,8 +56,6 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     c->state = CONNECTION_OPEN;
     c->input.max_frame_size = FRAME_MAX_SIZE;
     c->input.max_header_size = NATIVE_HEADER_MAX_SIZE;
-    snprintf(native_connection_of(r->connection)->client_id,
-             sizeof(native_connection_of(r->connection)->client_id), "%s", m->client_id);
     session_set_client_id(&c->session, m->client_id, strlen(m->client_id));
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__HelloResponse response = FLOTILLA__HELLO_RESPONSE__INIT;

@@ -1,7 +1,7 @@
-#include "node/cluster/metadata/metadata.h"
+/* METADATA: the nodes, and the partitions and leaders of topics. */
 #include "node/frontend/native/dispatch.h"
-#include "node/frontend/native/lookup.h"
 #include "node/frontend/native/node_info.h"
+#include "node/service/admin/auto_create.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +25,7 @@ static Flotilla__PartitionInfo *partition_info(struct request *r, const struct p
     flotilla__partition_info__init(info);
     info->index = p->index;
     info->group_id = p->raft_group_id;
-    info->leader_id = cluster_leader(r->server->cluster, p->raft_group_id, &info->leader_epoch);
+    info->leader_id = view_leader(r->server->service, p, &info->leader_epoch);
     memcpy(replicas, p->replicas, p->replica_count * sizeof(*replicas));
     info->replicas = replicas;
     info->n_replicas = p->replica_count;
@@ -86,6 +86,13 @@ static void add_known_topic(void *data, const struct topic_meta *topic)
     a->full = !fill_partitions(a->request, info, topic);
 }
 
+static void add_missing_topic(struct metadata_answer *a, const char *name, int error)
+{
+    const struct auto_create_req *creation = a->request->state;
+    int creation_error = creation != NULL ? auto_create_error(creation, name, strlen(name)) : 0;
+    add_topic(a, name, creation_error != 0 ? creation_error : error);
+}
+
 static void add_topics(struct metadata_answer *a, const Flotilla__MetadataRequest *m,
                        const struct metadata *tables)
 {
@@ -97,50 +104,78 @@ static void add_topics(struct metadata_answer *a, const Flotilla__MetadataReques
         return;
     }
     for (size_t i = 0; i < m->n_topics && !a->full; i++) {
-        const struct topic_meta *topic = lookup_topic(a->request->server, m->topics[i]);
-        if (topic != NULL)
+        const struct topic_meta *topic;
+        int error = view_find_topic(a->request->server->service, m->topics[i], &topic);
+        if (error == 0)
             add_known_topic(a, topic);
         else if (take_room(a, 1))
-            add_topic(a, m->topics[i],
-                      topic_name_check(m->topics[i]) != 0
-                          ? ERR_INVALID_TOPIC
-                          : lookup_missing(a->request->server, ERR_UNKNOWN_TOPIC));
+            add_missing_topic(a, m->topics[i], error);
     }
 }
 
-void native_metadata(struct request *r, const ProtobufCMessage *message)
+static void respond(struct request *r)
 {
-    const Flotilla__MetadataRequest *m = (const Flotilla__MetadataRequest *)message;
-    struct cluster *cluster = r->server->cluster;
-    const struct metadata *tables = cluster_metadata(cluster);
-    struct metadata_answer a = {.request = r, .room = server_partitions_told(r->server)};
-    if (m->all_topics && lookup_missing(r->server, 0) != 0) {
-        request_fail(
-            r, ERR_LEADER_NOT_AVAILABLE,
-            "the list of topics may be incomplete without a controller: is a majority of the nodes up?");
-        return;
-    }
+    const Flotilla__MetadataRequest *m = (const Flotilla__MetadataRequest *)r->message;
+    const struct service *s = r->server->service;
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__MetadataResponse response = FLOTILLA__METADATA_RESPONSE__INIT;
     response.status = &status;
-    response.version = metadata_version(tables);
-    response.view = server_view(r->server);
+    response.version = metadata_version(view_metadata(s));
+    response.view = view_version(s);
     response.unchanged = m->known_view == response.view;
     if (response.unchanged) {
         request_respond(r, &response.base);
         return;
     }
-    add_topics(&a, m, tables);
-    response.nodes = node_info_all(r, &response.n_nodes);
-    if (a.full || response.nodes == NULL) {
+
+    struct metadata_answer a = {.request = r, .room = view_max_partitions_per_response(s)};
+    struct node_infos nodes;
+    add_topics(&a, m, view_metadata(s));
+    if (a.full || !node_infos_build(r, &nodes)) {
         request_fail(r, ERR_TOO_LARGE, "the answer is too large; ask for fewer topics at a time");
         return;
     }
-    response.cluster_id = (char *)(uintptr_t)cluster_id(cluster);
-    response.controller_id = cluster_controller(cluster);
+    response.nodes = nodes.infos;
+    response.n_nodes = nodes.count;
+    response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
+    response.controller_id = view_controller(s);
     if (a.passing)
         response.view = 0;
     response.n_topics = a.count;
     response.topics = a.topics;
     request_respond(r, &response.base);
+}
+
+static void on_topics_created(struct auto_create_req *creation)
+{
+    struct request *r = creation->data;
+    int error = request_check_output(r);
+    if (error != 0)
+        request_fail(r, error, NULL);
+    else
+        respond(r);
+}
+
+/* Returns false if no topic needs to be created. */
+static bool create_missing_topics(struct request *r, const Flotilla__MetadataRequest *m)
+{
+    struct auto_create_req *creation = request_state(r, sizeof(*creation));
+    creation->data = r;
+    auto_create_init(creation, r->server->service, &r->arena, true);
+    for (size_t i = 0; i < m->n_topics; i++)
+        auto_create_add(creation, m->topics[i], strlen(m->topics[i]));
+    return auto_create_start(request_session(r), creation, on_topics_created);
+}
+
+void native_metadata(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__MetadataRequest *m = (const Flotilla__MetadataRequest *)message;
+    if (m->all_topics && view_missing_error(r->server->service, 0) != 0) {
+        request_fail(
+            r, ERR_LEADER_NOT_AVAILABLE,
+            "the list of topics may be incomplete without a controller: is a majority of the nodes up?");
+        return;
+    }
+    if (!m->create_missing || m->all_topics || !create_missing_topics(r, m))
+        respond(r);
 }

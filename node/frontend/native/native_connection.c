@@ -1,7 +1,7 @@
 #include "node/frontend/native/native_connection.h"
-#include "node/app/coordinator_wiring.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/groups.h"
 #include "node/frontend/native/subscription.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -29,7 +29,7 @@ static void open(struct connection *base)
     quota_gate_init(&c->fetch_gate, base, QUOTA_FETCH, on_fetch_gate_opened);
     queue_init(&c->subscriptions);
     queue_init(&c->push_waiting);
-    engine_connection_init(&c->members);
+    member_channel_init(&c->members, native_push_assignment);
     env_timer_start(s->env, &base->timer, NATIVE_HELLO_TIMEOUT_MS * NS_PER_MS, on_hello_timeout);
 }
 
@@ -69,7 +69,7 @@ static void end_waits(struct connection *base)
 static void detach(struct connection *base)
 {
     subscription_close_all(native_connection_of(base));
-    groups_connection_lost(group_front_groups(base->server->groups), &native_connection_of(base)->members);
+    member_channel_close(&native_connection_of(base)->members, base->server->service);
     request_detach_all(native_connection_of(base));
     quota_gate_close(&native_connection_of(base)->produce_gate);
     quota_gate_close(&native_connection_of(base)->fetch_gate);

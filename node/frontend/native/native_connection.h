@@ -4,11 +4,11 @@
 #define FRONTEND_NATIVE_NATIVE_CONNECTION_H
 
 #include "node/base/memory.h"
-#include "node/coordinator/native/engine.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/native/native_frontend.h"
 #include "node/frontend/native/quota_gate.h"
 #include "node/net/native_frame.h"
+#include "node/service/groups/native_members.h"
 #include <protobuf-c/protobuf-c.h>
 
 enum {
@@ -16,12 +16,10 @@ enum {
     /* Before HELLO a stranger gets no more than this. */
     NATIVE_HELLO_MAX_SIZE = 16 * 1024,
     NATIVE_HEADER_MAX_SIZE = 1024 * 1024,
-    NATIVE_CLIENT_ID_SIZE = 128,
 };
 
 struct native_connection {
     struct connection base;
-    char client_id[NATIVE_CLIENT_ID_SIZE];
     struct queue requests; /* struct request, in order of arrival */
 
     struct quota_gate produce_gate;
@@ -33,7 +31,7 @@ struct native_connection {
     struct queue push_waiting;
     size_t push_reserved;
 
-    struct engine_connection members; /* of groups, whose pushes go here */
+    struct member_channel members; /* receives the assignments of consumer group members */
 };
 
 extern const struct connection_protocol native_protocol;

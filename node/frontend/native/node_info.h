@@ -1,11 +1,18 @@
-/* What clients are told about the nodes: registered ones, and those of the static list that have not
- * registered yet. Internal to this room. */
+/* Encodes the nodes of the metadata view for METADATA and CLUSTER_STATUS. */
 #ifndef FRONTEND_NATIVE_NODE_INFO_H
 #define FRONTEND_NATIVE_NODE_INFO_H
 
 #include "node/frontend/native/request.h"
+#include "node/service/metadata_view.h"
 
-/* In id order, in the request's arena; NULL when its bound is reached. */
-Flotilla__NodeInfo **node_info_all(struct request *r, size_t *count);
+/* Both arrays are in the request's arena, in node id order. */
+struct node_infos {
+    struct node_view *views;
+    Flotilla__NodeInfo **infos;
+    size_t count;
+};
+
+/* Requires the request's connection. Returns false if the arena is full. */
+bool node_infos_build(struct request *r, struct node_infos *nodes);
 
 #endif

@@ -1,25 +1,11 @@
-/* Committed offsets of named groups, at the group's coordinator. */
-#include "node/coordinator/offsets/offsets.h"
+/* COMMIT_OFFSETS and FETCH_OFFSETS. */
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
-#include "node/frontend/native/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 
 /* ---- commit ---- */
-
-struct commit_call {
-    struct request *request;
-    uint64_t group_id;
-    struct offsets_commit_req commit;
-};
-
-static void on_committed(struct offsets_commit_req *req, int status)
-{
-    struct commit_call *call = req->data;
-    lookup_fail(call->request, status, req->message, call->group_id);
-}
 
 static int unpack_commits(struct request *r, const Flotilla__CommitOffsetsRequest *m,
                           struct offset_commit **commits)
@@ -54,24 +40,12 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message)
                          : "a committed offset needs a topic id of 16 bytes and an offset >= 0");
         return;
     }
-    if (m->group[0] == '\0') {
-        request_fail(r, ERR_INVALID_GROUP, NULL);
-        return;
-    }
-    struct partition *coordinator = lookup_coordinator(r, m->group);
-    if (coordinator == NULL)
-        return;
-    struct coordinator *c = coordinator_of(coordinator);
-    if (c != NULL && classic_has_members(classic_coordinator_groups(coordinator_classic(c)), m->group)) {
-        request_fail(r, ERR_GROUP_NOT_EMPTY, NULL); /* they commit by the Kafka protocol */
-        return;
-    }
-    struct commit_call *call = request_state(r, sizeof(*call));
-    call->request = r;
-    call->group_id = partition_group_id(coordinator);
-    call->commit.data = call;
-    offsets_commit_as(coordinator, &call->commit, m->group, m->member_id, m->member_epoch, commits,
-                      m->n_offsets, on_committed);
+    struct group_commit_req *req = native_group_call(r, sizeof(*req), m->group);
+    req->offsets = commits;
+    req->count = m->n_offsets;
+    req->member_id = m->member_id;
+    req->member_epoch = m->member_epoch;
+    group_commit_offsets(request_session(r), req, native_group_respond);
 }
 
 /* ---- the list in an answer ---- */
@@ -89,7 +63,7 @@ static bool grow(struct offset_list *list)
     return true;
 }
 
-void offset_list_add(void *data, const struct offset_commit *commit)
+static void add_offset(void *data, const struct offset_commit *commit)
 {
     struct offset_list *list = data;
     struct arena *arena = &list->request->arena;
@@ -111,25 +85,28 @@ void offset_list_add(void *data, const struct offset_commit *commit)
     list->items[list->count++] = o;
 }
 
+int offset_list_build(struct offset_list *list, const struct group_read_req *req, const uint8_t *topic_id)
+{
+    *list = (struct offset_list){.request = req->base.data};
+    int error = request_check_output(list->request);
+    if (error != 0)
+        return error;
+    group_each_offset(req, topic_id, add_offset, list);
+    return list->request->arena.ran_out ? ERR_TOO_LARGE : 0;
+}
+
 /* ---- fetch ---- */
 
-struct offsets_call {
-    struct request *request;
-    uint64_t group_id;
-    const Flotilla__FetchOffsetsRequest *message; /* in the request's arena */
-    struct read_index_req read_index;
-};
-
-static void answer_offsets(struct offsets_call *call, struct partition *coordinator)
+static void on_fetched(struct group_req *base, int error)
 {
-    const Flotilla__FetchOffsetsRequest *m = call->message;
-    const uint8_t *topic_id = m->topic_id.len == 0 ? NULL : m->topic_id.data;
-    struct offset_list list = {.request = call->request};
-    int rv = offsets_each(coordinator, m->group, topic_id, offset_list_add, &list);
-    if (call->request->arena.ran_out)
-        rv = ERR_TOO_LARGE;
-    if (rv != 0) {
-        lookup_fail(call->request, rv, NULL, call->group_id);
+    struct request *r = base->data;
+    const Flotilla__FetchOffsetsRequest *m = (const Flotilla__FetchOffsetsRequest *)r->message;
+    struct offset_list list;
+    if (error == 0)
+        error = offset_list_build(&list, container_of(base, struct group_read_req, base),
+                                  m->topic_id.len == 0 ? NULL : m->topic_id.data);
+    if (error != 0) {
+        native_group_respond(base, error);
         return;
     }
     Flotilla__Status status = status_make(0, NULL);
@@ -137,21 +114,7 @@ static void answer_offsets(struct offsets_call *call, struct partition *coordina
     response.status = &status;
     response.n_offsets = list.count;
     response.offsets = list.items;
-    request_respond(call->request, &response.base);
-}
-
-static void on_leadership_confirmed(struct read_index_req *req, int status)
-{
-    struct offsets_call *call = req->data;
-    struct partition *coordinator = broker_partition(call->request->server->broker, call->group_id);
-    if (status == 0 && coordinator == NULL)
-        status = ERR_NOT_LEADER;
-    if (status == 0)
-        status = request_check_output(call->request);
-    if (status != 0)
-        lookup_fail(call->request, status, NULL, call->group_id);
-    else
-        answer_offsets(call, coordinator);
+    request_respond(r, &response.base);
 }
 
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)
@@ -161,15 +124,6 @@ void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_INVALID_ARGUMENT, "a topic id has 16 bytes");
         return;
     }
-    struct partition *coordinator = lookup_coordinator(r, m->group);
-    if (coordinator == NULL)
-        return;
-    struct offsets_call *call = request_state(r, sizeof(*call));
-    call->request = r;
-    call->group_id = partition_group_id(coordinator);
-    call->message = m;
-    call->read_index.data = call;
-    int rv = raft_group_read_index(partition_group(coordinator), &call->read_index, on_leadership_confirmed);
-    if (rv != 0)
-        lookup_fail(r, rv, NULL, call->group_id);
+    struct group_read_req *req = native_group_call(r, sizeof(*req), m->group);
+    group_fetch_offsets(request_session(r), req, on_fetched);
 }

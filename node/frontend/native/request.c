@@ -25,18 +25,6 @@ Flotilla__Status status_routed(int error, const char *message, const struct rout
     return status;
 }
 
-static void on_gone_parked(struct request *r)
-{
-    parking_remove(&r->parked);
-    request_finish(r);
-}
-
-void request_park(struct request *r, uint64_t group_id)
-{
-    r->cancel = on_gone_parked;
-    parking_add(r->server, &r->parked, group_id);
-}
-
 void request_end_waits(struct native_connection *c)
 {
     QUEUE_FOREACH (node, &c->requests) {

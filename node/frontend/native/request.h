@@ -23,10 +23,6 @@ bool request_check_topic_id(struct request *r, const ProtobufCBinaryData *topic_
 /* Answers, but keeps the request for a callback that is still to come; request_finish ends it. */
 void request_answer_early(struct request *r, int error, const char *message);
 
-/* Waits for the partition to have a leader; its handler will be called again with the same message, and must
- * not have taken anything from the request. */
-void request_park(struct request *r, uint64_t group_id);
-
 /* Calls `end_wait` of the connection's pending requests. */
 void request_end_waits(struct native_connection *c);
 /* Of a connection that closes. */

@@ -1,65 +1,12 @@
 /* The state of the cluster and of one topic, as far as the answering node knows. */
-#include "node/cluster/health.h"
 #include "node/frontend/native/dispatch.h"
-#include "node/frontend/native/lookup.h"
 #include "node/frontend/native/node_info.h"
 #include "node/service/addresses.h"
 #include "proto/error.h"
-#include "proto/util/units.h"
 #include <stdio.h>
 #include <string.h>
 
 /* ---- cluster ---- */
-
-struct cluster_count {
-    struct server *server;
-    Flotilla__ClusterStatusResponse *response;
-};
-
-static Flotilla__NodeStatus *node_status(Flotilla__ClusterStatusResponse *response, uint32_t id)
-{
-    for (size_t i = 0; i < response->n_nodes; i++)
-        if (response->nodes[i]->node->id == id)
-            return response->nodes[i];
-    return NULL;
-}
-
-static bool under_replicated(struct server *s, const struct partition_meta *p)
-{
-    uint32_t in_sync[PARTITION_REPLICAS_MAX];
-    return cluster_in_sync(s->cluster, p, in_sync) < p->replica_count;
-}
-
-static void count_partition(struct cluster_count *count, const struct partition_meta *p)
-{
-    Flotilla__ClusterStatusResponse *response = count->response;
-    int32_t epoch;
-    uint32_t leader = cluster_leader(count->server->cluster, p->raft_group_id, &epoch);
-    response->partitions++;
-    if (!cluster_node_alive(count->server->cluster, leader))
-        leader = 0;
-    Flotilla__NodeStatus *node = node_status(response, leader);
-    response->leaderless += leader == 0;
-    if (node != NULL)
-        node->leads++;
-    if (leader == cluster_self(count->server->cluster) && under_replicated(count->server, p))
-        response->under_replicated++;
-    for (unsigned i = 0; i < p->replica_count; i++) {
-        node = node_status(response, p->replicas[i]);
-        if (node == NULL)
-            continue;
-        node->replicas++;
-        node->preferred += i == 0;
-    }
-}
-
-static void count_topic(void *data, const struct topic_meta *topic)
-{
-    struct cluster_count *count = data;
-    count->response->topics++;
-    for (uint32_t i = 0; i < topic->partition_count; i++)
-        count_partition(count, &topic->partitions[i]);
-}
 
 static bool fill_listeners(struct request *r, Flotilla__NodeStatus *node)
 {
@@ -86,26 +33,37 @@ static bool fill_listeners(struct request *r, Flotilla__NodeStatus *node)
 
 static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *response)
 {
-    const struct metadata *tables = cluster_metadata(r->server->cluster);
-    size_t count;
-    Flotilla__NodeInfo **infos = node_info_all(r, &count);
-    Flotilla__NodeStatus *nodes = request_array(r, count, sizeof(*nodes));
-    response->nodes = request_array(r, count, sizeof(*response->nodes));
-    if (infos == NULL || nodes == NULL || response->nodes == NULL)
+    const struct service *s = r->server->service;
+    struct node_infos all;
+    struct cluster_status totals;
+    if (!node_infos_build(r, &all))
         return false;
-    for (size_t i = 0; i < count; i++) {
-        const struct node_meta *meta = metadata_node(tables, infos[i]->id);
+    Flotilla__NodeStatus *nodes = request_array(r, all.count, sizeof(*nodes));
+    response->nodes = request_array(r, all.count, sizeof(*response->nodes));
+    if (nodes == NULL || response->nodes == NULL)
+        return false;
+
+    view_cluster_status(s, &totals, all.views, all.count);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct node_view *node = &all.views[i];
         flotilla__node_status__init(&nodes[i]);
-        nodes[i].node = infos[i];
+        nodes[i].node = all.infos[i];
         if (!fill_listeners(r, &nodes[i]))
             return false;
-        if (meta != NULL && meta->software != NULL)
-            nodes[i].software = meta->software;
-        if (infos[i]->id == cluster_self(r->server->cluster))
-            nodes[i].uptime_ms = (env_now_ns(r->server->env) - r->server->started_ns) / NS_PER_MS;
+        nodes[i].leads = node->leaders;
+        nodes[i].replicas = node->replicas;
+        nodes[i].preferred = node->preferred_leaders;
+        if (node->meta != NULL && node->meta->software != NULL)
+            nodes[i].software = node->meta->software;
+        if (node->id == s->config->node_id)
+            nodes[i].uptime_ms = totals.uptime_ms;
         response->nodes[i] = &nodes[i];
     }
-    response->n_nodes = count;
+    response->n_nodes = all.count;
+    response->topics = totals.topics;
+    response->partitions = totals.partitions;
+    response->leaderless = totals.leaderless;
+    response->under_replicated = totals.under_replicated;
     return true;
 }
 
@@ -117,7 +75,7 @@ static bool fill_problems(struct request *r, struct problem_list *list,
     response->problems = request_array(r, PROBLEM_KINDS, sizeof(*response->problems));
     if (problems == NULL || response->problems == NULL)
         return false;
-    cluster_problems(r->server->cluster, list);
+    view_problems(r->server->service, list);
     for (unsigned i = 0; i < list->count; i++) {
         flotilla__node_problem__init(&problems[i]);
         problems[i].code = (char *)(uintptr_t)list->items[i].code;
@@ -132,23 +90,19 @@ static bool fill_problems(struct request *r, struct problem_list *list,
 void native_cluster_status(struct request *r, const ProtobufCMessage *message)
 {
     (void)message;
-    struct server *s = r->server;
+    const struct service *s = r->server->service;
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__ClusterStatusResponse response = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
-    struct cluster_count count = {s, &response};
     struct problem_list problems;
     if (!fill_nodes(r, &response) || !fill_problems(r, &problems, &response)) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
     }
-    response.metadata_missing = !cluster_metadata_loaded(s->cluster);
-    if (!response.metadata_missing)
-        metadata_each_topic(cluster_metadata(s->cluster), count_topic, &count);
     response.status = &status;
-    response.cluster_id = (char *)(uintptr_t)cluster_id(s->cluster);
-    uint32_t controller = cluster_controller(s->cluster);
-    response.controller_id = cluster_node_alive(s->cluster, controller) ? controller : 0;
-    response.answered_by = cluster_self(s->cluster);
+    response.metadata_missing = !view_is_loaded(s);
+    response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
+    response.controller_id = view_controller(s);
+    response.answered_by = s->config->node_id;
     request_respond(r, &response.base);
 }
 
@@ -177,34 +131,30 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
     return true;
 }
 
-/* Describes the replica on this node. */
-static void fill_replica(Flotilla__PartitionStatus *status, const struct partition *p)
-{
-    const struct raft_group *group = partition_group(p);
-    status->log_start_offset = partition_start_offset(p);
-    status->high_watermark = partition_high_watermark(p);
-    status->end_offset = partition_end_offset(p);
-    status->size_bytes = log_size_bytes(raft_group_log(group));
-}
-
 static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta)
 {
     Flotilla__PartitionStatus *status = request_array(r, 1, sizeof(*status));
     uint32_t *ids = request_array(r, 2 * meta->replica_count, sizeof(*ids));
     if (status == NULL || ids == NULL)
         return NULL;
+    struct partition_view view;
+    struct replica_view replica;
+    view_partition(r->server->service, meta, &view);
+    if (!view_local_replica(r->server->service, meta, &replica))
+        replica = (struct replica_view){.start_offset = -1, .high_watermark = -1, .end_offset = -1};
+
     flotilla__partition_status__init(status);
     status->index = meta->index;
-    status->leader_id = cluster_leader(r->server->cluster, meta->raft_group_id, &status->leader_epoch);
-    memcpy(ids, meta->replicas, meta->replica_count * sizeof(*ids));
-    status->replicas = ids;
+    status->leader_id = view.leader_id;
+    status->leader_epoch = view.leader_epoch;
+    status->replicas = memcpy(ids, meta->replicas, meta->replica_count * sizeof(*ids));
     status->n_replicas = meta->replica_count;
-    status->in_sync = ids + meta->replica_count;
-    status->n_in_sync = cluster_in_sync(r->server->cluster, meta, status->in_sync);
-    status->log_start_offset = status->high_watermark = status->end_offset = -1;
-    const struct partition *p = broker_partition(r->server->broker, meta->raft_group_id);
-    if (p != NULL)
-        fill_replica(status, p);
+    status->in_sync = memcpy(ids + meta->replica_count, view.in_sync, view.in_sync_count * sizeof(*ids));
+    status->n_in_sync = view.in_sync_count;
+    status->log_start_offset = replica.start_offset;
+    status->high_watermark = replica.high_watermark;
+    status->end_offset = replica.end_offset;
+    status->size_bytes = replica.size_bytes;
     return status;
 }
 
@@ -226,12 +176,11 @@ static bool fill_partitions(struct request *r, const struct topic_meta *topic,
 void native_describe_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DescribeTopicRequest *m = (const Flotilla__DescribeTopicRequest *)message;
-    const struct topic_meta *topic = lookup_topic(r->server, m->name);
-    if (topic == NULL) {
+    const struct topic_meta *topic;
+    int error = view_find_topic(r->server->service, m->name, &topic);
+    if (error != 0) {
         char text[300];
-        bool invalid = topic_name_check(m->name) != 0;
         snprintf(text, sizeof(text), "there is no topic %.249s", m->name);
-        int error = invalid ? ERR_INVALID_TOPIC : lookup_missing(r->server, ERR_UNKNOWN_TOPIC);
         request_fail(r, error, error == ERR_UNKNOWN_TOPIC ? text : NULL);
         return;
     }

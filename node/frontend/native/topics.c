@@ -1,32 +1,19 @@
-/* Create, delete and alter topics: the controller does the work, wherever it is. */
+/* CREATE_TOPIC, DELETE_TOPIC and ALTER_TOPIC. */
 #include "node/frontend/native/dispatch.h"
+#include "node/service/admin/admin.h"
 #include "proto/error.h"
 
-enum { DEFAULT_TIMEOUT_MS = 30000, MAX_TIMEOUT_MS = 10 * 60 * 1000 };
-
-struct topic_call {
-    struct cluster_op op;
-    struct request *request;
-};
-
-static struct topic_call *topic_call(struct request *r)
+static struct admin_req *create_call(struct request *r, uint32_t timeout_ms)
 {
-    struct topic_call *call = request_state(r, sizeof(*call));
-    call->request = r;
-    call->op.data = call;
-    return call;
+    struct admin_req *req = request_state(r, sizeof(*req));
+    req->data = r;
+    req->timeout_ms = timeout_ms;
+    return req;
 }
 
-static uint64_t bounded_timeout(uint32_t timeout_ms)
-{
-    if (timeout_ms == 0)
-        return DEFAULT_TIMEOUT_MS;
-    return timeout_ms < MAX_TIMEOUT_MS ? timeout_ms : MAX_TIMEOUT_MS;
-}
-
-/* The entries to set, then the ones to reset. */
-static struct topic_config_entry *config_entries(struct request *r, Flotilla__ConfigEntry **set,
-                                                 size_t set_count, char **reset, size_t reset_count)
+/* Returns the entries to set, followed by those to reset; NULL if the arena is full. */
+static struct topic_config_entry *decode_config(struct request *r, Flotilla__ConfigEntry **set,
+                                                size_t set_count, char **reset, size_t reset_count)
 {
     struct topic_config_entry *entries = request_array(r, set_count + reset_count, sizeof(*entries));
     if (entries == NULL)
@@ -38,56 +25,52 @@ static struct topic_config_entry *config_entries(struct request *r, Flotilla__Co
     return entries;
 }
 
-/* ---- create ---- */
-
-static void on_created(struct cluster_op *op)
+static void on_created(struct admin_req *req, int error)
 {
-    struct topic_call *call = op->data;
-    Flotilla__Status status = status_make(op->status, op->message);
+    Flotilla__Status status = status_make(error, req->message);
     Flotilla__CreateTopicResponse response = FLOTILLA__CREATE_TOPIC_RESPONSE__INIT;
     response.status = &status;
-    response.id.data = op->topic_id;
-    response.id.len = op->status == 0 || op->status == ERR_TIMED_OUT ? TOPIC_ID_SIZE : 0;
-    response.partitions = op->partitions;
-    response.replicas = op->replicas;
-    request_respond(call->request, &response.base);
+    response.id.data = req->topic_id;
+    response.id.len = error == 0 || error == ERR_TIMED_OUT ? TOPIC_ID_SIZE : 0;
+    response.partitions = req->partitions;
+    response.replicas = req->replicas;
+    request_respond(req->data, &response.base);
 }
 
 void native_create_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__CreateTopicRequest *m = (const Flotilla__CreateTopicRequest *)message;
-    struct topic_config_entry *config = config_entries(r, m->config, m->n_config, NULL, 0);
-    if (config == NULL) {
+    const struct topic_spec spec = {.name = m->name,
+                                    .partitions = m->partitions,
+                                    .replicas = m->replicas,
+                                    .config = decode_config(r, m->config, m->n_config, NULL, 0),
+                                    .config_count = m->n_config};
+    if (spec.config == NULL)
         request_fail(r, ERR_TOO_LARGE, NULL);
-        return;
-    }
-    cluster_create_topic(r->server->cluster, &topic_call(r)->op, m->name, m->partitions, m->replicas, config,
-                         m->n_config, bounded_timeout(m->timeout_ms), on_created);
+    else
+        admin_create_topic(request_session(r), create_call(r, m->timeout_ms), &spec, on_created);
 }
 
-/* ---- delete and alter ---- */
-
-static void on_done(struct cluster_op *op)
+static void on_done(struct admin_req *req, int status)
 {
-    struct topic_call *call = op->data;
-    request_fail(call->request, op->status, op->message);
+    request_fail(req->data, status, req->message);
 }
 
 void native_delete_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DeleteTopicRequest *m = (const Flotilla__DeleteTopicRequest *)message;
-    cluster_delete_topic(r->server->cluster, &topic_call(r)->op, m->name, bounded_timeout(m->timeout_ms),
-                         on_done);
+    admin_delete_topic(request_session(r), create_call(r, m->timeout_ms), m->name, on_done);
 }
 
 void native_alter_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__AlterTopicRequest *m = (const Flotilla__AlterTopicRequest *)message;
-    struct topic_config_entry *config = config_entries(r, m->config, m->n_config, m->reset, m->n_reset);
-    if (config == NULL) {
+    const struct topic_spec spec = {.name = m->name,
+                                    .partitions = m->partitions,
+                                    .config = decode_config(r, m->config, m->n_config, m->reset, m->n_reset),
+                                    .config_count = m->n_config + m->n_reset};
+    if (spec.config == NULL)
         request_fail(r, ERR_TOO_LARGE, NULL);
-        return;
-    }
-    cluster_alter_topic(r->server->cluster, &topic_call(r)->op, m->name, m->partitions, config,
-                        m->n_config + m->n_reset, bounded_timeout(m->timeout_ms), on_done);
+    else
+        admin_alter_topic(request_session(r), create_call(r, m->timeout_ms), &spec, on_done);
 }

@@ -6,8 +6,6 @@
 enum {
     /* Operations of one request that the cluster has at a time. */
     PARALLEL_MAX = 64,
-    DEFAULT_TIMEOUT_MS = 30000,
-    MAX_TIMEOUT_MS = 10 * 60 * 1000,
 };
 
 struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
@@ -19,6 +17,7 @@ struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
     }
     struct admin_call *call = kafka_request_state(r, sizeof(*call));
     call->request = r;
+    call->session = *request_session(r);
     call->began_ms = env_now_ms(r->server->env);
     call->items = items;
     call->count = count;
@@ -26,7 +25,7 @@ struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
     for (size_t i = 0; i < count; i++) {
         items[i].call = call;
         items[i].key = kafka_string_null();
-        items[i].op.data = &items[i];
+        items[i].req.data = &items[i];
     }
     return call;
 }
@@ -99,22 +98,19 @@ static int16_t error_of(int status)
     return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_CONTROLLER : kafka_error_from(status);
 }
 
-void admin_item_done(struct cluster_op *op)
+void admin_item_done(struct admin_req *req, int status)
 {
-    struct admin_item *item = op->data;
+    struct admin_item *item = req->data;
     struct admin_call *call = item->call;
-    if (op->status != 0)
-        admin_refuse(item, error_of(op->status),
-                     op->message[0] != '\0' ? op->message : error_text(op->status));
+    if (status != 0)
+        admin_refuse(item, error_of(status), req->message[0] != '\0' ? req->message : error_text(status));
     call->pending--;
     begin_some(call);
 }
 
 uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms)
 {
-    uint64_t total_ms = timeout_ms > 0 ? (uint64_t)timeout_ms : DEFAULT_TIMEOUT_MS;
-    if (total_ms > MAX_TIMEOUT_MS)
-        total_ms = MAX_TIMEOUT_MS;
+    uint64_t total_ms = admin_timeout_ms(timeout_ms > 0 ? (uint64_t)timeout_ms : 0);
     uint64_t elapsed_ms = env_now_ms(call->request->server->env) - call->began_ms;
     return elapsed_ms < total_ms ? total_ms - elapsed_ms : 1;
 }

@@ -4,11 +4,12 @@
 #define FRONTEND_KAFKA_ADMIN_ADMIN_CALL_H
 
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/service/admin/admin.h"
 
 struct admin_call;
 
 struct admin_item {
-    struct cluster_op op;
+    struct admin_req req;
     struct admin_call *call;
     struct kafka_string
         key;             /* identifies the topic within the request, even if its name is invalid; or null */
@@ -24,9 +25,10 @@ struct admin_call {
     size_t count;
     size_t next; /* not begun yet */
     unsigned pending;
+    struct session session; /* a copy: items may begin after the connection has closed */
     uint64_t began_ms;
     void *context; /* of the handler */
-    /* Calls one of the cluster's operations with admin_item_done, or admin_refuse. */
+    /* Submits a call of service/admin/admin.h with admin_item_done, or admin_refuse. */
     void (*begin)(struct admin_item *item, size_t index);
     /* Every item is done: responds. */
     void (*answer)(struct admin_call *call);
@@ -43,7 +45,7 @@ void admin_refuse_duplicates(struct admin_call *call);
 /* Begins what has not been refused. `call` may be gone afterwards. */
 void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *item, size_t index),
                     void (*answer)(struct admin_call *call));
-void admin_item_done(struct cluster_op *op);
+void admin_item_done(struct admin_req *req, int status);
 
 /* Returns the timeout for an operation that begins now: the remainder of the request's `timeout_ms`, which
  * all its items share. At least 1. */

@@ -9,6 +9,9 @@
 /* Kafka's numbers for what is done to a setting. */
 enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1, CONFIG_APPEND = 2, CONFIG_SUBTRACT = 3 };
 
+/* These requests carry no timeout. This one is well below the 30 s after which clients give up. */
+enum { ALTER_TIMEOUT_MS = 15000 };
+
 static const char not_a_topic[] =
     "only topics can be altered; a node's settings are in its configuration file";
 
@@ -76,52 +79,35 @@ static bool has_duplicates(const struct config_change *c)
     return false;
 }
 
-static void alter(const struct config_change *c, bool only_check)
+static void alter(const struct config_change *c, bool reset_others, bool validate_only)
 {
     struct admin_item *item = c->item;
     if (has_duplicates(c)) {
         admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "a setting is named more than once");
         return;
     }
-    item->op.only_check = only_check;
-    cluster_alter_topic(item->call->request->server->cluster, &item->op, item->name, 0, c->entries, c->count,
-                        0, admin_item_done);
+    const struct topic_spec spec = {.name = item->name,
+                                    .config = c->entries,
+                                    .config_count = c->count,
+                                    .reset_other_settings = reset_others};
+    item->req.validate_only = validate_only;
+    item->req.timeout_ms = ALTER_TIMEOUT_MS;
+    admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
 }
 
 /* ---- AlterConfigs ---- */
-
-static bool names(const struct kafka_alter_configs_request_resource *asked, const char *name)
-{
-    for (int32_t i = 0; i < asked->configs.count; i++)
-        if (kafka_string_is(asked->configs.items[i].name, name))
-            return true;
-    return false;
-}
-
-/* What the topic has and the request does not name goes. */
-static bool reset_others(struct config_change *c, const struct kafka_alter_configs_request_resource *asked,
-                         const struct topic_meta *topic)
-{
-    bool fits = true;
-    for (size_t i = 0; i < topic->config_count && fits; i++)
-        if (!names(asked, topic->config_names[i]))
-            fits = config_change_reset(c, kafka_string_of(topic->config_names[i]));
-    return fits;
-}
 
 static void begin_replacing(struct admin_item *item, size_t index)
 {
     struct kafka_request *r = item->call->request;
     const struct kafka_alter_configs_request *m = r->message;
     const struct kafka_alter_configs_request_resource *asked = &m->resources.items[index];
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(r->server->cluster), item->name);
-    size_t own = topic != NULL ? topic->config_count : 0;
     struct config_change c;
-    bool fits = config_change_init(&c, item, (size_t)asked->configs.count + own);
+    bool fits = config_change_init(&c, item, (size_t)asked->configs.count);
     for (int32_t i = 0; i < asked->configs.count && fits; i++)
         fits = add_change(&c, asked->configs.items[i].name, TOPIC_CONFIG_SET, asked->configs.items[i].value);
-    if (fits && (topic == NULL || reset_others(&c, asked, topic)))
-        alter(&c, m->validate_only);
+    if (fits)
+        alter(&c, true, m->validate_only);
 }
 
 static void answer_replaced(struct admin_call *call)
@@ -175,7 +161,7 @@ static void begin_changing(struct admin_item *item, size_t index)
     for (int32_t i = 0; i < asked->configs.count && fits; i++)
         fits = change(&c, &asked->configs.items[i]);
     if (fits)
-        alter(&c, m->validate_only);
+        alter(&c, false, m->validate_only);
 }
 
 static void answer_changed(struct admin_call *call)

@@ -2,7 +2,7 @@
 #ifndef FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
 #define FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
 
-#include "node/cluster/metadata/metadata.h"
+#include "node/service/metadata_view.h"
 
 /* Kafka's numbers on its wire. */
 enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4 };

@@ -33,9 +33,10 @@ static void begin(struct admin_item *item, size_t index)
 {
     struct kafka_request *r = item->call->request;
     const struct kafka_create_partitions_request *m = r->message;
-    item->op.only_check = m->validate_only;
-    cluster_alter_topic(r->server->cluster, &item->op, item->name, (uint32_t)m->topics.items[index].count,
-                        NULL, 0, admin_time_left_ms(item->call, m->timeout_ms), admin_item_done);
+    const struct topic_spec spec = {.name = item->name, .partitions = (uint32_t)m->topics.items[index].count};
+    item->req.validate_only = m->validate_only;
+    item->req.timeout_ms = admin_time_left_ms(item->call, m->timeout_ms);
+    admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
 }
 
 static void answer(struct admin_call *call)

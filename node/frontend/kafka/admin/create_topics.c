@@ -38,20 +38,18 @@ static void begin(struct admin_item *item, size_t index)
                                  asked->configs.items[i].value);
     if (!fits)
         return;
-    uint32_t partitions = asked->num_partitions == BY_DEFAULT ? 0 : (uint32_t)asked->num_partitions;
-    uint32_t replicas = asked->replication_factor == BY_DEFAULT ? 0 : (uint32_t)asked->replication_factor;
-    item->op.only_check = m->validate_only;
-    cluster_create_topic(call->request->server->cluster, &item->op, item->name, partitions, replicas,
-                         c.entries, c.count, admin_time_left_ms(item->call, m->timeout_ms), admin_item_done);
+    const struct topic_spec spec = {
+        .name = item->name,
+        .partitions = asked->num_partitions == BY_DEFAULT ? 0 : (uint32_t)asked->num_partitions,
+        .replicas = asked->replication_factor == BY_DEFAULT ? 0 : (uint32_t)asked->replication_factor,
+        .config = c.entries,
+        .config_count = c.count};
+    item->req.validate_only = m->validate_only;
+    item->req.timeout_ms = admin_time_left_ms(call, m->timeout_ms);
+    admin_create_topic(&call->session, &item->req, &spec, admin_item_done);
 }
 
 /* ---- answering ---- */
-
-/* The topic stands, and what is late are its leaders: who asks Metadata for them will see them come. */
-static bool is_created(const struct admin_item *item)
-{
-    return item->error == KAFKA_ERR_NONE || (item->op.status == ERR_TIMED_OUT && item->op.partitions > 0);
-}
 
 /* As the request has it: a topic that has only been checked cannot be asked. */
 static const char *asked_value(struct kafka_request *r, const struct kafka_create_topics_request_topic *asked,
@@ -113,15 +111,15 @@ static bool fill(const struct admin_item *item, const struct kafka_create_topics
         t->error_message = kafka_string_of(error_text(ERR_TOPIC_EXISTS));
         return true;
     }
-    if (!is_created(item)) {
+    if (!item->req.created) {
         t->error_code = item->error;
         t->error_message = kafka_string_of(item->message);
         return true;
     }
-    if (!item->op.only_check)
-        memcpy(t->topic_id.bytes, item->op.topic_id, sizeof(t->topic_id.bytes));
-    t->num_partitions = (int32_t)item->op.partitions;
-    t->replication_factor = (int16_t)item->op.replicas;
+    if (!item->req.validate_only)
+        memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
+    t->num_partitions = (int32_t)item->req.partitions;
+    t->replication_factor = (int16_t)item->req.replicas;
     return fill_configs(item->call->request, asked, t);
 }
 

@@ -47,13 +47,9 @@ static void begin(struct admin_item *item, size_t index)
 {
     struct kafka_request *r = item->call->request;
     const struct kafka_delete_topics_request *m = r->message;
-    struct cluster *cluster = r->server->cluster;
     (void)index;
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster), item->name);
-    if (topic != NULL)
-        memcpy(item->op.topic_id, topic->id, sizeof(item->op.topic_id)); /* for the answer */
-    cluster_delete_topic(cluster, &item->op, item->name, admin_time_left_ms(item->call, m->timeout_ms),
-                         admin_item_done);
+    item->req.timeout_ms = admin_time_left_ms(item->call, m->timeout_ms);
+    admin_delete_topic(&item->call->session, &item->req, item->name, admin_item_done);
 }
 
 static struct kafka_string asked_name(const struct admin_call *call, size_t index)
@@ -70,7 +66,7 @@ static void fill(const struct admin_call *call, size_t index, struct kafka_delet
     t->error_code = item->error;
     t->error_message = kafka_string_of(item->message);
     t->name = item->name != NULL ? kafka_string_of(item->name) : asked_name(call, index);
-    memcpy(t->topic_id.bytes, item->op.topic_id, sizeof(t->topic_id.bytes));
+    memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
     if (call->request->header.api_version >= FIRST_WITH_IDS &&
         !kafka_uuid_is_zero(m->topics.items[index].topic_id))
         t->topic_id = m->topics.items[index].topic_id;

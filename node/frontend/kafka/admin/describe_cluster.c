@@ -15,7 +15,7 @@ struct listing {
 static void add_node(void *data, const struct node_meta *node)
 {
     struct listing *l = data;
-    bool alive = !cluster_node_down_for(l->request->server->cluster, node->id, 0);
+    bool alive = !view_node_is_down(l->request->server->service, node->id, 0);
     struct node_address address = kafka_node_address(l->request, node->id);
     if (address.port == 0 || (!alive && !l->with_fenced))
         return;
@@ -32,14 +32,14 @@ static void add_node(void *data, const struct node_meta *node)
 static bool fill(struct kafka_request *r, struct kafka_describe_cluster_response *response)
 {
     const struct kafka_describe_cluster_request *m = r->message;
-    const struct metadata *tables = cluster_metadata(r->server->cluster);
+    const struct metadata *tables = view_metadata(r->server->service);
     struct listing listing = {r, m->include_fenced_brokers, response};
     response->brokers.items =
         KAFKA_NEW(&r->arena, describe_cluster_response_broker, metadata_node_count(tables));
     if (response->brokers.items == NULL)
         return false;
     metadata_each_node(tables, add_node, &listing);
-    response->cluster_id = kafka_string_of(cluster_id(r->server->cluster));
+    response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     response->controller_id = kafka_controller_id(r);
     if (m->include_cluster_authorized_operations)
         response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;

@@ -129,8 +129,8 @@ static void describe_node(struct description *d)
     const struct topic_config_key *keys = topic_config_keys(&count);
     if (!make_room(d, BROKER_SETTINGS_MAX + count))
         return;
-    add_setting(d, "broker.id", CONFIG_TYPE_INT, "%" PRIu32, cluster_self(s->cluster));
-    add_setting(d, "node.id", CONFIG_TYPE_INT, "%" PRIu32, cluster_self(s->cluster));
+    add_setting(d, "broker.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
+    add_setting(d, "node.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
     if (config->rack[0] != '\0')
         add_setting(d, "broker.rack", CONFIG_TYPE_STRING, "%s", config->rack);
     char text[ADDRESS_TEXT_SIZE];
@@ -155,7 +155,7 @@ static void describe_node(struct description *d)
 static void describe_broker(struct description *d)
 {
     char self[16];
-    (void)snprintf(self, sizeof(self), "%" PRIu32, cluster_self(d->request->server->cluster));
+    (void)snprintf(self, sizeof(self), "%" PRIu32, d->request->server->config->node_id);
     if (kafka_string_is_empty(d->asked->resource_name))
         return;
     if (kafka_string_is(d->asked->resource_name, self))

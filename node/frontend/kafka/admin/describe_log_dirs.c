@@ -1,8 +1,6 @@
 /* DescribeLogDirs: what the replicas on this node take on its disk. */
-#include "node/consensus/raft_group.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
-#include "node/storage/log/log.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,23 +18,20 @@ struct listing {
     size_t capacity;
 };
 
-static void count_replica(void *data, struct partition *p)
+static void add_replica(struct listing *l, const struct topic_meta *topic, uint32_t index)
 {
-    (void)p;
-    ++*(size_t *)data;
+    struct replica_view view;
+    if (!view_local_replica(l->request->server->service, &topic->partitions[index], &view))
+        return;
+    int64_t lag = view.high_watermark - view.end_offset;
+    l->replicas[l->count++] = (struct replica){
+        .topic = topic->name, .index = index, .size_bytes = view.size_bytes, .lag = lag > 0 ? lag : 0};
 }
 
-static void add_replica(void *data, struct partition *p)
+static void add_all_replicas(void *data, const struct topic_meta *topic)
 {
-    struct listing *l = data;
-    struct raft_group *group = partition_group(p);
-    if (group == NULL || raft_group_log(group) == NULL)
-        return;
-    int64_t behind = partition_high_watermark(p) - partition_end_offset(p);
-    l->replicas[l->count++] = (struct replica){.topic = partition_topic(p),
-                                               .index = partition_index(p),
-                                               .size_bytes = log_size_bytes(raft_group_log(group)),
-                                               .lag = behind > 0 ? behind : 0};
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        add_replica(data, topic, i);
 }
 
 static int by_topic(const void *a, const void *b)
@@ -52,11 +47,8 @@ static void add_asked(struct listing *l, const struct kafka_describe_log_dirs_re
     const struct topic_meta *topic = kafka_topic_by_name(s, asked->topic);
     for (int32_t i = 0; i < asked->partitions.count && topic != NULL; i++) {
         int32_t index = asked->partitions.items[i];
-        bool known = index >= 0 && (uint32_t)index < topic->partition_count;
-        struct partition *p =
-            known ? broker_partition(s->broker, topic->partitions[index].raft_group_id) : NULL;
-        if (p != NULL)
-            add_replica(l, p);
+        if (index >= 0 && (uint32_t)index < topic->partition_count)
+            add_replica(l, topic, (uint32_t)index);
     }
 }
 
@@ -72,17 +64,17 @@ static void drop_repeats(struct listing *l)
 static bool collect(struct listing *l)
 {
     const struct kafka_describe_log_dirs_request *m = l->request->message;
-    struct broker *broker = l->request->server->broker;
+    const struct metadata *metadata = view_metadata(l->request->server->service);
     bool all = m->topics.count < 0;
     if (all)
-        broker_each_partition(broker, count_replica, &l->capacity);
+        l->capacity = metadata_partition_count(metadata);
     for (int32_t i = 0; i < m->topics.count; i++)
         l->capacity += (size_t)m->topics.items[i].partitions.count;
     l->replicas = arena_alloc(&l->request->arena, l->capacity * sizeof(*l->replicas));
     if (l->replicas == NULL)
         return false;
     if (all)
-        broker_each_partition(broker, add_replica, l);
+        metadata_each_topic(metadata, add_all_replicas, l);
     for (int32_t i = 0; i < m->topics.count; i++)
         add_asked(l, &m->topics.items[i]);
     qsort(l->replicas, l->count, sizeof(l->replicas[0]), by_topic);

@@ -44,7 +44,7 @@ static void drop_repeats(struct description *d)
 
 static bool collect_names(struct description *d, const struct kafka_describe_topic_partitions_request *m)
 {
-    const struct metadata *tables = cluster_metadata(d->request->server->cluster);
+    const struct metadata *tables = view_metadata(d->request->server->service);
     size_t count = m->topics.count > 0 ? (size_t)m->topics.count : metadata_topic_count(tables);
     d->names = arena_alloc(&d->request->arena, count * sizeof(*d->names));
     if (d->names == NULL)
@@ -132,7 +132,7 @@ static void fill_topics(struct description *d)
 void kafka_describe_topic_partitions(struct kafka_request *r)
 {
     const struct kafka_describe_topic_partitions_request *m = r->message;
-    if (m->topics.count == 0 && cluster_tables_left_behind(r->server->cluster)) {
+    if (m->topics.count == 0 && view_has_failed(r->server->service)) {
         kafka_refuse_all_topics(r);
         return;
     }

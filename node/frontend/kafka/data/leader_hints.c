@@ -12,7 +12,7 @@ static bool name_node(struct leader_hints *h, const struct node_meta *node)
         if (h->nodes[i] == node)
             return true;
     if (h->nodes == NULL) {
-        h->capacity = metadata_node_count(cluster_metadata(h->request->server->cluster));
+        h->capacity = metadata_node_count(view_metadata(h->request->server->service));
         h->nodes = arena_alloc(&h->request->arena, h->capacity * sizeof(h->nodes[0]));
     }
     if (h->nodes == NULL || h->count == h->capacity)
@@ -24,15 +24,14 @@ static bool name_node(struct leader_hints *h, const struct node_meta *node)
 bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route *route,
                        struct leader_hint *hint)
 {
-    const struct cluster *cluster = h->request->server->cluster;
+    const struct service *s = h->request->server->service;
     bool led_elsewhere = error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER || error == KAFKA_ERR_FENCED_LEADER_EPOCH;
     if (!led_elsewhere || route->kind == ROUTE_UNKNOWN)
         return false;
     uint32_t leader = route->leader_id;
-    const struct node_meta *node = leader != 0 && cluster_node_alive(cluster, leader)
-                                       ? metadata_node(cluster_metadata(cluster), leader)
-                                       : NULL;
-    bool stale_self = leader == cluster_self(cluster) && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
+    const struct node_meta *node =
+        view_node_is_alive(s, leader) ? metadata_node(view_metadata(s), leader) : NULL;
+    bool stale_self = leader == s->config->node_id && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !name_node(h, node))
         return false;
     hint->leader_id = (int32_t)leader;

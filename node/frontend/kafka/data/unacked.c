@@ -2,7 +2,7 @@
 
 #include "node/base/hash.h"
 #include "node/base/memory.h"
-#include "node/cluster/metadata/metadata.h"
+#include "node/service/metadata_view.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

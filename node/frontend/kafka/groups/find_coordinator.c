@@ -1,13 +1,13 @@
 /* FindCoordinator: who leads the partitions in which groups are kept. */
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/leader_wait.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/service/discovery.h"
+#include "node/service/groups/groups.h"
 
 enum {
     KEY_GROUP = 0,
     KEY_TRANSACTION = 1,
     OLDEST_WITH_BATCH = 4,
-    AWAIT_MAX = 100, /* groups: for more, an election is not waited out */
 };
 
 static void find(struct kafka_request *r, struct kafka_string key, int8_t key_type,
@@ -31,9 +31,10 @@ static void find(struct kafka_request *r, struct kafka_string key, int8_t key_ty
         c->error_code = KAFKA_ERR_INVALID_GROUP_ID;
         return;
     }
-    uint32_t node_id = kafka_coordinator_of(r->server, group);
+    const struct partition_meta *partition = group_partition(r->server->service, group);
+    uint32_t node_id = partition != NULL ? view_live_leader(r->server->service, partition) : 0;
     struct node_address address = kafka_node_address(r, node_id);
-    if (address.port == 0 || !cluster_node_alive(r->server->cluster, node_id)) {
+    if (node_id == 0 || address.port == 0) {
         c->error_code = KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
         return;
     }
@@ -79,28 +80,37 @@ static void answer(struct kafka_request *r)
         answer_all(r, r->message);
 }
 
-static bool is_led(struct kafka_request *r, struct kafka_string key, uint64_t *group_id)
+static void on_coordinators_known(struct discovery *discovery)
 {
-    const char *group = kafka_request_text(r, key);
-    *group_id = group != NULL ? kafka_coordinator_partition(r->server, group) : 0;
-    return *group_id == 0 || kafka_is_led(r->server, *group_id);
+    struct kafka_request *r = discovery->data;
+    r->cancel = NULL;
+    answer(r);
 }
 
-static bool settled(struct kafka_request *r, uint64_t *group_id)
+static void cancel_discovery(struct kafka_request *r)
 {
-    const struct kafka_find_coordinator_request *m = r->message;
-    if (m->key_type != KEY_GROUP)
-        return true;
-    if (r->header.api_version < OLDEST_WITH_BATCH)
-        return is_led(r, m->key, group_id);
-    for (int32_t i = 0; i < m->coordinator_keys.count && m->coordinator_keys.count <= AWAIT_MAX; i++)
-        if (!is_led(r, m->coordinator_keys.items[i], group_id))
-            return false;
-    return true;
+    discovery_stop(r->state);
+    answer(r);
 }
 
 void kafka_find_coordinator(struct kafka_request *r)
 {
-    kafka_request_state(r, sizeof(struct leader_wait));
-    kafka_await_leaders(r, settled, answer);
+    const struct kafka_find_coordinator_request *m = r->message;
+    bool is_batch = r->header.api_version >= OLDEST_WITH_BATCH;
+    const struct kafka_string *keys = is_batch ? m->coordinator_keys.items : &m->key;
+    size_t count = is_batch ? (size_t)m->coordinator_keys.count : 1;
+    if (m->key_type != KEY_GROUP || count > DISCOVERY_NAMES_MAX)
+        count = 0;
+    const char **groups = arena_alloc(&r->arena, count * sizeof(*groups));
+    if (groups == NULL) {
+        kafka_refuse_too_large(r);
+        return;
+    }
+    for (size_t i = 0; i < count; i++)
+        groups[i] = kafka_request_text(r, keys[i]);
+
+    struct discovery *discovery = kafka_request_state(r, sizeof(*discovery));
+    discovery->data = r;
+    r->cancel = cancel_discovery;
+    discovery_await_coordinators(request_session(r), discovery, groups, count, on_coordinators_known);
 }

@@ -1,87 +1,114 @@
 #include "node/frontend/kafka/groups/groups.h"
-#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
 #include <string.h>
 
-/* Consumers without a group id once committed under the empty id. Kafka still accepts it in the APIs that
- * those consumers and their tools use, but a group with members needs an id. */
-static bool accepts_empty_group_id(int16_t api_key)
+int16_t kafka_group_error(const struct group_req *req, int status)
 {
-    return api_key == KAFKA_API_OFFSET_COMMIT || api_key == KAFKA_API_DESCRIBE_GROUPS ||
-           api_key == KAFKA_API_DELETE_GROUPS;
+    switch (status) {
+    case ERR_NOT_LEADER:
+    case ERR_NOT_REPLICA:
+    case ERR_SHUTTING_DOWN:
+    case ERR_OUTCOME_UNKNOWN: /* repeating a commit is harmless */
+    case ERR_CANCELED:
+        return KAFKA_ERR_NOT_COORDINATOR;
+    case ERR_LEADER_NOT_AVAILABLE:
+        return group_req_found_loading_coordinator(req) ? KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS
+                                                        : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    case ERR_OVERLOADED:
+    case ERR_NOT_ENOUGH_REPLICAS:
+    case ERR_READ_ONLY:
+        return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    default:
+        return kafka_error_from(status);
+    }
 }
 
-int16_t kafka_find_group(struct kafka_request *r, struct kafka_string group_id, struct kafka_group *group)
+/* ---- requests about one group ---- */
+
+static void cancel_call(struct kafka_request *r)
 {
-    struct partition *partition;
-    group->name = kafka_request_text(r, group_id);
-    if (group->name == NULL || strlen(group->name) > OFFSETS_GROUP_MAX)
-        return KAFKA_ERR_INVALID_GROUP_ID;
-    if (group->name[0] == '\0' && !accepts_empty_group_id(r->header.api_key))
-        return KAFKA_ERR_INVALID_GROUP_ID;
-    int16_t error = kafka_local_coordinator(r->server, group->name, &partition);
-    if (error != KAFKA_ERR_NONE)
-        return error;
-    group->coordinator_id = partition_group_id(partition);
-    group->coordinator = coordinator_of(partition);
-    return group->coordinator != NULL ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    group_req_cancel(r->state);
 }
 
-bool kafka_member_texts(struct kafka_request *r, struct kafka_string member_id,
-                        struct kafka_string instance_id, struct kafka_member_texts *out)
+void *kafka_group_call(struct kafka_request *r, size_t size, struct kafka_string group_id)
 {
-    bool has_instance = !kafka_string_is_null(instance_id);
-    out->member_id = kafka_request_text(r, member_id);
-    out->instance_id = has_instance ? kafka_request_text(r, instance_id) : NULL;
-    return out->member_id != NULL && (!has_instance || out->instance_id != NULL);
+    struct group_req *req = kafka_request_state(r, size);
+    req->data = r;
+    req->group = kafka_request_text(r, group_id);
+    r->cancel = cancel_call;
+    return req;
 }
 
-/* ---- native groups ---- */
+/* ---- requests about several groups ---- */
 
-enum classic_state kafka_native_group_state(const struct group_info *info)
+static void cancel_batch(struct kafka_request *r)
 {
-    if (info->state == GROUP_STATE_EMPTY)
-        return CLASSIC_EMPTY;
-    return info->state == GROUP_STATE_STABLE ? CLASSIC_STABLE : CLASSIC_PREPARING;
+    struct group_batch *batch = r->state;
+    for (size_t i = 0; i < batch->count; i++)
+        group_req_cancel(batch->calls[i]);
 }
 
-const char *kafka_native_protocol_type(const struct group_info *info)
+void *group_batch_create(struct kafka_request *r, size_t size, size_t capacity,
+                         void (*respond)(struct group_batch *batch))
 {
-    return info->group != NULL ? CONSUMER_PROTOCOL_TYPE : "";
+    struct group_batch *batch = kafka_request_state(r, size);
+    batch->request = r;
+    batch->calls = arena_alloc(&r->arena, capacity * sizeof(batch->calls[0]));
+    batch->full = batch->calls == NULL;
+    batch->pending = 1;
+    batch->respond = respond;
+    r->cancel = cancel_batch;
+    return batch;
 }
 
-bool kafka_group_is_native(const struct coordinator *c, const char *name)
+void *group_batch_add(struct group_batch *batch, size_t size, struct kafka_string group_id)
 {
-    struct group_info info;
-    return coordinator_find_group(c, name, &info) && info.members > 0;
+    struct group_req *req = batch->full ? NULL : arena_alloc(&batch->request->arena, size);
+    batch->full = req == NULL;
+    if (req == NULL)
+        return NULL;
+    memset(req, 0, size);
+    kafka_request_hold(batch->request, size);
+    req->data = batch;
+    req->group = kafka_request_text(batch->request, group_id);
+    batch->calls[batch->count++] = req;
+    batch->pending++;
+    return req;
 }
 
-/* ---- requests that wait ---- */
-
-struct group_wait {
-    const char *group;
-    uint64_t coordinator_id;
-    void (*turn_away)(struct kafka_request *r, int16_t error);
-};
-
-static void give_up(struct kafka_request *r)
+void group_batch_release(struct group_batch *batch)
 {
-    const struct group_wait *wait = r->state;
-    struct partition *partition = broker_partition(r->server->broker, wait->coordinator_id);
-    struct coordinator *coordinator = partition != NULL ? coordinator_of(partition) : NULL;
-    if (coordinator != NULL)
-        classic_coordinator_forget_request(coordinator_classic(coordinator), wait->group, r);
-    wait->turn_away(r, KAFKA_ERR_NOT_COORDINATOR);
+    if (--batch->pending > 0)
+        return;
+    if (batch->full || batch->request->arena.ran_out)
+        kafka_refuse_too_large(batch->request);
+    else
+        batch->respond(batch);
 }
 
-void kafka_await_group(struct kafka_request *r, const struct kafka_group *group,
-                       void (*turn_away)(struct kafka_request *r, int16_t error))
+/* ---- decoding and encoding ---- */
+
+struct classic_member_ref kafka_member_ref(struct kafka_request *r, struct kafka_string member_id,
+                                           struct kafka_string instance_id, int32_t generation)
 {
-    struct group_wait *wait = kafka_request_state(r, sizeof(*wait));
-    wait->group = group->name;
-    wait->coordinator_id = group->coordinator_id;
-    wait->turn_away = turn_away;
-    r->cancel = give_up;
-    r->end_wait = give_up;
+    struct classic_member_ref ref = {.member_id = kafka_request_text(r, member_id), .generation = generation};
+    if (!kafka_string_is_null(instance_id) && (ref.instance_id = kafka_request_text(r, instance_id)) == NULL)
+        ref.member_id = NULL;
+    return ref;
+}
+
+const char *kafka_group_state(enum group_phase phase)
+{
+    static const enum classic_state states[] = {[GROUP_PHASE_EMPTY] = CLASSIC_EMPTY,
+                                                [GROUP_PHASE_RECONCILING] = CLASSIC_PREPARING,
+                                                [GROUP_PHASE_PREPARING] = CLASSIC_PREPARING,
+                                                [GROUP_PHASE_COMPLETING] = CLASSIC_COMPLETING,
+                                                [GROUP_PHASE_STABLE] = CLASSIC_STABLE};
+    return classic_state_name(states[phase]);
+}
+
+const char *kafka_group_protocol_type(const struct group_summary *group)
+{
+    return group->kind == GROUP_KIND_NATIVE ? CONSUMER_PROTOCOL_TYPE : group->protocol_type;
 }

@@ -1,37 +1,50 @@
-/* What the handlers about groups share. Internal to this room. */
+/* Shared by the handlers of consumer group requests. */
 #ifndef FRONTEND_KAFKA_GROUPS_GROUPS_H
 #define FRONTEND_KAFKA_GROUPS_GROUPS_H
 
-#include "node/coordinator/coordinator.h"
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/service/groups/inspect.h"
 
-struct kafka_group {
-    const char *name;        /* in the request's arena */
-    uint64_t coordinator_id; /* the Raft group of the partition that coordinates it */
-    struct coordinator *coordinator;
+/* Translates the status of a call about a group into a Kafka error code. */
+int16_t kafka_group_error(const struct group_req *req, int status);
+
+/* ---- requests about one group ---- */
+
+/* Allocates the request's state: `size` bytes that begin with a struct group_req, whose `data` is the
+ * request. The call is canceled if the connection closes. */
+void *kafka_group_call(struct kafka_request *r, size_t size, struct kafka_string group_id);
+
+/* ---- requests about several groups ---- */
+
+/* The beginning of the request's state. */
+struct group_batch {
+    struct kafka_request *request;
+    bool full; /* the arena's limit was reached: the request is rejected instead of calling `respond` */
+
+    /* Private. */
+    struct group_req **calls;
+    size_t count;
+    size_t pending;
+    void (*respond)(struct group_batch *batch);
 };
-/* An error of Kafka's unless it is coordinated here. */
-int16_t kafka_find_group(struct kafka_request *r, struct kafka_string group_id, struct kafka_group *group);
-/* Texts of a request that says who it is from; false: one of them can't be a text. `instance_id` NULL: none.
- */
-struct kafka_member_texts {
-    const char *member_id, *instance_id;
-};
-bool kafka_member_texts(struct kafka_request *r, struct kafka_string member_id,
-                        struct kafka_string instance_id, struct kafka_member_texts *out);
 
-/* A join or sync waits for its group: what it takes to give it up. */
-void kafka_await_group(struct kafka_request *r, const struct kafka_group *group,
-                       void (*turn_away)(struct kafka_request *r, int16_t error));
+/* Allocates the request's state of `size` bytes, for up to `capacity` calls. The caller holds a reference. */
+void *group_batch_create(struct kafka_request *r, size_t size, size_t capacity,
+                         void (*respond)(struct group_batch *batch));
+/* Returns `size` zeroed bytes that begin with a struct group_req, whose `data` is the batch. The call holds a
+ * reference. Returns NULL if the batch is full. */
+void *group_batch_add(struct group_batch *batch, size_t size, struct kafka_string group_id);
+/* Drops a reference. The last one ends the request. */
+void group_batch_release(struct group_batch *batch);
 
-/* Effects of the coordinators (struct classic_options); `request` is a struct kafka_request. */
-void kafka_answer_join(void *data, void *request, const struct classic_joined *answer);
-void kafka_answer_sync(void *data, void *request, const struct classic_synced *answer);
+/* ---- decoding and encoding ---- */
 
-/* How Kafka's tools see a native group, or a name under which only offsets are committed. */
-enum classic_state kafka_native_group_state(const struct group_info *info);
-const char *kafka_native_protocol_type(const struct group_info *info);
-/* Returns true if the group has native members. They hide an empty classic group of the same name. */
-bool kafka_group_is_native(const struct coordinator *c, const char *name);
+/* The result's `member_id` is NULL if one of the ids contains a zero byte, or the arena is full. */
+struct classic_member_ref kafka_member_ref(struct kafka_request *r, struct kafka_string member_id,
+                                           struct kafka_string instance_id, int32_t generation);
+
+/* Kafka's tools see every group as a classic one. These return its state, such as "Stable", and its type. */
+const char *kafka_group_state(enum group_phase phase);
+const char *kafka_group_protocol_type(const struct group_summary *group);
 
 #endif

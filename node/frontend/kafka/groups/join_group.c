@@ -1,9 +1,10 @@
 /* JoinGroup: parked at the coordinator until the group has its next generation. */
+#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include <string.h>
 
-enum { OLDEST_WITH_MEMBER_ID = 4, OLDEST_WITH_NULL_PROTOCOL = 7, OLDEST_WITH_SKIPPING = 9, HOST_SIZE = 64 };
+enum { OLDEST_WITH_MEMBER_ID = 4, OLDEST_WITH_NULL_PROTOCOL = 7, OLDEST_WITH_SKIPPING = 9 };
 
 static struct kafka_bytes bytes_of(struct classic_bytes b)
 {
@@ -26,11 +27,9 @@ static bool fill_members(struct kafka_request *r, const struct classic_joined *a
     return true;
 }
 
-void kafka_answer_join(void *data, void *request, const struct classic_joined *answer)
+static void respond(struct kafka_request *r, const struct classic_joined *answer)
 {
-    struct kafka_request *r = request;
     struct kafka_join_group_response response = kafka_join_group_response_default;
-    (void)data;
     response.error_code = answer->error;
     response.generation_id = answer->generation;
     response.protocol_type = kafka_string_of(answer->protocol_type);
@@ -45,7 +44,7 @@ void kafka_answer_join(void *data, void *request, const struct classic_joined *a
         kafka_refuse_too_large(r);
 }
 
-static void turn_away(struct kafka_request *r, int16_t error)
+static void respond_error(struct kafka_request *r, int16_t error)
 {
     const struct kafka_join_group_request *m = r->message;
     struct kafka_join_group_response response = kafka_join_group_response_default;
@@ -75,21 +74,6 @@ static bool take_protocols(struct kafka_request *r, const struct kafka_join_grou
     return true;
 }
 
-/* "/10.0.0.7", as Kafka's tools show it. */
-static const char *host_of(struct kafka_request *r)
-{
-    const char *peer = env_stream_peer(r->connection->stream);
-    const char *colon = strrchr(peer, ':');
-    size_t size = colon != NULL ? (size_t)(colon - peer) : strlen(peer);
-    char *host = arena_alloc(&r->arena, size + 2);
-    if (host == NULL)
-        return NULL;
-    host[0] = '/';
-    memcpy(host + 1, peer, size);
-    host[size + 1] = '\0';
-    return host;
-}
-
 /* The client id is only a label, so a zero byte ends it instead of failing the request. */
 static const char *client_id_of(struct kafka_request *r)
 {
@@ -99,35 +83,36 @@ static const char *client_id_of(struct kafka_request *r)
 
 static bool take(struct kafka_request *r, const struct kafka_join_group_request *m, struct classic_join *join)
 {
-    struct kafka_member_texts texts;
-    if (!kafka_member_texts(r, m->member_id, m->group_instance_id, &texts) || !take_protocols(r, m, join))
+    struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
+    if (member.member_id == NULL || !take_protocols(r, m, join))
         return false;
-    join->member_id = texts.member_id;
-    join->instance_id = texts.instance_id;
+    join->member_id = member.member_id;
+    join->instance_id = member.instance_id;
     join->client_id = client_id_of(r);
-    join->client_host = host_of(r);
     join->protocol_type = kafka_request_text(r, m->protocol_type);
     join->session_timeout_ms = m->session_timeout_ms;
     join->rebalance_timeout_ms = m->rebalance_timeout_ms;
     join->needs_member_id = r->header.api_version >= OLDEST_WITH_MEMBER_ID;
     join->may_skip_assignment = r->header.api_version >= OLDEST_WITH_SKIPPING;
-    join->request = r;
-    return join->client_id != NULL && join->client_host != NULL && join->protocol_type != NULL;
+    return join->client_id != NULL && join->protocol_type != NULL;
+}
+
+static void on_joined(struct group_req *base, int status)
+{
+    if (status != 0)
+        respond_error(base->data, kafka_group_error(base, status));
+    else
+        respond(base->data, container_of(base, struct classic_join_req, base)->result);
 }
 
 void kafka_join_group(struct kafka_request *r)
 {
     const struct kafka_join_group_request *m = r->message;
-    struct classic_join join = {0};
-    struct kafka_group group;
-    int16_t error = kafka_find_group(r, m->group_id, &group);
-    if (error == KAFKA_ERR_NONE && !take(r, m, &join))
-        error = KAFKA_ERR_INVALID_REQUEST;
-    if (error != KAFKA_ERR_NONE) {
-        turn_away(r, error);
+    struct classic_join_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
+    if (!take(r, m, &req->join)) {
+        respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    join.group = group.name;
-    kafka_await_group(r, &group, turn_away);
-    classic_coordinator_join(coordinator_classic(group.coordinator), &join);
+    r->end_wait = r->cancel; /* a rebalance can take minutes */
+    group_classic_join(request_session(r), req, on_joined);
 }

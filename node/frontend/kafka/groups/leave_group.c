@@ -1,47 +1,57 @@
+/* LeaveGroup: one member, or from version 3 on, several. */
+#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 
 enum { OLDEST_WITH_MEMBERS = 3 };
 
-static int16_t leave(struct kafka_request *r, const struct kafka_group *group, struct kafka_string member_id,
-                     struct kafka_string instance_id)
-{
-    struct kafka_member_texts texts;
-    if (!kafka_member_texts(r, member_id, instance_id, &texts))
-        return KAFKA_ERR_UNKNOWN_MEMBER_ID;
-    return classic_coordinator_leave(coordinator_classic(group->coordinator), group->name, texts.member_id,
-                                     texts.instance_id);
-}
-
-static bool leave_all(struct kafka_request *r, const struct kafka_group *group,
-                      struct kafka_leave_group_response *response)
+static bool encode_members(struct kafka_request *r, const struct classic_members_req *req,
+                           struct kafka_leave_group_response *response)
 {
     const struct kafka_leave_group_request *m = r->message;
-    response->members.items = KAFKA_NEW(&r->arena, leave_group_response_member, (size_t)m->members.count);
+    response->members.items = KAFKA_NEW(&r->arena, leave_group_response_member, req->count);
     if (response->members.items == NULL)
         return false;
     response->members.count = m->members.count;
-    for (int32_t i = 0; i < m->members.count; i++) {
-        const struct kafka_leave_group_request_member *asked = &m->members.items[i];
-        struct kafka_leave_group_response_member *answer = &response->members.items[i];
-        answer->member_id = asked->member_id;
-        answer->group_instance_id = asked->group_instance_id;
-        answer->error_code = leave(r, group, asked->member_id, asked->group_instance_id);
+    for (size_t i = 0; i < req->count; i++) {
+        response->members.items[i].member_id = m->members.items[i].member_id;
+        response->members.items[i].group_instance_id = m->members.items[i].group_instance_id;
+        response->members.items[i].error_code = req->members[i].error;
     }
     return true;
+}
+
+static void respond(struct group_req *base, int status)
+{
+    const struct classic_members_req *req = container_of(base, struct classic_members_req, base);
+    struct kafka_request *r = base->data;
+    struct kafka_leave_group_response response = kafka_leave_group_response_default;
+    if (status != 0) {
+        response.error_code = kafka_group_error(base, status);
+    } else if (r->header.api_version < OLDEST_WITH_MEMBERS) {
+        response.error_code = req->members[0].error;
+    } else if (!encode_members(r, req, &response)) {
+        kafka_refuse_too_large(r);
+        return;
+    }
+    kafka_respond(r, &response);
 }
 
 void kafka_leave_group(struct kafka_request *r)
 {
     const struct kafka_leave_group_request *m = r->message;
-    struct kafka_leave_group_response response = kafka_leave_group_response_default;
-    struct kafka_group group;
-    response.error_code = kafka_find_group(r, m->group_id, &group);
-    if (response.error_code == KAFKA_ERR_NONE && r->header.api_version < OLDEST_WITH_MEMBERS) {
-        response.error_code = leave(r, &group, m->member_id, kafka_string_null());
-    } else if (response.error_code == KAFKA_ERR_NONE && !leave_all(r, &group, &response)) {
+    bool is_single = r->header.api_version < OLDEST_WITH_MEMBERS;
+    struct classic_members_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
+    req->count = is_single ? 1 : (size_t)m->members.count;
+    req->members = arena_alloc(&r->arena, req->count * sizeof(req->members[0]));
+    if (req->members == NULL) {
         kafka_refuse_too_large(r);
         return;
     }
-    kafka_respond(r, &response);
+    if (is_single)
+        req->members[0] = kafka_member_ref(r, m->member_id, kafka_string_null(), 0);
+    for (size_t i = 0; !is_single && i < req->count; i++)
+        req->members[i] =
+            kafka_member_ref(r, m->members.items[i].member_id, m->members.items[i].group_instance_id, 0);
+    group_classic_leave(request_session(r), req, respond);
 }

@@ -1,5 +1,6 @@
 /* OffsetCommit: what can be committed goes into one batch of the coordinator's log; the rest has its own
  * error. */
+#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/groups/offset_results.h"
@@ -8,11 +9,11 @@
 #include <string.h>
 
 struct commit_call {
+    struct group_commit_req req;
     struct kafka_request *request;
+    struct classic_member_ref member;
     struct offset_results results;
     struct offset_commit *commits; /* in the arena */
-    size_t count, capacity;
-    struct offsets_commit_req commit;
 };
 
 static size_t count_partitions(const struct kafka_offset_commit_request *m)
@@ -26,8 +27,7 @@ static size_t count_partitions(const struct kafka_offset_commit_request *m)
 static bool prepare(struct commit_call *call, const struct kafka_offset_commit_request *m)
 {
     struct arena *arena = &call->request->arena;
-    call->capacity = count_partitions(m);
-    call->commits = arena_alloc(arena, call->capacity * sizeof(*call->commits));
+    call->commits = arena_alloc(arena, count_partitions(m) * sizeof(*call->commits));
     if (call->commits == NULL || !offset_results_init(&call->results, arena, m->topics.count))
         return false;
     for (int32_t i = 0; i < m->topics.count; i++) {
@@ -42,26 +42,30 @@ static bool prepare(struct commit_call *call, const struct kafka_offset_commit_r
     return true;
 }
 
-static void answer(struct commit_call *call, int16_t error)
+static int16_t commit_error(const struct commit_call *call, int status)
 {
+    if (status == ERR_TOO_LARGE)
+        return KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE;
+    return status != 0 ? kafka_group_error(&call->req.base, status) : call->member.error;
+}
+
+static void respond(struct group_req *base, int status)
+{
+    struct commit_call *call = container_of(base, struct commit_call, req.base);
     struct kafka_offset_commit_response response = kafka_offset_commit_response_default;
-    offset_results_set_error(&call->results, error);
+    if (!call->req.accepted) /* an error of the group or the member takes precedence */
+        offset_results_clear(&call->results);
+    offset_results_set_error(&call->results, commit_error(call, status));
     response.topics.items = call->results.topics;
     response.topics.count = call->results.count;
     kafka_respond(call->request, &response);
 }
 
-static void on_committed(struct offsets_commit_req *req, int status)
-{
-    answer(req->data,
-           status == ERR_TOO_LARGE ? KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE : kafka_group_error(status));
-}
-
 /* Not kafka_unknown_topic: Java's consumer takes LEADER_NOT_AVAILABLE in a commit for fatal. */
 static int16_t unknown_partition(const struct server *s)
 {
-    return cluster_tables_current(s->cluster) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
-                                              : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                       : KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
 }
 
 static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
@@ -75,7 +79,7 @@ static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
     size_t metadata_size = kafka_string_is_null(metadata) ? 0 : (size_t)metadata.size;
     if (!offsets_metadata_fits(metadata.data, metadata_size))
         return KAFKA_ERR_OFFSET_METADATA_TOO_LARGE;
-    struct offset_commit *commit = &call->commits[call->count++];
+    struct offset_commit *commit = &call->commits[call->req.count++];
     *commit = (struct offset_commit){.partition = (uint32_t)asked->partition_index,
                                      .offset = asked->committed_offset,
                                      .leader_epoch = asked->committed_leader_epoch,
@@ -96,37 +100,18 @@ static void collect_all(struct commit_call *call, const struct kafka_offset_comm
     }
 }
 
-static int16_t check_member(struct kafka_request *r, const struct kafka_group *group)
-{
-    const struct kafka_offset_commit_request *m = r->message;
-    struct kafka_member_texts texts;
-    if (!kafka_member_texts(r, m->member_id, m->group_instance_id, &texts))
-        return KAFKA_ERR_UNKNOWN_MEMBER_ID;
-    return classic_coordinator_check_commit(coordinator_classic(group->coordinator), group->name,
-                                            texts.member_id, texts.instance_id, m->generation_id);
-}
-
 void kafka_offset_commit(struct kafka_request *r)
 {
     const struct kafka_offset_commit_request *m = r->message;
-    struct commit_call *call = kafka_request_state(r, sizeof(*call));
-    struct kafka_group group;
+    struct commit_call *call = kafka_group_call(r, sizeof(*call), m->group_id);
     call->request = r;
-    call->commit.data = call;
     if (!prepare(call, m)) {
         kafka_refuse_too_large(r);
         return;
     }
-    int16_t error = kafka_find_group(r, m->group_id, &group);
-    if (error == KAFKA_ERR_NONE)
-        error = check_member(r, &group);
-    if (error == KAFKA_ERR_NONE)
-        collect_all(call, m);
-    if (error != KAFKA_ERR_NONE || call->count == 0)
-        answer(call, error);
-    else if (call->count > OFFSETS_COMMIT_MAX)
-        answer(call, KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE);
-    else
-        offsets_commit(broker_partition(r->server->broker, group.coordinator_id), &call->commit, group.name,
-                       call->commits, call->count, on_committed);
+    collect_all(call, m);
+    call->member = kafka_member_ref(r, m->member_id, m->group_instance_id, m->generation_id);
+    call->req.classic_member = &call->member;
+    call->req.offsets = call->commits;
+    group_commit_offsets(request_session(r), &call->req, respond);
 }

@@ -1,20 +1,18 @@
 /* OffsetFetch: committed offsets of one group, or (from version 8 on) of several. */
-#include "node/coordinator/offsets/offsets.h"
+#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/lookup.h"
-#include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
 
 enum { OLDEST_WITH_GROUPS = 8, OLDEST_WITH_ERROR = 2 };
 
 struct fetch_group {
-    struct offsets_call *call;
-    const char *name;
+    struct group_read_req req;
+    struct kafka_request *request;
     const struct kafka_offset_fetch_request_group *asked;
-    struct kafka_offset_fetch_response_group answer;
-    struct read_index_req read_index;
-    uint64_t coordinator_id;
+    struct kafka_offset_fetch_response_group *answer;
 
     struct offset_commit
         *found; /* in the arena, when all are asked for; by topic and partition once sorted */
@@ -24,11 +22,10 @@ struct fetch_group {
 };
 
 struct offsets_call {
-    struct kafka_request *request;
-    unsigned pending;
+    struct group_batch batch;
+    struct kafka_offset_fetch_request_group only;      /* of the versions without groups */
+    struct kafka_offset_fetch_response_group *results; /* in the arena */
     int32_t count;
-    struct kafka_offset_fetch_request_group only; /* of the versions without groups */
-    struct fetch_group groups[];
 };
 
 /* `found` NULL: nothing is committed. The answer may leave later, when the table has changed. */
@@ -36,7 +33,7 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
                         uint32_t partition, const struct offset_commit *found)
 {
     size_t size = found != NULL ? found->metadata_size : 0;
-    const char *metadata = size > 0 ? arena_strndup(&g->call->request->arena, found->metadata, size) : "";
+    const char *metadata = size > 0 ? arena_strndup(&g->request->arena, found->metadata, size) : "";
     if (metadata == NULL)
         return false;
     p->partition_index = (int32_t)partition;
@@ -48,39 +45,39 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
 
 /* ---- the partitions that were asked for ---- */
 
-/* `coordinator` NULL: only to say an error. */
-static bool answer_topic(struct fetch_group *g, struct partition *coordinator,
+/* Without `with_offsets`, only lists the partitions, so that they can carry an error. */
+static bool answer_topic(struct fetch_group *g, bool with_offsets,
                          const struct kafka_offset_fetch_request_topic *asked,
                          struct kafka_offset_fetch_response_topic *t)
 {
-    const struct topic_meta *topic = kafka_topic_by_name(g->call->request->server, asked->name);
+    const struct topic_meta *topic = kafka_topic_by_name(g->request->server, asked->name);
     int32_t count = asked->partition_indexes.count;
     g->unknown_topic |= topic == NULL;
     t->name = asked->name;
-    t->partitions.items = KAFKA_NEW(&g->call->request->arena, offset_fetch_response_partition, (size_t)count);
+    t->partitions.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_partition, (size_t)count);
     if (t->partitions.items == NULL)
         return false;
     t->partitions.count = count;
     for (int32_t i = 0; i < count; i++) {
         uint32_t partition = (uint32_t)asked->partition_indexes.items[i];
         struct offset_commit found;
-        bool known = topic != NULL && coordinator != NULL &&
-                     offsets_find(coordinator, g->name, topic->id, partition, &found);
+        bool known =
+            topic != NULL && with_offsets && group_find_offset(&g->req, topic->id, partition, &found);
         if (!fill_offset(g, &t->partitions.items[i], partition, known ? &found : NULL))
             return false;
     }
     return true;
 }
 
-static bool answer_asked(struct fetch_group *g, struct partition *coordinator)
+static bool answer_asked(struct fetch_group *g, bool with_offsets)
 {
     int32_t count = g->asked->topics.count;
-    g->answer.topics.items = KAFKA_NEW(&g->call->request->arena, offset_fetch_response_topic, (size_t)count);
-    if (g->answer.topics.items == NULL)
+    g->answer->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, (size_t)count);
+    if (g->answer->topics.items == NULL)
         return false;
-    g->answer.topics.count = count;
+    g->answer->topics.count = count;
     for (int32_t i = 0; i < count; i++)
-        if (!answer_topic(g, coordinator, &g->asked->topics.items[i], &g->answer.topics.items[i]))
+        if (!answer_topic(g, with_offsets, &g->asked->topics.items[i], &g->answer->topics.items[i]))
             return false;
     return true;
 }
@@ -90,7 +87,7 @@ static bool answer_asked(struct fetch_group *g, struct partition *coordinator)
 static bool grow(struct fetch_group *g)
 {
     size_t capacity = g->capacity == 0 ? 4 : g->capacity * 2;
-    struct offset_commit *found = arena_alloc(&g->call->request->arena, capacity * sizeof(*found));
+    struct offset_commit *found = arena_alloc(&g->request->arena, capacity * sizeof(*found));
     if (found == NULL)
         return false;
     if (g->count > 0)
@@ -128,16 +125,16 @@ static size_t run_length(const struct offset_commit *at, const struct offset_com
 
 static bool answer_run(struct fetch_group *g, const struct offset_commit *run, size_t n)
 {
-    const struct metadata *tables = cluster_metadata(g->call->request->server->cluster);
+    const struct metadata *tables = view_metadata(g->request->server->service);
     const struct topic_meta *topic = metadata_topic_by_id(tables, run->topic_id);
     if (topic == NULL) {
         g->unknown_topic = true;
         return true;
     }
-    struct kafka_offset_fetch_response_topic *t = &g->answer.topics.items[g->answer.topics.count++];
+    struct kafka_offset_fetch_response_topic *t = &g->answer->topics.items[g->answer->topics.count++];
     /* The topic may be deleted while the answer waits for other groups. */
-    const char *name = arena_strndup(&g->call->request->arena, topic->name, strlen(topic->name));
-    t->partitions.items = KAFKA_NEW(&g->call->request->arena, offset_fetch_response_partition, n);
+    const char *name = arena_strndup(&g->request->arena, topic->name, strlen(topic->name));
+    t->partitions.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_partition, n);
     if (name == NULL || t->partitions.items == NULL)
         return false;
     t->name = kafka_string_of(name);
@@ -148,11 +145,11 @@ static bool answer_run(struct fetch_group *g, const struct offset_commit *run, s
     return true;
 }
 
-static bool answer_all(struct fetch_group *g, struct partition *coordinator)
+static bool answer_all(struct fetch_group *g)
 {
-    if (g->call->request->arena.ran_out) /* for an earlier group: the request will be refused */
+    if (g->request->arena.ran_out) /* for an earlier group: the request will be refused */
         return false;
-    (void)offsets_each(coordinator, g->name, NULL, on_offset, g);
+    group_each_offset(&g->req, NULL, on_offset, g);
     if (g->count == 0)
         return true;
     qsort(g->found, g->count, sizeof(g->found[0]), by_place);
@@ -160,8 +157,8 @@ static bool answer_all(struct fetch_group *g, struct partition *coordinator)
     size_t topics = 0, n;
     for (const struct offset_commit *at = g->found; at < end; at += run_length(at, end))
         topics++;
-    g->answer.topics.items = KAFKA_NEW(&g->call->request->arena, offset_fetch_response_topic, topics);
-    if (g->answer.topics.items == NULL)
+    g->answer->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, topics);
+    if (g->answer->topics.items == NULL)
         return false;
     for (const struct offset_commit *at = g->found; at < end; at += n) {
         n = run_length(at, end);
@@ -171,108 +168,79 @@ static bool answer_all(struct fetch_group *g, struct partition *coordinator)
     return true;
 }
 
-/* ---- the answer ---- */
+/* ---- the request ---- */
 
-static void answer(struct offsets_call *call)
+static void respond(struct group_batch *batch)
 {
-    struct kafka_request *r = call->request;
+    struct offsets_call *call = container_of(batch, struct offsets_call, batch);
     struct kafka_offset_fetch_response response = kafka_offset_fetch_response_default;
-    for (int32_t i = 0; i < call->count; i++) {
-        if (call->groups[i].full) {
-            kafka_refuse_too_large(r);
-            return;
-        }
-    }
-    if (r->header.api_version < OLDEST_WITH_GROUPS) {
-        response.error_code = call->groups[0].answer.error_code;
-        response.topics.items = call->groups[0].answer.topics.items;
-        response.topics.count = call->groups[0].answer.topics.count;
+    if (batch->request->header.api_version < OLDEST_WITH_GROUPS) {
+        response.error_code = call->results[0].error_code;
+        response.topics.items = call->results[0].topics.items;
+        response.topics.count = call->results[0].topics.count;
     } else {
-        response.groups.items = KAFKA_NEW(&r->arena, offset_fetch_response_group, (size_t)call->count);
-        for (int32_t i = 0; i < call->count && response.groups.items != NULL; i++)
-            response.groups.items[response.groups.count++] = call->groups[i].answer;
+        response.groups.items = call->results;
+        response.groups.count = call->count;
     }
-    kafka_respond(r, &response);
+    kafka_respond(batch->request, &response);
 }
 
-static void release(struct offsets_call *call)
+/* The oldest version has no field for the group's error, so each partition carries it. */
+static void set_error(struct fetch_group *g, int16_t error)
 {
-    if (--call->pending == 0)
-        answer(call);
+    g->answer->error_code = error;
+    if (g->request->header.api_version >= OLDEST_WITH_ERROR)
+        return;
+    g->full |= !answer_asked(g, false);
+    for (int32_t i = 0; i < g->answer->topics.count && !g->full; i++)
+        for (int32_t k = 0; k < g->answer->topics.items[i].partitions.count; k++)
+            g->answer->topics.items[i].partitions.items[k].error_code = error;
 }
 
-/* Where there is no place for the group's error, each partition says it. */
-static void finish_group(struct fetch_group *g, int16_t error)
+static void read_offsets(struct fetch_group *g)
 {
-    g->answer.error_code = error;
-    if (error != KAFKA_ERR_NONE && g->call->request->header.api_version < OLDEST_WITH_ERROR) {
-        g->full = !answer_asked(g, NULL);
-        for (int32_t i = 0; i < g->answer.topics.count; i++)
-            for (int32_t k = 0; k < g->answer.topics.items[i].partitions.count; k++)
-                g->answer.topics.items[i].partitions.items[k].error_code = error;
-    }
-    release(g->call);
-}
-
-static void look_up(struct fetch_group *g, struct partition *coordinator)
-{
-    bool fits = g->asked->topics.count < 0 ? answer_all(g, coordinator) : answer_asked(g, coordinator);
+    bool fits = g->asked->topics.count < 0 ? answer_all(g) : answer_asked(g, true);
     g->full |= !fits;
-    /* A topic that is not known was deleted; or this node has not heard of it yet, and "nothing is committed"
-     * would send its readers to an end of it. */
-    bool may_exist = g->unknown_topic && !cluster_tables_current(g->call->request->server->cluster);
-    finish_group(g, may_exist ? KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS : KAFKA_ERR_NONE);
+    /* An unknown topic was deleted, or this node's metadata is behind. In the latter case "no committed
+     * offset" would make the consumers reset their positions. */
+    if (g->unknown_topic && !view_is_current(g->request->server->service))
+        set_error(g, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
 }
 
-static void on_confirmed(struct read_index_req *read_index, int status)
+static void on_fetched(struct group_req *base, int status)
 {
-    struct fetch_group *g = read_index->data;
-    struct partition *coordinator = broker_partition(g->call->request->server->broker, g->coordinator_id);
-    if (status == 0 && coordinator == NULL)
-        status = ERR_NOT_LEADER;
+    struct fetch_group *g = container_of(base, struct fetch_group, req.base);
+    struct group_batch *batch = base->data;
     if (status == 0)
-        look_up(g, coordinator);
+        read_offsets(g);
     else
-        finish_group(g, kafka_group_error(status));
-}
-
-static void begin(struct fetch_group *g)
-{
-    struct kafka_request *r = g->call->request;
-    struct partition *coordinator = NULL;
-    g->name = kafka_request_text(r, g->asked->group_id);
-    int16_t error = g->name == NULL ? KAFKA_ERR_INVALID_GROUP_ID
-                                    : kafka_local_coordinator(r->server, g->name, &coordinator);
-    if (error == KAFKA_ERR_NONE) {
-        g->coordinator_id = partition_group_id(coordinator);
-        g->read_index.data = g;
-        error = kafka_group_error(
-            raft_group_read_index(partition_group(coordinator), &g->read_index, on_confirmed));
-    }
-    if (error != KAFKA_ERR_NONE)
-        finish_group(g, error);
+        set_error(g, kafka_group_error(base, status));
+    batch->full |= g->full;
+    group_batch_release(batch);
 }
 
 void kafka_offset_fetch(struct kafka_request *r)
 {
     const struct kafka_offset_fetch_request *m = r->message;
-    bool single = r->header.api_version < OLDEST_WITH_GROUPS;
-    int32_t count = single ? 1 : m->groups.count;
-    struct offsets_call *call =
-        kafka_request_state(r, sizeof(*call) + (size_t)count * sizeof(call->groups[0]));
-    call->request = r;
+    bool is_single = r->header.api_version < OLDEST_WITH_GROUPS;
+    int32_t count = is_single ? 1 : m->groups.count;
+    struct offsets_call *call = group_batch_create(r, sizeof(*call), (size_t)count, respond);
     call->count = count;
-    call->pending = (unsigned)count + 1; /* one for this function */
+    call->results = KAFKA_NEW(&r->arena, offset_fetch_response_group, (size_t)count);
+    call->batch.full |= call->results == NULL;
     call->only.group_id = m->group_id;
     call->only.topics.items = m->topics.items;
     call->only.topics.count = m->topics.count;
     for (int32_t i = 0; i < count; i++) {
-        struct fetch_group *g = &call->groups[i];
-        g->call = call;
-        g->asked = single ? &call->only : &m->groups.items[i];
-        g->answer = kafka_offset_fetch_response_group_default;
-        g->answer.group_id = g->asked->group_id;
-        begin(g);
+        const struct kafka_offset_fetch_request_group *asked = is_single ? &call->only : &m->groups.items[i];
+        struct fetch_group *g = group_batch_add(&call->batch, sizeof(*g), asked->group_id);
+        if (g == NULL)
+            break;
+        g->request = r;
+        g->asked = asked;
+        g->answer = &call->results[i];
+        g->answer->group_id = asked->group_id;
+        group_fetch_offsets(request_session(r), &g->req, on_fetched);
     }
-    release(call);
+    group_batch_release(&call->batch);
 }

@@ -18,6 +18,13 @@ offset_results_add(struct offset_results *r, struct kafka_string topic, int32_t 
     return t->partitions.items;
 }
 
+void offset_results_clear(struct offset_results *r)
+{
+    for (int32_t i = 0; i < r->count; i++)
+        for (int32_t k = 0; k < r->topics[i].partitions.count; k++)
+            r->topics[i].partitions.items[k].error_code = KAFKA_ERR_NONE;
+}
+
 void offset_results_set_error(struct offset_results *r, int16_t error)
 {
     for (int32_t i = 0; i < r->count; i++) {

@@ -18,6 +18,8 @@ bool offset_results_init(struct offset_results *r, struct arena *arena, int32_t 
  * is full. */
 struct kafka_offset_commit_response_partition *
 offset_results_add(struct offset_results *r, struct kafka_string topic, int32_t partitions);
+/* Removes the errors of all partitions. */
+void offset_results_clear(struct offset_results *r);
 /* Of those that have none of their own. */
 void offset_results_set_error(struct offset_results *r, int16_t error);
 

@@ -1,12 +1,11 @@
 /* SyncGroup: the leader brings the assignment, the others wait for it. */
+#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 
-void kafka_answer_sync(void *data, void *request, const struct classic_synced *answer)
+static void respond(struct kafka_request *r, const struct classic_synced *answer)
 {
-    struct kafka_request *r = request;
     struct kafka_sync_group_response response = kafka_sync_group_response_default;
-    (void)data;
     response.error_code = answer->error;
     response.protocol_type = kafka_string_of(answer->protocol_type);
     response.protocol_name = kafka_string_of(answer->protocol);
@@ -14,7 +13,7 @@ void kafka_answer_sync(void *data, void *request, const struct classic_synced *a
     kafka_respond(r, &response);
 }
 
-static void turn_away(struct kafka_request *r, int16_t error)
+static void respond_error(struct kafka_request *r, int16_t error)
 {
     struct kafka_sync_group_response response = kafka_sync_group_response_default;
     response.error_code = error;
@@ -48,31 +47,33 @@ static const char *optional_text(struct kafka_request *r, struct kafka_string te
 
 static bool take(struct kafka_request *r, const struct kafka_sync_group_request *m, struct classic_sync *sync)
 {
-    struct kafka_member_texts texts;
-    if (!kafka_member_texts(r, m->member_id, m->group_instance_id, &texts) || !take_assignments(r, m, sync))
+    struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
+    if (member.member_id == NULL || !take_assignments(r, m, sync))
         return false;
-    sync->member_id = texts.member_id;
-    sync->instance_id = texts.instance_id;
+    sync->member_id = member.member_id;
+    sync->instance_id = member.instance_id;
     sync->protocol_type = optional_text(r, m->protocol_type);
     sync->protocol = optional_text(r, m->protocol_name);
     sync->generation = m->generation_id;
-    sync->request = r;
     return true;
+}
+
+static void on_synced(struct group_req *base, int status)
+{
+    if (status != 0)
+        respond_error(base->data, kafka_group_error(base, status));
+    else
+        respond(base->data, container_of(base, struct classic_sync_req, base)->result);
 }
 
 void kafka_sync_group(struct kafka_request *r)
 {
     const struct kafka_sync_group_request *m = r->message;
-    struct classic_sync sync = {0};
-    struct kafka_group group;
-    int16_t error = kafka_find_group(r, m->group_id, &group);
-    if (error == KAFKA_ERR_NONE && !take(r, m, &sync))
-        error = KAFKA_ERR_INVALID_REQUEST;
-    if (error != KAFKA_ERR_NONE) {
-        turn_away(r, error);
+    struct classic_sync_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
+    if (!take(r, m, &req->sync)) {
+        respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    sync.group = group.name;
-    kafka_await_group(r, &group, turn_away);
-    classic_coordinator_sync(coordinator_classic(group.coordinator), &sync);
+    r->end_wait = r->cancel; /* a rebalance can take minutes */
+    group_classic_sync(request_session(r), req, on_synced);
 }

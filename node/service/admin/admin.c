@@ -1,0 +1,206 @@
+#include "node/service/admin/admin.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/partition/partition.h"
+#include "node/rpc/rpc.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { TIMEOUT_DEFAULT_MS = 30 * 1000, TIMEOUT_MAX_MS = 10 * 60 * 1000, BLOCKED_PEERS_MAX = 64 };
+
+uint64_t admin_timeout_ms(uint64_t requested_ms)
+{
+    if (requested_ms == 0)
+        return TIMEOUT_DEFAULT_MS;
+    return requested_ms < TIMEOUT_MAX_MS ? requested_ms : TIMEOUT_MAX_MS;
+}
+
+/* Every administrative call passes through here before it has any effect. */
+static struct service *begin(const struct session *session, struct admin_req *req, admin_cb cb)
+{
+    *req = (struct admin_req){.data = req->data,
+                              .timeout_ms = req->timeout_ms,
+                              .validate_only = req->validate_only,
+                              .message = req->op.message,
+                              .cb = cb,
+                              .op = {.data = req, .only_check = req->validate_only}};
+    return session->service;
+}
+
+static void on_done(struct cluster_op *op)
+{
+    struct admin_req *req = op->data;
+    req->remaining_leaderships = op->still_leads;
+    free(req->scratch);
+    req->cb(req, op->status);
+}
+
+static void on_done_locally(struct env_task *task)
+{
+    on_done(&container_of(task, struct admin_req, task)->op);
+}
+
+/* Completes a call that does not involve the controller. */
+static void finish_locally(struct service *s, struct admin_req *req, int status, const char *message)
+{
+    req->op.status = status;
+    snprintf(req->op.message, sizeof(req->op.message), "%s", message);
+    env_defer(s->env, &req->task, on_done_locally);
+}
+
+/* ---- topics ---- */
+
+static void on_created(struct cluster_op *op)
+{
+    struct admin_req *req = op->data;
+    req->created = op->status == 0 || (op->status == ERR_TIMED_OUT && op->partitions > 0);
+    memcpy(req->topic_id, op->topic_id, TOPIC_ID_SIZE);
+    req->partitions = op->partitions;
+    req->replicas = op->replicas;
+    on_done(op);
+}
+
+void admin_create_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
+                        admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
+                         spec->config_count, admin_timeout_ms(req->timeout_ms), on_created);
+}
+
+static bool spec_has_setting(const struct topic_spec *spec, const char *name)
+{
+    for (size_t i = 0; i < spec->config_count; i++)
+        if (strcmp(spec->config[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Extends the entries of `spec` by a reset for each other setting of the topic. */
+static void add_resets(struct admin_req *req, struct topic_spec *spec, const struct topic_meta *topic)
+{
+    struct topic_config_entry *entries =
+        memory_alloc((spec->config_count + topic->config_count) * sizeof(*entries));
+    size_t count = 0;
+    for (; count < spec->config_count; count++)
+        entries[count] = spec->config[count];
+    for (size_t i = 0; i < topic->config_count; i++) {
+        const struct topic_config_key *key = topic_config_key(topic->config_names[i]);
+        if (key != NULL && !spec_has_setting(spec, key->name))
+            entries[count++] = (struct topic_config_entry){.name = key->name};
+    }
+    spec->config = req->scratch = entries;
+    spec->config_count = count;
+}
+
+void admin_alter_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
+                       admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), spec->name);
+    struct topic_spec change = *spec;
+    if (spec->reset_other_settings && topic != NULL && topic->config_count > 0)
+        add_resets(req, &change, topic);
+    cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
+                        change.config_count, admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+void admin_delete_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
+    if (topic != NULL)
+        memcpy(req->topic_id, topic->id, TOPIC_ID_SIZE);
+    cluster_delete_topic(s->cluster, &req->op, name, admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+static int check_deletion(const struct service *s, const struct topic_meta *topic, struct record_deletion *d)
+{
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    if (topic != NULL && topic->internal)
+        return ERR_INVALID_TOPIC;
+    if (topic == NULL || d->partition < 0 || (uint32_t)d->partition >= topic->partition_count)
+        return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
+    const struct partition *p = broker_partition(s->broker, topic->partitions[d->partition].raft_group_id);
+    int status = p != NULL ? partition_check_leader(p, &leader_id, &leader_epoch) : ERR_NOT_LEADER;
+    if (status != 0)
+        return status == ERR_LEADER_NOT_AVAILABLE ? ERR_NOT_LEADER : status;
+
+    int64_t start = partition_start_offset(p), end = partition_high_watermark(p);
+    int64_t offset = d->offset == DELETE_TO_HIGH_WATERMARK ? end : d->offset;
+    if (offset < 0 || offset > end)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    d->start_offset = offset > start ? offset : start;
+    return 0;
+}
+
+void admin_delete_records(const struct session *session, struct admin_req *req, const char *name,
+                          struct record_deletion *deletions, size_t count, admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
+    struct cluster_partition_start *starts = req->scratch = memory_alloc((count + 1) * sizeof(*starts));
+    size_t start_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct record_deletion *d = &deletions[i];
+        d->status = check_deletion(s, topic, d);
+        if (d->status == 0)
+            starts[start_count++] = (struct cluster_partition_start){(uint32_t)d->partition, d->start_offset};
+    }
+    if (start_count == 0)
+        finish_locally(s, req, 0, "");
+    else
+        cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
+                               admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+/* ---- nodes ---- */
+
+void admin_drain_node(const struct session *session, struct admin_req *req, uint32_t node_id, bool drain,
+                      admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
+    cluster_drain_node(s->cluster, &req->op, node_id, drain, timeout_ms, on_done);
+}
+
+static int apply_control(struct service *s, const struct node_control *control, const char **message)
+{
+    bool sets_level = control->log_level[0] != '\0';
+    int level = sets_level ? log_level_parse(control->log_level) : 0;
+    /* A loopback connection is not proof enough: it may come through a proxy or a tunnel. */
+    if (control->set_blocked_peers && !s->config->allow_fault_injection) {
+        *message = "peers are blocked only on a node that was started with allow-fault-injection";
+        return ERR_PERMISSION;
+    }
+    if (level < 0) {
+        *message = "log_level must be trace, debug, info, warn or error";
+        return ERR_INVALID_ARGUMENT;
+    }
+    if (control->set_blocked_peers && control->blocked_peer_count > BLOCKED_PEERS_MAX)
+        return ERR_TOO_LARGE;
+
+    if (sets_level) {
+        logger_set_level(s->logger, (enum log_level)level);
+        LOG(s->logger, LOG_INFO, "log level changed", "log_level=%s", control->log_level);
+    }
+    if (control->set_blocked_peers) {
+        rpc_block_peers(s->rpc, control->blocked_peers, (unsigned)control->blocked_peer_count);
+        LOG(s->logger, LOG_WARN, "traffic with peers blocked by request", "blocked=%zu",
+            control->blocked_peer_count);
+    }
+    return 0;
+}
+
+void admin_control_node(const struct session *session, struct admin_req *req,
+                        const struct node_control *control, admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    const char *message = "";
+    int status = apply_control(s, control, &message);
+    finish_locally(s, req, status, message);
+}

@@ -1,0 +1,113 @@
+#include "node/service/admin/auto_create.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <string.h>
+
+enum {
+    CREATE_TIMEOUT_MS = 5000, /* after that, the client is told that there is no leader yet, and retries */
+    CHECK_TIMEOUT_MS = 1000,
+};
+
+struct missing_topic {
+    struct queue node;
+    struct admin_req admin;
+    int status;
+    char name[];
+};
+
+void auto_create_init(struct auto_create_req *req, struct service *service, struct arena *arena,
+                      bool client_allows_creation)
+{
+    *req =
+        (struct auto_create_req){.data = req->data,
+                                 .service = service,
+                                 .arena = arena,
+                                 .may_create = client_allows_creation && service->config->auto_create_topics};
+    queue_init(&req->topics);
+}
+
+/* A mere check is pointless on the controller itself, whose metadata has every topic. */
+static bool should_ask_controller(const struct auto_create_req *req)
+{
+    const struct service *s = req->service;
+    return view_is_current(s) && (req->may_create || view_controller(s) != s->config->node_id);
+}
+
+static const struct missing_topic *find_topic(const struct auto_create_req *req, const char *name,
+                                              size_t size)
+{
+    for (const struct queue *node = req->topics.next; node != &req->topics; node = node->next) {
+        const struct missing_topic *topic = container_of(node, const struct missing_topic, node);
+        if (strlen(topic->name) == size && memcmp(topic->name, name, size) == 0)
+            return topic;
+    }
+    return NULL;
+}
+
+void auto_create_add(struct auto_create_req *req, const char *name, size_t size)
+{
+    char text[TOPIC_NAME_MAX + 1];
+    if (req->count == AUTO_CREATE_TOPICS_MAX || size == 0 || size > TOPIC_NAME_MAX)
+        return;
+    memcpy(text, name, size);
+    text[size] = '\0';
+    if (strlen(text) != size || metadata_topic(view_metadata(req->service), text) != NULL ||
+        topic_name_check(text) != 0 || !should_ask_controller(req) || find_topic(req, name, size) != NULL)
+        return;
+
+    struct missing_topic *topic = arena_alloc(req->arena, sizeof(*topic) + size + 1);
+    if (topic == NULL)
+        return;
+    memset(topic, 0, sizeof(*topic));
+    memcpy(topic->name, text, size + 1);
+    queue_push(&req->topics, &topic->node);
+    req->count++;
+}
+
+static void on_topic_done(struct admin_req *admin, int status)
+{
+    struct auto_create_req *req = admin->data;
+    container_of(admin, struct missing_topic, admin)->status = status;
+    if (--req->pending == 0)
+        req->cb(req);
+}
+
+bool auto_create_start(const struct session *session, struct auto_create_req *req,
+                       void (*cb)(struct auto_create_req *req))
+{
+    req->cb = cb;
+    req->pending = req->count;
+    QUEUE_FOREACH (node, &req->topics) {
+        struct missing_topic *topic = QUEUE_ENTRY(node, struct missing_topic, node);
+        topic->admin.data = req;
+        topic->admin.validate_only = !req->may_create;
+        topic->admin.timeout_ms = req->may_create ? CREATE_TIMEOUT_MS : CHECK_TIMEOUT_MS;
+        admin_create_topic(session, &topic->admin, &(struct topic_spec){.name = topic->name}, on_topic_done);
+    }
+    return req->count > 0;
+}
+
+int auto_create_error(const struct auto_create_req *req, const char *name, size_t size)
+{
+    const struct missing_topic *topic = find_topic(req, name, size);
+    if (topic == NULL)
+        return 0;
+    if (topic->status == ERR_TOPIC_EXISTS)
+        return ERR_LEADER_NOT_AVAILABLE;
+    if (!req->may_create)
+        return 0;
+    return topic->status == 0 || topic->status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : topic->status;
+}
+
+bool auto_create_awaits_metadata(const struct auto_create_req *req)
+{
+    for (const struct queue *node = req->topics.next; node != &req->topics; node = node->next) {
+        const struct missing_topic *topic = container_of(node, const struct missing_topic, node);
+        if (topic->status == ERR_TOPIC_EXISTS &&
+            metadata_topic(view_metadata(req->service), topic->name) == NULL)
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,48 @@
+/* Automatic creation of the topics that a client looks up, for every protocol.
+ *
+ * A missing topic is created with the default settings if both the client and the `auto-create-topics`
+ * setting allow it. Otherwise the controller is only asked whether the topic exists, because another node may
+ * have created it a moment ago. Nothing is sent while this node's metadata is not current.
+ *
+ * Usage: auto_create_init, auto_create_add for each name in the client's request, auto_create_start; after
+ * the callback, describe the topics from the metadata view, and use auto_create_error for those that are
+ * still missing. */
+#ifndef SERVICE_ADMIN_AUTO_CREATE_H
+#define SERVICE_ADMIN_AUTO_CREATE_H
+
+#include "node/service/admin/admin.h"
+#include "proto/arena.h"
+
+/* Topics per request. The client is told that further ones are missing, and its next request creates them. */
+enum { AUTO_CREATE_TOPICS_MAX = 100 };
+
+struct auto_create_req {
+    void *data;
+
+    /* Private. */
+    struct service *service;
+    struct arena *arena;
+    bool may_create;
+    struct queue topics;
+    unsigned count;
+    unsigned pending;
+    void (*cb)(struct auto_create_req *req);
+};
+
+/* Prepares an empty request. Its memory comes from `arena`, so it needs no closing. */
+void auto_create_init(struct auto_create_req *req, struct service *service, struct arena *arena,
+                      bool client_allows_creation);
+/* Adds the topic, unless it exists, its name is invalid or a limit is reached. Copies the `size` bytes. */
+void auto_create_add(struct auto_create_req *req, const char *name, size_t size);
+/* Returns false if there is nothing to do. Otherwise `cb` runs exactly once, never from inside, within 5 s.
+ */
+bool auto_create_start(const struct session *session, struct auto_create_req *req,
+                       void (*cb)(struct auto_create_req *req));
+
+/* Returns the error for a topic that is still missing from the view: ERR_LEADER_NOT_AVAILABLE if it is about
+ * to appear, or the reason why creating it failed. Returns 0 if this request knows nothing about it. */
+int auto_create_error(const struct auto_create_req *req, const char *name, size_t size);
+/* Returns true while a topic that already existed at the controller is missing from the view. */
+bool auto_create_awaits_metadata(const struct auto_create_req *req);
+
+#endif

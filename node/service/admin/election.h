@@ -1,0 +1,49 @@
+/* Leader elections on request.
+ *
+ * The cluster moves each leadership to the preferred replica as soon as that is in sync
+ * (cluster/leadership.c), so a request for a preferred election only waits for that to happen. Unclean
+ * elections, which lose acknowledged records, do not exist: such a request only reports the current state. */
+#ifndef SERVICE_ADMIN_ELECTION_H
+#define SERVICE_ADMIN_ELECTION_H
+
+#include "node/env/env.h"
+#include "node/service/service.h"
+
+enum election_outcome {
+    ELECTION_DONE,
+    ELECTION_NOT_NEEDED,
+    ELECTION_PREFERRED_NOT_IN_SYNC,
+    ELECTION_NO_MAJORITY, /* of an unclean election */
+    ELECTION_UNKNOWN_PARTITION,
+    ELECTION_TOPIC_DELETED, /* during the wait */
+};
+
+struct partition_election {
+    const char *topic;
+    int32_t partition;
+    enum election_outcome outcome; /* result */
+};
+
+struct election_req {
+    /* Set by the caller; the rest must be zero. */
+    void *data;
+    struct partition_election *partitions; /* must stay in place until the callback */
+    size_t count;
+    bool unclean;
+    uint64_t timeout_ms; /* see admin_timeout_ms */
+
+    /* Private. */
+    struct service *service;
+    struct env_timer timer;
+    struct env_task task;
+    uint64_t deadline_ns;
+    void (*cb)(struct election_req *req);
+};
+
+/* Calls `cb` exactly once, never from inside, when every outcome is final or the timeout has expired. */
+void admin_elect_leaders(const struct session *session, struct election_req *req,
+                         void (*cb)(struct election_req *req));
+/* Expires the timeout now. Allowed only before the callback, which still runs later. */
+void admin_elect_leaders_expire(struct election_req *req);
+
+#endif

@@ -1,0 +1,114 @@
+#include "node/service/discovery.h"
+#include "node/base/memory.h"
+#include "node/service/groups/groups.h"
+#include "node/service/metadata_view.h"
+#include "proto/util/units.h"
+
+enum {
+    /* Longer than an election after a restart of all nodes: each closed connection doubles the client's
+     * reconnect backoff, which has already grown during the outage. */
+    METADATA_WAIT_MS = 3000,
+    METADATA_POLL_MS = 20,
+};
+
+static void begin(const struct session *session, struct discovery *d, discovery_cb cb)
+{
+    *d = (struct discovery){.data = d->data, .service = session->service, .cb = cb};
+}
+
+/* ---- metadata ---- */
+
+static void on_poll(struct env_timer *timer)
+{
+    struct discovery *d = container_of(timer, struct discovery, timer);
+    const struct service *s = d->service;
+    if (view_is_loaded(s) || s->draining || env_now_ns(s->env) >= d->deadline_ns)
+        d->cb(d);
+    else
+        env_timer_start(s->env, timer, METADATA_POLL_MS * NS_PER_MS, on_poll);
+}
+
+void discovery_await_metadata(const struct session *session, struct discovery *d, discovery_cb cb)
+{
+    begin(session, d, cb);
+    d->deadline_ns = env_now_ns(d->service->env) + METADATA_WAIT_MS * NS_PER_MS;
+    env_timer_start(d->service->env, &d->timer, METADATA_POLL_MS * NS_PER_MS, on_poll);
+}
+
+/* ---- leaders ---- */
+
+static void on_settled(struct leader_wait *wait)
+{
+    struct discovery *d = container_of(wait, struct discovery, wait);
+    d->cb(d);
+}
+
+static void start_wait(struct discovery *d, size_t count,
+                       bool (*settled)(struct leader_wait *wait, uint64_t *raft_group_id))
+{
+    d->count = count <= DISCOVERY_NAMES_MAX ? count : 0;
+    d->awaits_leaders = true;
+    leader_wait_start(d->service, &d->wait, settled, on_settled);
+}
+
+static const struct topic_meta *find_topic(const struct service *s, const struct topic_ref *ref)
+{
+    if (ref->id != NULL)
+        return metadata_topic_by_id(view_metadata(s), ref->id);
+    return ref->name != NULL ? metadata_topic(view_metadata(s), ref->name) : NULL;
+}
+
+static bool topics_have_leaders(struct leader_wait *wait, uint64_t *raft_group_id)
+{
+    const struct discovery *d = container_of(wait, struct discovery, wait);
+    uint32_t budget = TOPIC_PARTITIONS_MAX; /* limits the time of one check */
+    for (size_t i = 0; i < d->count; i++) {
+        const struct topic_meta *topic = find_topic(d->service, &d->topics[i]);
+        for (uint32_t k = 0; topic != NULL && k < topic->partition_count && budget > 0; k++, budget--) {
+            *raft_group_id = topic->partitions[k].raft_group_id;
+            if (view_live_leader(d->service, &topic->partitions[k]) == 0)
+                return false;
+        }
+    }
+    return !auto_create_awaits_metadata(d->creation);
+}
+
+void discovery_await_leaders(const struct session *session, struct discovery *d,
+                             const struct topic_ref *topics, size_t count,
+                             const struct auto_create_req *creation, discovery_cb cb)
+{
+    begin(session, d, cb);
+    d->topics = topics;
+    d->creation = creation;
+    start_wait(d, count, topics_have_leaders);
+}
+
+static bool groups_have_coordinators(struct leader_wait *wait, uint64_t *raft_group_id)
+{
+    const struct discovery *d = container_of(wait, struct discovery, wait);
+    for (size_t i = 0; i < d->count; i++) {
+        const struct partition_meta *partition =
+            d->groups[i] != NULL ? group_partition(d->service, d->groups[i]) : NULL;
+        if (partition != NULL && view_live_leader(d->service, partition) == 0) {
+            *raft_group_id = partition->raft_group_id;
+            return false;
+        }
+    }
+    return true;
+}
+
+void discovery_await_coordinators(const struct session *session, struct discovery *d,
+                                  const char *const *groups, size_t count, discovery_cb cb)
+{
+    begin(session, d, cb);
+    d->groups = groups;
+    start_wait(d, count, groups_have_coordinators);
+}
+
+void discovery_stop(struct discovery *d)
+{
+    if (d->awaits_leaders)
+        leader_wait_stop(&d->wait);
+    else
+        env_timer_stop(d->service->env, &d->timer);
+}

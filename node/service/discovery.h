@@ -1,0 +1,54 @@
+/* Waits that precede a response which tells a client where to connect.
+ *
+ * A client treats such a response as a fact and backs off if it is unusable, so a short wait on the node is
+ * cheaper than a retry. After the callback, the frontend builds its response from the metadata view.
+ *
+ * The caller owns the `struct discovery`, and keeps it and the arguments in place until the callback. The
+ * callback runs exactly once and never from inside the submitting call, unless discovery_stop comes first. */
+#ifndef SERVICE_DISCOVERY_H
+#define SERVICE_DISCOVERY_H
+
+#include "node/service/admin/auto_create.h"
+#include "node/service/leader_wait.h"
+
+/* A request that names more topics or groups than this does not wait for elections. */
+enum { DISCOVERY_NAMES_MAX = 100 };
+
+struct topic_ref {
+    const uint8_t *id; /* NULL: by name */
+    const char *name;  /* NULL: not a possible name */
+};
+
+struct discovery;
+typedef void (*discovery_cb)(struct discovery *d);
+
+struct discovery {
+    void *data;
+
+    /* Private. */
+    struct service *service;
+    discovery_cb cb;
+    bool awaits_leaders;
+    struct leader_wait wait;
+    const struct topic_ref *topics;
+    const char *const *groups;
+    size_t count;
+    const struct auto_create_req *creation;
+    struct env_timer timer;
+    uint64_t deadline_ns;
+};
+
+/* Waits up to 3 s for view_is_loaded, which the callback must check. */
+void discovery_await_metadata(const struct session *session, struct discovery *d, discovery_cb cb);
+/* Waits, as leader_wait.h describes, until all partitions of the topics have live leaders, and until the
+ * topics that `creation` found at the controller are in the view. `creation` has completed. */
+void discovery_await_leaders(const struct session *session, struct discovery *d,
+                             const struct topic_ref *topics, size_t count,
+                             const struct auto_create_req *creation, discovery_cb cb);
+/* Waits likewise until the consumer groups have live coordinators. Ignores names that are NULL. */
+void discovery_await_coordinators(const struct session *session, struct discovery *d,
+                                  const char *const *groups, size_t count, discovery_cb cb);
+/* Stops a wait whose callback has not run. The callback will not run. */
+void discovery_stop(struct discovery *d);
+
+#endif

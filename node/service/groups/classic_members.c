@@ -1,0 +1,106 @@
+#include "node/service/groups/classic_members.h"
+#include "node/base/memory.h"
+#include "node/service/groups/group_op.h"
+#include "proto/kafka/errors.h"
+
+static void abandon(struct group_req *req, struct coordinator *coordinator)
+{
+    classic_coordinator_forget_request(coordinator_classic(coordinator), req->group, req);
+}
+
+/* ---- join ---- */
+
+void classic_members_joined(void *data, void *request, const struct classic_joined *result)
+{
+    struct classic_join_req *req = container_of(request, struct classic_join_req, base);
+    (void)data;
+    req->result = result;
+    group_req_finish(&req->base, 0);
+}
+
+static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    /* A copy, because the callback may run, and free the request, before the coordinator returns. */
+    struct classic_join join = container_of(base, struct classic_join_req, base)->join;
+    (void)partition;
+    classic_coordinator_join(coordinator_classic(coordinator), &join);
+}
+
+void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb)
+{
+    static const struct group_op op = {.defers_start = true, .run = run_join, .abandon = abandon};
+    req->host[0] = '/'; /* Kafka's tools show "/10.0.0.7" */
+    session_peer_host(session, req->host + 1);
+    req->join.group = req->base.group;
+    req->join.client_host = req->host;
+    req->join.request = &req->base;
+    group_req_start(session, &req->base, &op, cb);
+}
+
+/* ---- sync ---- */
+
+void classic_members_synced(void *data, void *request, const struct classic_synced *result)
+{
+    struct classic_sync_req *req = container_of(request, struct classic_sync_req, base);
+    (void)data;
+    req->result = result;
+    group_req_finish(&req->base, 0);
+}
+
+static void run_sync(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync; /* see run_join */
+    (void)partition;
+    classic_coordinator_sync(coordinator_classic(coordinator), &sync);
+}
+
+void group_classic_sync(const struct session *session, struct classic_sync_req *req, group_cb cb)
+{
+    static const struct group_op op = {.defers_start = true, .run = run_sync, .abandon = abandon};
+    req->sync.group = req->base.group;
+    req->sync.request = &req->base;
+    group_req_start(session, &req->base, &op, cb);
+}
+
+/* ---- heartbeat and leave ---- */
+
+static void run_heartbeat(struct group_req *base, struct partition *partition,
+                          struct coordinator *coordinator)
+{
+    struct classic_members_req *req = container_of(base, struct classic_members_req, base);
+    (void)partition;
+    for (size_t i = 0; i < req->count; i++) {
+        struct classic_member_ref *m = &req->members[i];
+        m->error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
+        if (m->member_id != NULL)
+            m->error = classic_coordinator_heartbeat(coordinator_classic(coordinator), base->group,
+                                                     m->member_id, m->instance_id, m->generation);
+    }
+    group_req_finish(base, 0);
+}
+
+void group_classic_heartbeat(const struct session *session, struct classic_members_req *req, group_cb cb)
+{
+    static const struct group_op op = {.run = run_heartbeat};
+    group_req_start(session, &req->base, &op, cb);
+}
+
+static void run_leave(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct classic_members_req *req = container_of(base, struct classic_members_req, base);
+    (void)partition;
+    for (size_t i = 0; i < req->count; i++) {
+        struct classic_member_ref *m = &req->members[i];
+        m->error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
+        if (m->member_id != NULL)
+            m->error = classic_coordinator_leave(coordinator_classic(coordinator), base->group, m->member_id,
+                                                 m->instance_id);
+    }
+    group_req_finish(base, 0);
+}
+
+void group_classic_leave(const struct session *session, struct classic_members_req *req, group_cb cb)
+{
+    static const struct group_op op = {.run = run_leave};
+    group_req_start(session, &req->base, &op, cb);
+}

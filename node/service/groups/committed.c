@@ -1,0 +1,159 @@
+#include "node/service/groups/committed.h"
+#include "node/base/memory.h"
+#include "node/service/groups/group_op.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include "proto/kafka/errors.h"
+
+/* ---- commit ---- */
+
+static void on_committed(struct offsets_commit_req *commit, int status)
+{
+    struct group_commit_req *req = container_of(commit, struct group_commit_req, commit);
+    req->base.message = commit->message;
+    group_req_finish(&req->base, status);
+}
+
+static void run_native_commit(struct group_req *base, struct partition *partition,
+                              struct coordinator *coordinator)
+{
+    struct group_commit_req *req = container_of(base, struct group_commit_req, base);
+    if (classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
+        group_req_finish(base, ERR_GROUP_NOT_EMPTY);
+    else
+        offsets_commit_as(partition, &req->commit, base->group, req->member_id, req->member_epoch,
+                          req->offsets, req->count, on_committed);
+}
+
+static void run_classic_commit(struct group_req *base, struct partition *partition,
+                               struct coordinator *coordinator)
+{
+    struct group_commit_req *req = container_of(base, struct group_commit_req, base);
+    struct classic_member_ref *member = req->classic_member;
+    member->error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
+    if (member->member_id != NULL)
+        member->error =
+            classic_coordinator_check_commit(coordinator_classic(coordinator), base->group, member->member_id,
+                                             member->instance_id, member->generation);
+    req->accepted = member->error == KAFKA_ERR_NONE;
+    if (!req->accepted || req->count == 0)
+        group_req_finish(base, 0);
+    else if (req->count > OFFSETS_COMMIT_MAX)
+        group_req_finish(base, ERR_TOO_LARGE);
+    else
+        offsets_commit(partition, &req->commit, base->group, req->offsets, req->count, on_committed);
+}
+
+void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
+{
+    static const struct group_op native = {.run = run_native_commit};
+    static const struct group_op classic = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = run_classic_commit};
+    group_req_start(session, &req->base, req->classic_member != NULL ? &classic : &native, cb);
+}
+
+/* ---- fetch ---- */
+
+/* The replica is looked up again, because it may have been closed during the ReadIndex round. */
+static void on_read_confirmed(struct read_index_req *read_index, int status)
+{
+    struct group_read_req *req = container_of(read_index, struct group_read_req, read_index);
+    if (status == 0 && (req->partition = group_req_partition(&req->base)) == NULL)
+        status = ERR_NOT_LEADER;
+    if (status == 0)
+        req->read(req);
+    else
+        group_req_finish(&req->base, status);
+}
+
+void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct group_read_req *req = container_of(base, struct group_read_req, base);
+    (void)coordinator;
+    int status = raft_group_read_index(partition_group(partition), &req->read_index, on_read_confirmed);
+    if (status != 0)
+        group_req_finish(base, status);
+}
+
+static void read_offsets(struct group_read_req *req)
+{
+    group_req_finish(&req->base, 0);
+}
+
+void group_fetch_offsets(const struct session *session, struct group_read_req *req, group_cb cb)
+{
+    static const struct group_op op = {.name_rule = GROUP_NAME_UNCHECKED, .run = group_confirm_read};
+    req->read = read_offsets;
+    group_req_start(session, &req->base, &op, cb);
+}
+
+void group_each_offset(const struct group_read_req *req, const uint8_t *topic_id,
+                       void (*each)(void *data, const struct offset_commit *offset), void *data)
+{
+    (void)offsets_each(req->partition, req->base.group, topic_id, each, data);
+}
+
+bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,
+                       struct offset_commit *offset)
+{
+    return offsets_find(req->partition, req->base.group, topic_id, partition, offset);
+}
+
+/* ---- delete ---- */
+
+static void on_deleted(struct group_forget_req *deletion, int status)
+{
+    struct group_delete_req *req = container_of(deletion, struct group_delete_req, deletion);
+    if (status == ERR_GROUP_NOT_EMPTY && req->skip_subscribed) { /* a member has subscribed meanwhile */
+        partition_set_add(&req->skipped, &req->partitions);
+        status = 0;
+    }
+    group_req_finish(&req->base, status);
+}
+
+/* Moves the partitions of subscribed topics to `skipped`. Returns false if the members are not consumers. */
+static bool skip_subscribed(struct group_delete_req *req, const struct coordinator *coordinator)
+{
+    const struct metadata *metadata = view_metadata(req->base.service);
+    struct group_subscriptions members;
+    struct partition_set rest = {0};
+    coordinator_subscriptions(coordinator, req->base.group, &members);
+    for (size_t i = 0; i < req->partitions.count; i++) {
+        const struct topic_partition *p = &req->partitions.items[i];
+        const struct topic_meta *topic = metadata_topic_by_id(metadata, p->topic_id);
+        bool subscribed = topic != NULL && subscriptions_include(&members.topics, topic->name);
+        partition_set_append(subscribed ? &req->skipped : &rest, p->topic_id, p->partition);
+    }
+    subscriptions_close(&members.topics);
+    partition_set_move(&req->partitions, &rest);
+    return !members.not_consumers;
+}
+
+static void run_delete_offsets(struct group_req *base, struct partition *partition,
+                               struct coordinator *coordinator)
+{
+    struct group_delete_req *req = container_of(base, struct group_delete_req, base);
+    (void)partition;
+    if (req->skip_subscribed && !skip_subscribed(req, coordinator))
+        group_req_finish(base, ERR_GROUP_NOT_EMPTY);
+    else
+        coordinator_forget(coordinator, base->group, &req->partitions, &req->deletion, on_deleted);
+}
+
+void group_delete_offsets(const struct session *session, struct group_delete_req *req, group_cb cb)
+{
+    static const struct group_op op = {.run = run_delete_offsets};
+    group_req_start(session, &req->base, &op, cb);
+}
+
+static void run_delete(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct group_delete_req *req = container_of(base, struct group_delete_req, base);
+    (void)partition;
+    coordinator_forget(coordinator, base->group, NULL, &req->deletion, on_deleted);
+}
+
+void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb)
+{
+    static const struct group_op op = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = run_delete};
+    group_req_start(session, &req->base, &op, cb);
+}

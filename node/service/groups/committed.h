@@ -1,0 +1,80 @@
+/* The committed offsets of consumer groups. groups.h has the rules for requests and callbacks. */
+#ifndef SERVICE_GROUPS_COMMITTED_H
+#define SERVICE_GROUPS_COMMITTED_H
+
+#include "node/coordinator/coordinator.h"
+#include "node/service/groups/classic_members.h"
+
+/* ---- commit ---- */
+
+struct group_commit_req {
+    struct group_req base;
+
+    /* Set by the caller. */
+    const struct offset_commit *offsets;
+    size_t count;
+    /* The committer in the classic protocol, or NULL. If its `error` is set afterwards, the status is 0 and
+     * nothing was committed. */
+    struct classic_member_ref *classic_member;
+    const char *member_id; /* otherwise: a native member, or empty for a client outside the group */
+    int64_t member_epoch;
+
+    /* Result: this node is the coordinator and has accepted the classic member, so that the status concerns
+     * only the offsets. */
+    bool accepted;
+
+    struct offsets_commit_req commit; /* private */
+};
+
+/* Commits all offsets atomically, and completes once they are durable on a quorum. Fails with
+ * ERR_GROUP_NOT_EMPTY if the group has members and the caller is not one of them, with ERR_UNKNOWN_MEMBER or
+ * ERR_FENCED_MEMBER, or with ERR_TOO_LARGE. A classic member may pass no offsets, and is then only checked.
+ */
+void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb);
+
+/* ---- fetch ---- */
+
+struct group_description;
+
+struct group_read_req {
+    struct group_req base;
+    const struct group_description *description; /* result of group_describe (inspect.h) */
+
+    /* Private. */
+    struct read_index_req read_index;
+    struct partition *partition;
+    void (*read)(struct group_read_req *req);
+};
+
+/* Confirms with a quorum that this node is still the coordinator. A callback with status 0 may then call the
+ * two functions below. A group that does not exist has no offsets. */
+void group_fetch_offsets(const struct session *session, struct group_read_req *req, group_cb cb);
+/* Visits the offsets of one topic, or of all topics if `topic_id` is NULL, in no particular order. Their
+ * metadata is valid until the request's callback returns. */
+void group_each_offset(const struct group_read_req *req, const uint8_t *topic_id,
+                       void (*each)(void *data, const struct offset_commit *offset), void *data);
+/* Returns false if no offset is committed for the partition. */
+bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,
+                       struct offset_commit *offset);
+
+/* ---- delete ---- */
+
+struct group_delete_req {
+    struct group_req base;
+
+    /* For group_delete_offsets. The caller closes both sets after the callback. */
+    struct partition_set partitions; /* sorted */
+    bool skip_subscribed;            /* skip the partitions of subscribed topics instead of failing */
+    struct partition_set skipped;    /* result */
+
+    struct group_forget_req deletion; /* private */
+};
+
+/* Deletes the offsets of `partitions`. Fails with ERR_UNKNOWN_GROUP, or with ERR_GROUP_NOT_EMPTY if a member
+ * subscribes to one of their topics or the members are not consumers. */
+void group_delete_offsets(const struct session *session, struct group_delete_req *req, group_cb cb);
+/* Deletes a group with all its offsets. Fails with ERR_UNKNOWN_GROUP, or with ERR_GROUP_NOT_EMPTY if it has
+ * members. After any other error, some offsets may be gone. */
+void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb);
+
+#endif

@@ -1,0 +1,168 @@
+#include "node/service/groups/coordinators.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/service/groups/group_op.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Limits per partition of __consumer_offsets. Together with its 32 MiB of offsets, they keep its snapshot
+ * below the 48 MiB that can be sent to a lagging replica. */
+enum { NATIVE_TABLE_BYTES_MAX = 8 * 1024 * 1024, CLASSIC_TABLE_BYTES_MAX = 6 * 1024 * 1024 };
+
+/* Limits of classic groups. */
+enum {
+    CLASSIC_SESSION_MIN_MS = 6000,
+    CLASSIC_SESSION_MAX_MS = 30 * 60 * 1000,
+    /* Kafka's brokers store 1 MiB per group, without the protocols that were not chosen. */
+    CLASSIC_BYTES_MAX = 4 * 1024 * 1024,
+    CLASSIC_NODE_BYTES_MAX = 64 * 1024 * 1024,
+};
+
+/* A copy, because the metadata is freed and rebuilt when its replica is reopened. */
+struct topic_label {
+    char name[TOPIC_NAME_MAX + 1];
+    uint8_t id[TOPIC_ID_SIZE];
+};
+
+struct coordinators {
+    struct service *service;
+    struct groups *groups;
+    /* The metadata version of `view`; 0: there is no view yet. */
+    uint64_t version;
+    struct engine_topic *topics;
+    struct topic_label *labels; /* one per topic */
+    size_t capacity;
+    struct engine_topics view;
+};
+
+/* ---- topics ---- */
+
+static void add_topic(void *data, const struct topic_meta *topic)
+{
+    struct coordinators *c = data;
+    struct topic_label *label = &c->labels[c->view.count];
+    snprintf(label->name, sizeof(label->name), "%s", topic->name);
+    memcpy(label->id, topic->id, sizeof(label->id));
+    c->topics[c->view.count++] = (struct engine_topic){.name = label->name,
+                                                       .id = label->id,
+                                                       .partition_count = topic->partition_count,
+                                                       .internal = topic->internal};
+}
+
+static void copy_topics(struct coordinators *c, const struct metadata *m)
+{
+    size_t count = metadata_topic_count(m);
+    if (count > c->capacity) {
+        c->capacity = count;
+        c->topics = memory_realloc(c->topics, count * sizeof(c->topics[0]));
+        c->labels = memory_realloc(c->labels, count * sizeof(c->labels[0]));
+    }
+    c->view.count = 0;
+    metadata_each_topic(m, add_topic, c);
+    c->view.items = c->topics;
+    c->version = metadata_version(m);
+}
+
+/* Returns NULL until the metadata has been current once: before that, a missing topic may still exist. */
+static const struct engine_topics *topics(void *data, uint64_t *version)
+{
+    struct coordinators *c = data;
+    const struct cluster *cluster = c->service->cluster;
+    if (cluster == NULL || (c->version == 0 && !cluster_tables_current(cluster)))
+        return NULL;
+    const struct metadata *m = cluster_metadata(cluster);
+    if (metadata_version(m) > c->version)
+        copy_topics(c, m);
+    *version = c->version;
+    return &c->view;
+}
+
+static bool in_rack(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack)
+{
+    const struct coordinators *c = data;
+    const struct metadata *m = cluster_metadata(c->service->cluster);
+    const struct topic_meta *meta = metadata_topic_by_id(m, topic->id);
+    if (meta == NULL || partition >= meta->partition_count)
+        return false;
+    const struct partition_meta *p = &meta->partitions[partition];
+    for (unsigned i = 0; i < p->replica_count; i++) {
+        const struct node_meta *node = metadata_node(m, p->replicas[i]);
+        if (node != NULL && node->rack != NULL && strcmp(node->rack, rack) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
+{
+    const struct coordinators *c = data;
+    const struct metadata *m = cluster_metadata(c->service->cluster);
+    bool may_be_behind = !cluster_tables_current(c->service->cluster) || metadata_version(m) < c->version;
+    return may_be_behind || metadata_topic_by_id(m, topic_id) != NULL;
+}
+
+static const char *topic_name(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
+{
+    const struct coordinators *c = data;
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(c->service->cluster), topic_id);
+    return topic != NULL ? topic->name : NULL;
+}
+
+/* ---- create, destroy ---- */
+
+struct coordinators *coordinators_create(struct service *s)
+{
+    struct coordinators *c = memory_zalloc(sizeof(*c));
+    const struct node_config *config = s->config;
+    c->service = s;
+    c->view.in_rack = in_rack;
+    c->view.data = c;
+    const struct groups_options options = {
+        .env = s->env,
+        .logger = s->logger,
+        .metrics = s->metrics,
+        .engine = {.session_timeout_ms = (uint32_t)config->group_session_timeout_ms,
+                   .grace_ms = (uint32_t)config->group_grace_ms,
+                   .revocation_timeout_ms = (uint32_t)config->group_revocation_timeout_ms,
+                   .members_max = config->group_max_members,
+                   .groups_max = config->max_groups,
+                   .table_bytes_max = NATIVE_TABLE_BYTES_MAX},
+        .offsets_retention_ms = config->offsets_retention_ms,
+        .expiry_check_ms = config->retention_check_ms,
+        .topics = topics,
+        .topic_exists = topic_exists,
+        .topic_name = topic_name,
+        .push = native_members_push,
+        .answer = native_members_respond,
+        .classic = {.settings = {.initial_delay_ms = (uint32_t)config->group_initial_delay_ms,
+                                 .session_min_ms = CLASSIC_SESSION_MIN_MS,
+                                 .session_max_ms = CLASSIC_SESSION_MAX_MS,
+                                 .members_max = config->group_max_members,
+                                 .groups_max = config->max_groups,
+                                 .bytes_max = CLASSIC_BYTES_MAX,
+                                 .table_bytes_max = CLASSIC_TABLE_BYTES_MAX,
+                                 .node_bytes_max = CLASSIC_NODE_BYTES_MAX},
+                    .joined = classic_members_joined,
+                    .synced = classic_members_synced},
+        .data = c,
+    };
+    c->groups = groups_create(&options);
+    broker_register_state_machine(s->broker, OFFSETS_TOPIC, groups_state_machine(c->groups));
+    return c;
+}
+
+void coordinators_destroy(struct coordinators *c)
+{
+    if (c == NULL)
+        return;
+    groups_destroy(c->groups);
+    free(c->topics);
+    free(c->labels);
+    free(c);
+}
+
+struct groups *coordinators_groups(struct coordinators *c)
+{
+    return c->groups;
+}

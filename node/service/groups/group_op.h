@@ -1,0 +1,49 @@
+/* How the calls in this folder run on a coordinator. Internal to the service layer. */
+#ifndef SERVICE_GROUPS_GROUP_OP_H
+#define SERVICE_GROUPS_GROUP_OP_H
+
+#include "node/coordinator/coordinator.h"
+#include "node/service/groups/groups.h"
+
+enum group_name_rule {
+    GROUP_NAME_REQUIRED,
+    /* Kafka consumers without a group id once committed under the empty name, and tools still manage it. */
+    GROUP_NAME_MAY_BE_EMPTY,
+    GROUP_NAME_UNCHECKED,
+};
+
+struct group_op {
+    enum group_name_rule name_rule;
+    /* `run` may produce a result that cannot be kept for a deferred callback, so it must not be called from
+     * inside the submitting function. */
+    bool defers_start;
+    /* Executes the call, and ends it with group_req_finish, immediately or later. */
+    void (*run)(struct group_req *req, struct partition *partition, struct coordinator *coordinator);
+    /* Makes the coordinator drop its reference to a request that waits there. NULL: `run` ends by itself. */
+    void (*abandon)(struct group_req *req, struct coordinator *coordinator);
+};
+
+/* Every call of a client about a named group passes through this function, with its session. */
+void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
+                     group_cb cb);
+/* Fails a call with invalid arguments, in place of group_req_start. `message` is static. */
+void group_req_reject(const struct session *session, struct group_req *req, int status, const char *message,
+                      group_cb cb);
+/* Runs the callback: immediately, or later if the submitting function has not returned yet. */
+void group_req_finish(struct group_req *req, int status);
+/* Returns the local replica that a routed call ran on if it is still a coordinator, otherwise NULL. */
+struct partition *group_req_partition(const struct group_req *req);
+
+/* The `run` of a `struct group_read_req`: calls its `read` once a quorum has confirmed the coordinator. */
+void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator);
+
+/* The effects of the coordinators (struct groups_options). */
+bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push);
+void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch);
+void classic_members_joined(void *data, void *request, const struct classic_joined *result);
+void classic_members_synced(void *data, void *request, const struct classic_synced *result);
+
+/* Writes the host part of the session's peer address. */
+void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE]);
+
+#endif

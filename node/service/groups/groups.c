@@ -1,0 +1,170 @@
+#include "node/service/groups/groups.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/service/groups/group_op.h"
+#include "node/service/metadata_view.h"
+#include "node/service/router.h"
+#include "proto/error.h"
+#include <string.h>
+
+static const struct topic_meta *offsets_topic(const struct service *s)
+{
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
+    return topic != NULL && topic->partition_count > 0 ? topic : NULL;
+}
+
+const struct partition_meta *group_partition(const struct service *s, const char *group)
+{
+    const struct topic_meta *topic = offsets_topic(s);
+    return topic != NULL ? &topic->partitions[offsets_partition_for(group, topic->partition_count)] : NULL;
+}
+
+void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])
+{
+    memcpy(host, session->peer, SESSION_PEER_SIZE);
+    char *port = strrchr(host, ':');
+    if (port != NULL)
+        *port = '\0';
+}
+
+/* ---- completion ---- */
+
+static void run_callback(struct group_req *req, int status)
+{
+    req->state = GROUP_REQ_IDLE;
+    req->cb(req, status);
+}
+
+static void on_finish_task(struct env_task *task)
+{
+    struct group_req *req = container_of(task, struct group_req, task);
+    run_callback(req, req->status);
+}
+
+static void finish_later(struct group_req *req, int status)
+{
+    req->state = GROUP_REQ_FINISHING;
+    req->status = status;
+    env_task_cancel(req->service->env, &req->task);
+    env_defer(req->service->env, &req->task, on_finish_task);
+}
+
+static void on_routed_call_done(struct partition_call *call, int status)
+{
+    struct group_req *req = container_of(call, struct group_req, call);
+    if (req->is_submitting)
+        finish_later(req, status);
+    else
+        run_callback(req, status);
+}
+
+void group_req_finish(struct group_req *req, int status)
+{
+    router_finish(&req->call, status);
+}
+
+bool group_req_found_loading_coordinator(const struct group_req *req)
+{
+    return req->call.route.leader_id == req->service->config->node_id;
+}
+
+/* ---- submission ---- */
+
+static void run_on_leader(struct partition_call *call, struct partition *partition)
+{
+    struct group_req *req = container_of(call, struct group_req, call);
+    struct coordinator *coordinator = coordinator_of(partition);
+    if (coordinator == NULL) {
+        router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE); /* it starts in a moment */
+        return;
+    }
+    req->waits_at_coordinator = req->op->abandon != NULL;
+    req->op->run(req, partition, coordinator);
+}
+
+static const struct partition_call_ops routed_ops = {
+    .ordered = true, .run = run_on_leader, .done = on_routed_call_done};
+
+static void route(struct group_req *req)
+{
+    const struct topic_meta *topic = offsets_topic(req->service);
+    if (topic == NULL) {
+        req->message = "the cluster has not created " OFFSETS_TOPIC " yet";
+        finish_later(req, ERR_LEADER_NOT_AVAILABLE);
+        return;
+    }
+    req->state = GROUP_REQ_ROUTED;
+    partition_call_init(
+        &req->call, partition_id_of(topic->id, offsets_partition_for(req->group, topic->partition_count)));
+    router_start(&req->call, req->session, &routed_ops);
+}
+
+static void on_start_task(struct env_task *task)
+{
+    route(container_of(task, struct group_req, task));
+}
+
+static bool name_is_valid(const char *name, enum group_name_rule rule)
+{
+    if (name == NULL)
+        return false;
+    if (rule == GROUP_NAME_UNCHECKED)
+        return true;
+    return strlen(name) <= GROUP_NAME_MAX && (name[0] != '\0' || rule == GROUP_NAME_MAY_BE_EMPTY);
+}
+
+void group_req_reject(const struct session *session, struct group_req *req, int status, const char *message,
+                      group_cb cb)
+{
+    req->service = session->service;
+    req->cb = cb;
+    req->message = message;
+    finish_later(req, status);
+}
+
+void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
+                     group_cb cb)
+{
+    if (!name_is_valid(req->group, op->name_rule)) {
+        group_req_reject(session, req, ERR_INVALID_GROUP, NULL, cb);
+        return;
+    }
+    req->op = op;
+    req->session = session;
+    req->service = session->service;
+    req->cb = cb;
+    if (op->defers_start) {
+        req->state = GROUP_REQ_DEFERRED;
+        env_defer(req->service->env, &req->task, on_start_task);
+        return;
+    }
+    req->is_submitting = true;
+    route(req);
+    req->is_submitting = false;
+}
+
+struct partition *group_req_partition(const struct group_req *req)
+{
+    struct partition *partition = broker_partition(req->service->broker, req->call.raft_group_id);
+    return partition != NULL && coordinator_of(partition) != NULL ? partition : NULL;
+}
+
+/* ---- cancellation ---- */
+
+void group_req_cancel(struct group_req *req)
+{
+    req->session = NULL;
+    if (req->state == GROUP_REQ_DEFERRED) {
+        finish_later(req, ERR_CANCELED);
+        return;
+    }
+    if (req->state != GROUP_REQ_ROUTED)
+        return;
+    (void)partition_call_cancel(&req->call);
+    if (!req->waits_at_coordinator)
+        return;
+    struct partition *partition = group_req_partition(req);
+    finish_later(req, ERR_CANCELED);
+    if (partition != NULL)
+        req->op->abandon(req, coordinator_of(partition));
+}

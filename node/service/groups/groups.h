@@ -1,0 +1,62 @@
+/* Consumer groups in the service layer: the part that all calls about one group have in common.
+ *
+ * A group's coordinator is the leader of the __consumer_offsets partition that its name hashes to. Each call
+ * validates the name, is routed to that partition (partition_call.h), waits briefly if the coordinator is
+ * changing, and then runs on the local coordinator. Calls run in the order of their submission.
+ *
+ *   committed.h        commit and fetch offsets; delete offsets and groups
+ *   inspect.h          list and describe groups
+ *   native_members.h   membership with server-side assignment
+ *   classic_members.h  membership in Kafka's JoinGroup and SyncGroup protocol
+ *
+ * The caller owns the request, which starts out zeroed. The request and everything that it points to stay in
+ * place until the callback, which runs exactly once and never from inside the submitting call. The session
+ * stays valid until the callback or group_req_cancel.
+ *
+ * Any call can fail with ERR_INVALID_GROUP, ERR_NOT_LEADER (another node coordinates) or
+ * ERR_LEADER_NOT_AVAILABLE (no coordinator is ready). */
+#ifndef SERVICE_GROUPS_GROUPS_H
+#define SERVICE_GROUPS_GROUPS_H
+
+#include "node/cluster/metadata/metadata.h"
+#include "node/service/partition_call.h"
+#include "node/service/service.h"
+
+struct group_op;
+struct group_req;
+typedef void (*group_cb)(struct group_req *req, int status);
+
+/* Embedded as `base` in the request of each call. */
+struct group_req {
+    /* Set by the caller. */
+    void *data;
+    const char *group; /* NULL: the client sent something that is not a name */
+
+    /* Results. */
+    const char *message;        /* why the call failed; NULL or empty if the status says it all */
+    struct partition_call call; /* `call.route` names the coordinator; the rest is private */
+
+    /* Private. */
+    const struct group_op *op;
+    const struct session *session;
+    struct service *service;
+    group_cb cb;
+    struct env_task task;
+    int status;
+    enum { GROUP_REQ_IDLE, GROUP_REQ_DEFERRED, GROUP_REQ_ROUTED, GROUP_REQ_FINISHING } state;
+    bool is_submitting;
+    bool waits_at_coordinator;
+};
+
+/* Detaches the call from its session and ends its waits. The callback still runs, later. A write that has
+ * reached the coordinator is not undone. Has no effect before the submission or after the callback. */
+void group_req_cancel(struct group_req *req);
+
+/* Returns true if the call failed because this node was elected as the coordinator and is not ready yet. */
+bool group_req_found_loading_coordinator(const struct group_req *req);
+
+/* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.
+ */
+const struct partition_meta *group_partition(const struct service *s, const char *group);
+
+#endif

@@ -1,0 +1,185 @@
+#include "node/service/groups/inspect.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/service/groups/group_op.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+static struct group_summary summarize_native(const struct group_info *info)
+{
+    static const enum group_phase phases[] = {[GROUP_STATE_EMPTY] = GROUP_PHASE_EMPTY,
+                                              [GROUP_STATE_RECONCILING] = GROUP_PHASE_RECONCILING,
+                                              [GROUP_STATE_STABLE] = GROUP_PHASE_STABLE};
+    return (struct group_summary){.name = info->name,
+                                  .kind = info->group != NULL ? GROUP_KIND_NATIVE : GROUP_KIND_OFFSETS_ONLY,
+                                  .phase = phases[info->state],
+                                  .protocol_type = info->protocol,
+                                  .assignor = info->assignor,
+                                  .epoch = info->epoch,
+                                  .member_count = info->members};
+}
+
+static struct group_summary summarize_classic(const struct classic_view *view)
+{
+    static const enum group_phase phases[] = {[CLASSIC_EMPTY] = GROUP_PHASE_EMPTY,
+                                              [CLASSIC_PREPARING] = GROUP_PHASE_PREPARING,
+                                              [CLASSIC_COMPLETING] = GROUP_PHASE_COMPLETING,
+                                              [CLASSIC_STABLE] = GROUP_PHASE_STABLE};
+    return (struct group_summary){.name = view->group,
+                                  .kind = GROUP_KIND_CLASSIC,
+                                  .phase = phases[view->state],
+                                  .protocol_type = view->protocol_type,
+                                  .assignor = view->protocol,
+                                  .epoch = view->generation,
+                                  .member_count = view->member_count};
+}
+
+static const struct classic *classic_groups(struct coordinator *coordinator)
+{
+    return classic_coordinator_groups(coordinator_classic(coordinator));
+}
+
+/* ---- list ---- */
+
+struct listing {
+    struct coordinator *coordinator;
+    void (*each)(void *data, const struct group_summary *group);
+    void *data;
+};
+
+static void list_native(void *data, const struct group_info *info)
+{
+    const struct listing *listing = data;
+    struct classic_view view;
+    if (info->members == 0 && classic_look(classic_groups(listing->coordinator), info->name, &view)) {
+        classic_view_close(&view);
+        return;
+    }
+    struct group_summary summary = summarize_native(info);
+    listing->each(listing->data, &summary);
+}
+
+static void list_classic(void *data, const struct classic_view *view)
+{
+    const struct listing *listing = data;
+    struct group_info native;
+    if (coordinator_find_group(listing->coordinator, view->group, &native) && native.members > 0)
+        return;
+    struct group_summary summary = summarize_classic(view);
+    listing->each(listing->data, &summary);
+}
+
+/* Returns true if the partition has a replica on this node and no coordinator anywhere. */
+static bool lacks_coordinator(const struct service *s, const struct partition_meta *partition)
+{
+    for (unsigned i = 0; i < partition->replica_count; i++)
+        if (partition->replicas[i] == s->config->node_id)
+            return view_live_leader(s, partition) == 0;
+    return false;
+}
+
+int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
+               void *data)
+{
+    const struct service *s = session->service;
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
+    uint32_t partition_count = topic != NULL ? topic->partition_count : 0;
+    if (!view_is_loaded(s))
+        return ERR_LEADER_NOT_AVAILABLE;
+    for (uint32_t i = 0; i < partition_count; i++)
+        if (lacks_coordinator(s, &topic->partitions[i]))
+            return ERR_LEADER_NOT_AVAILABLE;
+
+    for (uint32_t i = 0; i < partition_count; i++) {
+        struct partition *partition = broker_partition(s->broker, topic->partitions[i].raft_group_id);
+        struct listing listing = {partition != NULL ? coordinator_of(partition) : NULL, each, data};
+        if (listing.coordinator == NULL)
+            continue;
+        classic_each(classic_groups(listing.coordinator), list_classic, &listing);
+        coordinator_each_group(listing.coordinator, list_native, &listing);
+    }
+    return 0;
+}
+
+/* ---- describe ---- */
+
+/* Frees `members`. The callback may free `req`. */
+static void finish_description(struct group_read_req *req, struct group_summary summary,
+                               struct group_member_view *members)
+{
+    const struct group_description description = {summary, members};
+    req->description = &description;
+    group_req_finish(&req->base, 0);
+    free(members);
+}
+
+static void describe_native(struct group_read_req *req, const struct coordinator *coordinator,
+                            const struct group_info *info)
+{
+    struct group_summary summary = summarize_native(info);
+    struct group_member_view *members = memory_alloc((info->members + 1) * sizeof(*members));
+    size_t count = 0;
+    const struct consumer_member *m = info->group != NULL ? info->group->members : NULL;
+    for (; m != NULL && count < info->members; m = m->hh.next) {
+        if (m->value == NULL)
+            continue;
+        members[count++] = (struct group_member_view){
+            .id = m->id,
+            .instance_id = m->value->instance_id[0] != '\0' ? m->value->instance_id : NULL,
+            .client_id = m->value->client_id,
+            .host = m->value->host,
+            .epoch = m->share.epoch,
+            .heartbeat_age_ms = coordinator_heartbeat_age_ms(coordinator, info->name, m->id),
+            .rack = m->value->rack,
+            .topics = (const char *const *)m->value->topics,
+            .topic_count = m->value->n_topics,
+            .pattern = m->value->pattern,
+            .assigned = &m->share.assigned,
+            .target = &m->share.target};
+    }
+    summary.member_count = count;
+    finish_description(req, summary, members);
+}
+
+static void describe_classic(struct group_read_req *req, const struct classic_view *view)
+{
+    uint64_t now_ms = env_clock_ns(req->base.service->env) / NS_PER_MS;
+    struct group_member_view *members = memory_alloc((view->member_count + 1) * sizeof(*members));
+    for (size_t i = 0; i < view->member_count; i++) {
+        const struct classic_view_member *m = &view->members[i];
+        members[i] = (struct group_member_view){.id = m->member_id,
+                                                .instance_id = m->instance_id,
+                                                .client_id = m->client_id,
+                                                .host = m->client_host,
+                                                .epoch = view->generation,
+                                                .heartbeat_age_ms = now_ms - m->heard_ms,
+                                                .subscription = m->subscription,
+                                                .assignment = m->assignment};
+    }
+    finish_description(req, summarize_classic(view), members);
+}
+
+static void describe(struct group_read_req *req)
+{
+    struct coordinator *coordinator = coordinator_of(req->partition);
+    struct group_info native;
+    struct classic_view classic;
+    bool is_native = coordinator_find_group(coordinator, req->base.group, &native);
+    if (native.members == 0 && classic_look(classic_groups(coordinator), req->base.group, &classic)) {
+        describe_classic(req, &classic);
+        classic_view_close(&classic);
+    } else if (is_native) {
+        describe_native(req, coordinator, &native);
+    } else {
+        group_req_finish(&req->base, ERR_UNKNOWN_GROUP);
+    }
+}
+
+void group_describe(const struct session *session, struct group_read_req *req, group_cb cb)
+{
+    static const struct group_op op = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = group_confirm_read};
+    req->read = describe;
+    group_req_start(session, &req->base, &op, cb);
+}

@@ -1,0 +1,206 @@
+#include "node/service/groups/native_members.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/coordinator/native/assignor.h"
+#include "node/service/groups/coordinators.h"
+#include "node/service/groups/group_op.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    LABEL_MAX_BYTES = 255, /* of an instance id or a rack */
+    SUBSCRIPTION_TOPICS_MAX = 1000,
+    SUBSCRIPTION_MAX_BYTES = 64 * 1024,
+    TIMEOUT_MIN_MS = 100,
+    TIMEOUT_MAX_MS = 60 * 60 * 1000,
+};
+
+/* ---- channels ---- */
+
+void member_channel_init(struct member_channel *channel,
+                         bool (*push)(struct member_channel *channel, const struct engine_push *assignment))
+{
+    channel->push = push;
+    engine_connection_init(&channel->connection);
+}
+
+void member_channel_close(struct member_channel *channel, struct service *s)
+{
+    groups_connection_lost(coordinators_groups(s->coordinators), &channel->connection);
+}
+
+bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push)
+{
+    struct member_channel *channel = container_of(connection, struct member_channel, connection);
+    (void)data;
+    return channel->push(channel, push);
+}
+
+void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch)
+{
+    struct member_req *req = request;
+    (void)data;
+    snprintf(req->message, sizeof(req->message), "%s", message != NULL ? message : "");
+    req->base.message = req->message;
+    req->epoch = epoch;
+    group_req_finish(&req->base, status);
+}
+
+/* ---- join ---- */
+
+static bool member_id_is_valid(const char *id)
+{
+    size_t size = strlen(id);
+    for (size_t i = 0; i < size; i++)
+        if (id[i] < '!' || id[i] > '~')
+            return false;
+    return size >= 1 && size <= GROUP_MEMBER_ID_MAX;
+}
+
+static bool timeout_is_valid(uint32_t ms)
+{
+    return ms == 0 || (ms >= TIMEOUT_MIN_MS && ms <= TIMEOUT_MAX_MS);
+}
+
+/* Returns the problem, or NULL. */
+static const char *check_subscription(const struct member_spec *spec)
+{
+    size_t bytes = 0;
+    if (spec->topic_count == 0 && spec->pattern[0] == '\0')
+        return "topics or a pattern must be given";
+    if (spec->topic_count > SUBSCRIPTION_TOPICS_MAX || strlen(spec->pattern) > TOPIC_NAME_MAX)
+        return "a member subscribes to at most 1000 topics, and a pattern of at most 249 bytes";
+    for (size_t i = 0; i < spec->topic_count; i++) {
+        if (topic_name_check(spec->topics[i]) != 0)
+            return "a topic's name is invalid";
+        bytes += strlen(spec->topics[i]);
+    }
+    return bytes <= SUBSCRIPTION_MAX_BYTES ? NULL : "the names of the topics are over 64 KiB together";
+}
+
+/* Returns the problem, or NULL. */
+static const char *check_join(const struct member_req *req)
+{
+    const struct member_spec *spec = &req->spec;
+    if (!member_id_is_valid(req->member_id))
+        return "member_id needs 1 to 64 printable characters";
+    const char *problem = check_subscription(spec);
+    if (problem != NULL)
+        return problem;
+    if (req->epoch < 0)
+        return "member_epoch is negative";
+    if (strlen(spec->instance_id) > LABEL_MAX_BYTES || strlen(spec->rack) > LABEL_MAX_BYTES)
+        return "instance_id and rack have at most 255 bytes";
+    if (assignor_find(spec->assignor) == NULL)
+        return "assignor must be sticky, range or round-robin";
+    if (!timeout_is_valid(spec->session_timeout_ms) || !timeout_is_valid(spec->grace_ms) ||
+        !timeout_is_valid(spec->revocation_timeout_ms))
+        return "timeouts are 100 ms to one hour; 0: the node's default";
+    return NULL;
+}
+
+/* Returns the member's record as a copy on the heap, or NULL if it could not be read back from the log. */
+static Flotilla__MemberValue *create_member_value(const struct session *session,
+                                                  const struct member_spec *spec)
+{
+    char host[SESSION_PEER_SIZE];
+    session_peer_host(session, host);
+    Flotilla__MemberValue value = FLOTILLA__MEMBER_VALUE__INIT;
+    value.instance_id = (char *)(uintptr_t)spec->instance_id;
+    value.client_id = (char *)(uintptr_t)session->client_id;
+    value.host = host;
+    value.rack = (char *)(uintptr_t)spec->rack;
+    value.topics = spec->topics;
+    value.n_topics = spec->topic_count;
+    value.pattern = (char *)(uintptr_t)spec->pattern;
+    value.assignor = (char *)(uintptr_t)spec->assignor;
+    value.session_timeout_ms = spec->session_timeout_ms;
+    value.grace_ms = spec->grace_ms;
+    value.revocation_timeout_ms = spec->revocation_timeout_ms;
+
+    struct bytes packed;
+    bytes_init(&packed);
+    size_t size = flotilla__member_value__get_packed_size(&value);
+    flotilla__member_value__pack(&value, bytes_extend(&packed, size));
+    Flotilla__MemberValue *copy = flotilla__member_value__unpack(NULL, size, packed.data);
+    bytes_close(&packed);
+    return copy;
+}
+
+static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct member_req *req = container_of(base, struct member_req, base);
+    struct engine_join join = {.group = base->group,
+                               .member_id = req->member_id,
+                               .epoch = req->epoch,
+                               .value = create_member_value(base->session, &req->spec),
+                               .connection = &req->channel->connection,
+                               .request = req};
+    (void)partition;
+    if (join.value == NULL) {
+        base->message = "a text is not UTF-8";
+        group_req_finish(base, ERR_INVALID_ARGUMENT);
+        return;
+    }
+    partition_set_move(&join.owned, &req->owned);
+    coordinator_join(coordinator, &join);
+    partition_set_close(&join.owned);
+}
+
+/* At least three heartbeats fit into a session timeout. */
+static uint32_t heartbeat_interval_ms(const struct node_config *config, const struct member_spec *spec)
+{
+    uint64_t session_ms =
+        spec->session_timeout_ms > 0 ? spec->session_timeout_ms : config->group_session_timeout_ms;
+    uint64_t ms = config->group_heartbeat_ms < session_ms / 3 ? config->group_heartbeat_ms : session_ms / 3;
+    return (uint32_t)(ms > 0 ? ms : 1);
+}
+
+void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
+                group_cb cb)
+{
+    static const struct group_op op = {.run = run_join};
+    const char *problem = check_join(req);
+    if (problem != NULL) {
+        group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, problem, cb);
+        return;
+    }
+    req->channel = channel;
+    req->heartbeat_interval_ms = heartbeat_interval_ms(session->service->config, &req->spec);
+    group_req_start(session, &req->base, &op, cb);
+}
+
+/* ---- heartbeat and leave ---- */
+
+static void run_heartbeat(struct group_req *base, struct partition *partition,
+                          struct coordinator *coordinator)
+{
+    struct member_req *req = container_of(base, struct member_req, base);
+    (void)partition;
+    group_req_finish(base, coordinator_heartbeat(coordinator, base->group, req->member_id, req->epoch,
+                                                 req->reports_owned ? &req->owned : NULL));
+}
+
+void group_heartbeat(const struct session *session, struct member_req *req, group_cb cb)
+{
+    static const struct group_op op = {.run = run_heartbeat};
+    group_req_start(session, &req->base, &op, cb);
+}
+
+static void run_leave(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    struct member_req *req = container_of(base, struct member_req, base);
+    (void)partition;
+    coordinator_leave(coordinator, base->group, req->member_id, req->spec.instance_id, req);
+}
+
+void group_leave(const struct session *session, struct member_req *req, group_cb cb)
+{
+    static const struct group_op op = {.run = run_leave};
+    if (req->member_id[0] == '\0' && req->spec.instance_id[0] == '\0')
+        group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, "member_id or instance_id must be given",
+                         cb);
+    else
+        group_req_start(session, &req->base, &op, cb);
+}

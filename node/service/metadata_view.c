@@ -1,0 +1,222 @@
+#include "node/service/metadata_view.h"
+#include "node/config/config.h"
+#include "node/partition/partition.h"
+#include "node/storage/log/log.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+#include <string.h>
+
+const struct metadata *view_metadata(const struct service *s)
+{
+    return cluster_metadata(s->cluster);
+}
+
+/* ---- freshness ---- */
+
+bool view_is_loaded(const struct service *s)
+{
+    return cluster_metadata_loaded(s->cluster);
+}
+
+bool view_is_current(const struct service *s)
+{
+    return cluster_tables_current(s->cluster);
+}
+
+bool view_has_failed(const struct service *s)
+{
+    return cluster_tables_left_behind(s->cluster);
+}
+
+/* Both terms only grow, so the sum never repeats after either has changed. */
+uint64_t view_version(const struct service *s)
+{
+    return 1 + s->liveness_changes + metadata_version(view_metadata(s));
+}
+
+/* ---- topics and partitions ---- */
+
+int view_missing_error(const struct service *s, int error)
+{
+    return view_is_loaded(s) && view_is_current(s) ? error : ERR_LEADER_NOT_AVAILABLE;
+}
+
+const struct topic_meta *view_topic_by_name(const struct service *s, const char *name, size_t size)
+{
+    char text[TOPIC_NAME_MAX + 1];
+    if (size == 0 || size > TOPIC_NAME_MAX || memchr(name, '\0', size) != NULL)
+        return NULL;
+    memcpy(text, name, size);
+    text[size] = '\0';
+    return metadata_topic(view_metadata(s), text);
+}
+
+int view_find_topic(const struct service *s, const char *name, const struct topic_meta **topic)
+{
+    *topic = view_is_loaded(s) ? metadata_topic(view_metadata(s), name) : NULL;
+    if (*topic != NULL)
+        return 0;
+    return topic_name_check(name) != 0 ? ERR_INVALID_TOPIC : view_missing_error(s, ERR_UNKNOWN_TOPIC);
+}
+
+size_t view_max_partitions_per_response(const struct service *s)
+{
+    return metadata_partition_count(view_metadata(s)) + TOPIC_PARTITIONS_MAX;
+}
+
+uint32_t view_leader(const struct service *s, const struct partition_meta *partition, int32_t *epoch)
+{
+    return cluster_leader(s->cluster, partition->raft_group_id, epoch);
+}
+
+uint32_t view_live_leader(const struct service *s, const struct partition_meta *partition)
+{
+    uint32_t leader_id = view_leader(s, partition, NULL);
+    return view_node_is_alive(s, leader_id) ? leader_id : 0;
+}
+
+void view_partition(const struct service *s, const struct partition_meta *partition,
+                    struct partition_view *view)
+{
+    *view = (struct partition_view){0};
+    view->leader_id = view_leader(s, partition, &view->leader_epoch);
+    view->leader_is_alive = view_node_is_alive(s, view->leader_id);
+    view->awaits_first_leader = view->leader_id == 0 && view->leader_epoch == 0 &&
+                                cluster_partition_is_new(s->cluster, partition) &&
+                                view_node_is_alive(s, partition->replicas[0]);
+    view->in_sync_count = cluster_in_sync(s->cluster, partition, view->in_sync);
+    for (unsigned i = 0; i < partition->replica_count; i++)
+        if (!view_node_is_alive(s, partition->replicas[i]))
+            view->offline[view->offline_count++] = partition->replicas[i];
+}
+
+bool view_local_replica(const struct service *s, const struct partition_meta *partition,
+                        struct replica_view *view)
+{
+    const struct partition *p = broker_partition(s->broker, partition->raft_group_id);
+    const struct raft_group *raft_group = p != NULL ? partition_group(p) : NULL;
+    if (raft_group == NULL || raft_group_log(raft_group) == NULL)
+        return false;
+    *view = (struct replica_view){.start_offset = partition_start_offset(p),
+                                  .high_watermark = partition_high_watermark(p),
+                                  .end_offset = partition_end_offset(p),
+                                  .size_bytes = log_size_bytes(raft_group_log(raft_group))};
+    return true;
+}
+
+/* ---- nodes ---- */
+
+uint32_t view_controller(const struct service *s)
+{
+    uint32_t controller_id = cluster_controller(s->cluster);
+    return view_node_is_alive(s, controller_id) ? controller_id : 0;
+}
+
+bool view_node_is_alive(const struct service *s, uint32_t node_id)
+{
+    return cluster_node_alive(s->cluster, node_id);
+}
+
+bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns)
+{
+    return cluster_node_down_for(s->cluster, node_id, for_ns);
+}
+
+size_t view_max_nodes(const struct service *s)
+{
+    return metadata_node_count(view_metadata(s)) + s->config->peer_count;
+}
+
+struct node_list {
+    struct node_view *items;
+    size_t count;
+};
+
+static void add_registered_node(void *data, const struct node_meta *node)
+{
+    struct node_list *list = data;
+    list->items[list->count++] = (struct node_view){.id = node->id, .meta = node};
+}
+
+static int compare_node_ids(const void *a, const void *b)
+{
+    const struct node_view *x = a, *y = b;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+size_t view_nodes(const struct service *s, struct node_view *nodes)
+{
+    struct node_list list = {.items = nodes};
+    metadata_each_node(view_metadata(s), add_registered_node, &list);
+    for (unsigned i = 0; i < s->config->peer_count; i++) {
+        const struct config_peer *peer = &s->config->peers[i];
+        if (metadata_node(view_metadata(s), peer->id) == NULL)
+            nodes[list.count++] = (struct node_view){.id = peer->id, .peer_host = peer->host};
+    }
+    for (size_t i = 0; i < list.count; i++)
+        nodes[i].is_alive = view_node_is_alive(s, nodes[i].id);
+    qsort(nodes, list.count, sizeof(nodes[0]), compare_node_ids);
+    return list.count;
+}
+
+/* ---- health ---- */
+
+struct census {
+    const struct service *service;
+    struct cluster_status *status;
+    struct node_list nodes;
+};
+
+static struct node_view *find_node(const struct node_list *nodes, uint32_t id)
+{
+    for (size_t i = 0; i < nodes->count; i++)
+        if (nodes->items[i].id == id)
+            return &nodes->items[i];
+    return NULL;
+}
+
+static void count_partition(struct census *census, const struct partition_meta *partition)
+{
+    const struct service *s = census->service;
+    uint32_t in_sync[PARTITION_REPLICAS_MAX];
+    uint32_t leader_id = view_live_leader(s, partition);
+    census->status->partitions++;
+    census->status->leaderless += leader_id == 0;
+    if (leader_id == s->config->node_id &&
+        cluster_in_sync(s->cluster, partition, in_sync) < partition->replica_count)
+        census->status->under_replicated++;
+
+    struct node_view *node = find_node(&census->nodes, leader_id);
+    if (node != NULL)
+        node->leaders++;
+    for (unsigned i = 0; i < partition->replica_count; i++) {
+        node = find_node(&census->nodes, partition->replicas[i]);
+        if (node == NULL)
+            continue;
+        node->replicas++;
+        node->preferred_leaders += i == 0;
+    }
+}
+
+static void count_topic(void *data, const struct topic_meta *topic)
+{
+    struct census *census = data;
+    census->status->topics++;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        count_partition(census, &topic->partitions[i]);
+}
+
+void view_cluster_status(const struct service *s, struct cluster_status *status, struct node_view *nodes,
+                         size_t node_count)
+{
+    struct census census = {s, status, {nodes, node_count}};
+    *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
+    if (view_is_loaded(s))
+        metadata_each_topic(view_metadata(s), count_topic, &census);
+}
+
+void view_problems(const struct service *s, struct problem_list *list)
+{
+    cluster_problems(s->cluster, list);
+}

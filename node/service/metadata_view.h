@@ -1,0 +1,113 @@
+/* A read-only view of the cluster as this node knows it: nodes, topics, partitions, leaders, in-sync sets and
+ * health. All frontends build their metadata responses from it.
+ *
+ * The view has no state of its own. It combines the cluster metadata (`struct metadata`, which changes only
+ * through the metadata log) with what this node has observed of its peers and replicas. Every function
+ * returns immediately and changes nothing. Returned pointers are valid until control returns to the event
+ * loop.
+ *
+ * The local metadata may be behind the cluster's. A frontend must therefore never report that a topic does
+ * not exist merely because it is missing here: see view_missing_error. */
+#ifndef SERVICE_METADATA_VIEW_H
+#define SERVICE_METADATA_VIEW_H
+
+#include "node/cluster/health.h"
+#include "node/cluster/metadata/metadata.h"
+#include "node/service/service.h"
+
+/* Returns the metadata, for the const accessors of cluster/metadata/metadata.h. */
+const struct metadata *view_metadata(const struct service *s);
+
+/* ---- freshness ---- */
+
+/* Returns true once the metadata has been current since this node started. Until then it is empty or
+ * arbitrarily old, and must not be shown to clients. */
+bool view_is_loaded(const struct service *s);
+/* Returns true if this node is in contact with a controller and has applied everything that it announced. */
+bool view_is_current(const struct service *s);
+/* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
+bool view_has_failed(const struct service *s);
+/* Returns a nonzero number that grows whenever the metadata, a leader or the liveness of a node changes. It
+ * restarts with the process. */
+uint64_t view_version(const struct service *s);
+
+/* ---- topics and partitions ---- */
+
+/* Returns the error for a topic or partition that is missing from the view: `error` if the view is loaded and
+ * current, otherwise the retriable ERR_LEADER_NOT_AVAILABLE. */
+int view_missing_error(const struct service *s, int error);
+/* Returns NULL if the topic is missing, or if the `size` bytes are not a possible name. */
+const struct topic_meta *view_topic_by_name(const struct service *s, const char *name, size_t size);
+/* Finds a topic in order to describe it to a client. Returns 0, ERR_INVALID_TOPIC, or view_missing_error of
+ * ERR_UNKNOWN_TOPIC. */
+int view_find_topic(const struct service *s, const char *name, const struct topic_meta **topic);
+/* Returns the limit on partitions in one response: enough for all partitions and some repeats. */
+size_t view_max_partitions_per_response(const struct service *s);
+
+/* Returns the partition's last known leader, which may be down, or 0. `epoch` may be NULL. */
+uint32_t view_leader(const struct service *s, const struct partition_meta *partition, int32_t *epoch);
+/* Returns the partition's leader if this node can reach it, otherwise 0. */
+uint32_t view_live_leader(const struct service *s, const struct partition_meta *partition);
+
+struct partition_view {
+    uint32_t leader_id; /* see view_leader */
+    int32_t leader_epoch;
+    bool leader_is_alive;
+    bool awaits_first_leader;                 /* new, and its preferred replica is about to campaign */
+    uint32_t in_sync[PARTITION_REPLICAS_MAX]; /* node ids in replica order; empty without a live leader */
+    unsigned in_sync_count;
+    uint32_t offline[PARTITION_REPLICAS_MAX]; /* replicas on nodes that this node cannot reach */
+    unsigned offline_count;
+};
+void view_partition(const struct service *s, const struct partition_meta *partition,
+                    struct partition_view *view);
+
+struct replica_view {
+    int64_t start_offset;
+    int64_t high_watermark;
+    int64_t end_offset;
+    uint64_t size_bytes;
+};
+/* Describes this node's replica of the partition. Returns false if it has no open one. */
+bool view_local_replica(const struct service *s, const struct partition_meta *partition,
+                        struct replica_view *view);
+
+/* ---- nodes ---- */
+
+/* Returns the node that leads the metadata log if this node can reach it, otherwise 0. */
+uint32_t view_controller(const struct service *s);
+/* Returns true for this node, and for a peer whose connection is up. */
+bool view_node_is_alive(const struct service *s, uint32_t node_id);
+/* Returns true if the node is known to have been down for at least `for_ns`. Unreachable from here is not
+ * enough: the controller must have lost it too. */
+bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns);
+
+struct node_view {
+    uint32_t id;
+    const struct node_meta *meta; /* NULL: a configured peer that has not registered yet */
+    const char *peer_host;        /* set only if `meta` is NULL */
+    bool is_alive;
+    uint32_t replicas, leaders, preferred_leaders; /* partitions; counted only by view_cluster_status */
+};
+/* Returns the capacity that view_nodes needs. */
+size_t view_max_nodes(const struct service *s);
+/* Writes all nodes in id order and returns their number. */
+size_t view_nodes(const struct service *s, struct node_view *nodes);
+
+/* ---- health ---- */
+
+struct cluster_status {
+    uint32_t topics;
+    uint32_t partitions;
+    uint32_t leaderless;
+    uint32_t under_replicated; /* only partitions that this node leads, so that the nodes' counts add up */
+    uint64_t uptime_ms;        /* of this node */
+};
+/* Counts the partitions, in total and for each of `nodes` (from view_nodes). All counts are 0 until the view
+ * is loaded. */
+void view_cluster_status(const struct service *s, struct cluster_status *status, struct node_view *nodes,
+                         size_t node_count);
+/* Lists this node's problems. */
+void view_problems(const struct service *s, struct problem_list *list);
+
+#endif
