@@ -2,6 +2,7 @@
  * metadata is complete enough to be shown to clients. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/node_listeners.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -11,7 +12,8 @@ static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool publishes_listeners(const struct cluster *c)
 {
-    return metadata_feature_level(c->group0.metadata) >= FEATURE_LISTENER_LISTS;
+    return metadata_feature_level(c->group0.metadata) >= FEATURE_LISTENER_LISTS &&
+           !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
 }
 
 /* A field that the metadata does not store at the current level must not be compared, or the node would

@@ -36,6 +36,7 @@
     X(RETENTION_TOO_EARLY, "records deleted before their time")                                              \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
     X(UPGRADE_UNPREPARED, "the feature level is raised before all nodes have prepared for it")               \
+    X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
     X(COMPLETED_AT_ONCE, "an append completed inside of the call that asks for it")                          \
     X(COMPLETED_OUT_OF_ORDER, "appends completed to the core in another order")                              \

@@ -11,18 +11,27 @@ enum { MS = 1000000 };
 
 /* ---- starting ---- */
 
+static void configure_listeners(struct node_config *c)
+{
+    char text[256], message[320];
+    snprintf(text, sizeof(text),
+             "native://:%d kafka://:%d outside=native://:19192?advertise=gateway:%u "
+             "outside=kafka://:19092?advertise=gateway:%u",
+             CLUSTER_CLIENT_PORT, CLUSTER_KAFKA_PORT, CLUSTER_OUTSIDE_CLIENT_PORT + c->node_id,
+             CLUSTER_OUTSIDE_KAFKA_PORT + c->node_id);
+    ASSERT(listener_list_parse(&c->listeners, text, message, sizeof(message)) == 0);
+}
+
 static void configure(struct sim_node *n, const struct sim_cluster_options *options)
 {
     struct node_config *c = &n->config;
     config_defaults(c);
     c->node_id = n->id;
     c->http_off = true;
-    c->http_port = 0;
     c->guards_off = options->guards_off;
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;
-    c->client_port = CLUSTER_CLIENT_PORT;
-    c->kafka_port = CLUSTER_KAFKA_PORT;
+    configure_listeners(c);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
     c->offsets_partitions = 1;

@@ -14,7 +14,10 @@ enum {
     CLUSTER_MAX_NODES = 7,
     CLUSTER_KAFKA_PORT = 9092,
     CLUSTER_CLIENT_PORT = 9192,
-    CLUSTER_PEER_PORT = 9292
+    CLUSTER_PEER_PORT = 9292,
+    /* Node N also has listeners named "outside", which advertise this port plus N. No client uses them. */
+    CLUSTER_OUTSIDE_KAFKA_PORT = 31100,
+    CLUSTER_OUTSIDE_CLIENT_PORT = 31200
 };
 
 struct sim_node {

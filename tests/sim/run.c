@@ -284,6 +284,7 @@ static void converge(struct run *r)
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients still wait for answers");
         else if (checks_converged(&r->checks, why, sizeof(why)) &&
+                 metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why))) {
             counters_add(r->counters, "convergence_ms", now_ms(r) - begin_ms);

@@ -173,6 +173,7 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_RETENTION_TOO_EARLY, F(CLIENT), 0, NO_PLOT, 0},
         {SABOTAGE_OWN_CLOCK_TRUSTED, F(CLOCK), 0, NO_PLOT, 0},
         {SABOTAGE_UPGRADE_UNPREPARED, F(CLIENT), CALM, NO_PLOT, LONG_MS},
+        {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_PLOT, SHORT_MS},
         {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_PLOT, 0},
     };
     unsigned missed = 0;

@@ -1,8 +1,10 @@
 #include "tests/sim/checkers/metadata_checks.h"
 #include "node/cluster/internal.h"
+#include "node/service/addresses.h"
 #include "proto/crc32c.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 void metadata_checks_init(struct metadata_checks *c, struct sim_cluster *cluster, struct history *history)
@@ -75,4 +77,26 @@ void metadata_checks_step(struct metadata_checks *c)
         check_identical(c, n, &cluster->group0);
         check_trimming(c, n, &cluster->group0);
     }
+}
+
+static bool knows_outside_addresses(struct node *node, uint32_t id)
+{
+    struct session session;
+    session_init(&session, &node->service, "outside", "checker");
+    return service_node_address(&session, id, LISTENER_NATIVE).port == CLUSTER_OUTSIDE_CLIENT_PORT + id &&
+           service_node_address(&session, id, LISTENER_KAFKA).port == CLUSTER_OUTSIDE_KAFKA_PORT + id;
+}
+
+bool metadata_checks_listeners_published(const struct metadata_checks *c, char *why, size_t why_size)
+{
+    for (unsigned i = 0; i < c->cluster->count; i++) {
+        const struct sim_node *n = &c->cluster->nodes[i];
+        for (uint32_t id = 1; id <= c->cluster->count; id++) {
+            if (n->node == NULL || !knows_outside_addresses(n->node, id)) {
+                snprintf(why, why_size, "node %u does not know the outside listeners of node %u", n->id, id);
+                return false;
+            }
+        }
+    }
+    return true;
 }

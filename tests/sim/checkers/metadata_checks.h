@@ -23,5 +23,8 @@ struct metadata_checks {
 
 void metadata_checks_init(struct metadata_checks *c, struct sim_cluster *cluster, struct history *history);
 void metadata_checks_step(struct metadata_checks *c);
+/* Returns true if every node gives clients of its "outside" listeners the outside addresses of all nodes;
+ * otherwise `why` says what is missing. Call after the faults have ended and the upgrade is complete. */
+bool metadata_checks_listeners_published(const struct metadata_checks *c, char *why, size_t why_size);
 
 #endif
