@@ -1,0 +1,410 @@
+/* Simulated nodes with two listeners per protocol: every response contains the addresses of the listener that
+ * the client connected to. */
+#include "node/app/node_internal.h"
+#include "proto/error.h"
+#include "proto/kafka/errors.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, SETTLE_S = 3 };
+
+/* Node N advertises `host` followed by N, and the advertised ports plus N. */
+struct network {
+    const char *name;
+    const char *host;
+    uint16_t native_bind, kafka_bind;
+    uint16_t native_advertised, kafka_advertised;
+};
+
+static const struct network inside = {"inside", "pod-", 9192, 9092, 9200, 9100};
+static const struct network outside = {"outside", "2001:db8::", 19192, 19092, 31200, 31100};
+static const struct network *const networks[] = {&inside, &outside};
+
+static const char topic_name[] = "orders";
+static struct fleet fleet;
+static uint8_t topic_id[16];
+
+/* ---- setup ---- */
+
+static void add_listener(struct node_config *config, const struct network *network,
+                         enum listener_protocol protocol)
+{
+    char text[200], message[320];
+    bool native = protocol == LISTENER_NATIVE;
+    snprintf(text, sizeof(text), "%s=%s://:%u?advertise=[%s%u]:%u", network->name,
+             listener_protocol_name(protocol), native ? network->native_bind : network->kafka_bind,
+             network->host, config->node_id,
+             (native ? network->native_advertised : network->kafka_advertised) + config->node_id);
+    if (listener_list_parse(&config->listeners, text, message, sizeof(message)) != 0)
+        fail_msg("%s", message);
+}
+
+static void inside_only(struct node_config *config)
+{
+    config->listeners.count = 0;
+    add_listener(config, &inside, LISTENER_NATIVE);
+    add_listener(config, &inside, LISTENER_KAFKA);
+}
+
+static void both_networks(struct node_config *config)
+{
+    inside_only(config);
+    add_listener(config, &outside, LISTENER_KAFKA);
+    add_listener(config, &outside, LISTENER_NATIVE);
+}
+
+static void settle(void)
+{
+    sim_run_for(fleet.sim, SETTLE_S * NS_PER_S);
+}
+
+/* Creates a topic in which every node leads one partition. */
+static void open_fleet(void (*adjust)(struct node_config *config))
+{
+    struct client c;
+    fleet_open_simulated(&fleet, 1, NODES, adjust);
+    settle();
+    fleet_connect(&fleet, 0, &c);
+    create_topic(&c, topic_name, NODES, NODES, topic_id);
+    client_close(&c);
+    settle();
+}
+
+static int close_fleet(void **state)
+{
+    (void)state;
+    fleet_close(&fleet);
+    return 0;
+}
+
+static void open_kafka(struct kafka_client *c, uint32_t node, const struct network *network)
+{
+    kafka_client_open(c, fleet_env(&fleet, node - 1), network->kafka_bind);
+}
+
+static void open_native(struct client *c, uint32_t node, const struct network *network)
+{
+    client_start(c, fleet_env(&fleet, node - 1), network->native_bind);
+}
+
+/* ---- checks ---- */
+
+static void assert_kafka_address(const struct network *network, int32_t node, struct kafka_string host,
+                                 int32_t port)
+{
+    char expected[64];
+    assert_in_range(node, 1, NODES);
+    snprintf(expected, sizeof(expected), "%s%d", network->host, node);
+    assert_kafka_string(host, expected);
+    assert_int_equal(port, network->kafka_advertised + node);
+}
+
+static void assert_node_info(const struct network *network, const Flotilla__NodeInfo *info)
+{
+    assert_kafka_address(network, (int32_t)info->id, kafka_string_of(info->host), (int32_t)info->kafka_port);
+    assert_int_equal(info->port, network->native_advertised + info->id);
+}
+
+/* Checks the address of every listed broker, and that the controller is one of them. */
+static void kafka_metadata(struct kafka_client *c, const struct network *network,
+                           struct kafka_metadata_response *response)
+{
+    struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of(topic_name)};
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    bool lists_controller = false;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(c, KAFKA_API_METADATA, 12, &request, response);
+    for (int32_t i = 0; i < response->brokers.count; i++) {
+        const struct kafka_metadata_response_broker *b = &response->brokers.items[i];
+        assert_kafka_address(network, b->node_id, b->host, b->port);
+        lists_controller |= b->node_id == response->controller_id;
+    }
+    assert_true(lists_controller);
+}
+
+static int32_t broker_count(uint32_t node, const struct network *network)
+{
+    struct kafka_metadata_response response;
+    struct kafka_client c;
+    open_kafka(&c, node, network);
+    kafka_metadata(&c, network, &response);
+    kafka_client_close(&c);
+    return response.brokers.count;
+}
+
+static void check_describe_cluster(struct kafka_client *c, const struct network *network, int32_t brokers)
+{
+    struct kafka_describe_cluster_request request = kafka_describe_cluster_request_default;
+    struct kafka_describe_cluster_response response;
+    kafka_client_call(c, KAFKA_API_DESCRIBE_CLUSTER, 1, &request, &response);
+    assert_int_equal(response.brokers.count, brokers);
+    for (int32_t i = 0; i < brokers; i++) {
+        const struct kafka_describe_cluster_response_broker *b = &response.brokers.items[i];
+        assert_kafka_address(network, b->broker_id, b->host, b->port);
+    }
+}
+
+/* Returns the group's coordinator after checking its address, or 0 if it is not available. */
+static uint32_t find_coordinator(struct kafka_client *c, const struct network *network)
+{
+    struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
+    struct kafka_find_coordinator_response response;
+    request.key = kafka_string_of("group");
+    kafka_client_call(c, KAFKA_API_FIND_COORDINATOR, 3, &request, &response);
+    if (response.error_code == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
+        return 0;
+    assert_kafka_address(network, response.node_id, response.host, response.port);
+    return (uint32_t)response.node_id;
+}
+
+/* Produces to partition 0 on a follower. Returns the number of leader hints, after checking their addresses.
+ */
+static int32_t produce_to_follower(struct kafka_client *c, const struct network *network)
+{
+    struct kafka_produce_response response;
+    struct bytes batch;
+    bytes_init(&batch);
+    make_batch(&batch, "r", 1, 0);
+    kafka_client_wait(c, kafka_client_send_batch(c, 10, topic_name, &batch, -1), KAFKA_API_PRODUCE, 10,
+                      &response);
+    bytes_close(&batch);
+    assert_int_equal(response.responses.items[0].partition_responses.items[0].error_code,
+                     KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    for (int32_t i = 0; i < response.node_endpoints.count; i++)
+        assert_kafka_address(network, response.node_endpoints.items[i].node_id,
+                             response.node_endpoints.items[i].host, response.node_endpoints.items[i].port);
+    return response.node_endpoints.count;
+}
+
+static uint32_t leader_of_partition_0(void)
+{
+    struct client c;
+    fleet_connect(&fleet, 0, &c);
+    uint32_t leader = find_leader(&c, topic_name, 0, 0);
+    client_close(&c);
+    return leader;
+}
+
+/* ---- tests ---- */
+
+static void test_kafka_responses_use_the_listener_of_the_connection(void **state)
+{
+    (void)state;
+    open_fleet(both_networks);
+    uint32_t follower = leader_of_partition_0() % NODES + 1;
+    for (unsigned i = 0; i < 2; i++) {
+        struct kafka_client c;
+        open_kafka(&c, follower, networks[i]);
+        assert_int_equal(broker_count(follower, networks[i]), NODES);
+        check_describe_cluster(&c, networks[i], NODES);
+        assert_int_not_equal(find_coordinator(&c, networks[i]), 0);
+        assert_int_equal(produce_to_follower(&c, networks[i]), 1);
+        kafka_client_close(&c);
+    }
+}
+
+static void test_describe_configs_reports_the_listener_of_the_connection(void **state)
+{
+    (void)state;
+    const char *const expected[] = {"PLAINTEXT://pod-1:9101", "PLAINTEXT://[2001:db8::1]:31101"};
+    struct kafka_string key = kafka_string_of("advertised.listeners");
+    struct kafka_describe_configs_request_resource broker = {.resource_type = 4,
+                                                             .resource_name = kafka_string_of("1")};
+    struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
+    SET_ITEMS(broker.configuration_keys, &key, 1);
+    SET_ITEMS(request.resources, &broker, 1);
+    open_fleet(both_networks);
+    for (unsigned i = 0; i < 2; i++) {
+        struct kafka_describe_configs_response response;
+        struct kafka_client c;
+        open_kafka(&c, 1, networks[i]);
+        kafka_client_call(&c, KAFKA_API_DESCRIBE_CONFIGS, 4, &request, &response);
+        assert_int_equal(response.results.items[0].configs.count, 1);
+        assert_kafka_string(response.results.items[0].configs.items[0].value, expected[i]);
+        kafka_client_close(&c);
+    }
+}
+
+static void test_native_responses_use_the_listener_of_the_connection(void **state)
+{
+    (void)state;
+    open_fleet(both_networks);
+    for (unsigned i = 0; i < 2; i++) {
+        Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
+        struct client c;
+        open_native(&c, 2, networks[i]);
+        Flotilla__MetadataResponse *metadata = client_metadata(&c, topic_name, 0);
+        Flotilla__ClusterStatusResponse *status = client_call(
+            &c, FRAME_CLUSTER_STATUS, &request.base, NULL, 0, &flotilla__cluster_status_response__descriptor);
+        assert_int_equal(metadata->n_nodes, NODES);
+        assert_int_equal(status->n_nodes, NODES);
+        for (unsigned node = 0; node < NODES; node++) {
+            assert_node_info(networks[i], metadata->nodes[node]);
+            assert_node_info(networks[i], status->nodes[node]->node);
+            assert_int_equal(status->nodes[node]->n_listeners, 4);
+        }
+        flotilla__metadata_response__free_unpacked(metadata, NULL);
+        flotilla__cluster_status_response__free_unpacked(status, NULL);
+        client_close(&c);
+    }
+}
+
+static void restart_with(uint32_t node, void (*adjust)(struct node_config *config))
+{
+    fleet_stop_node(&fleet, node - 1, true);
+    adjust(&fleet.configs[node - 1]);
+    fleet_start_node(&fleet, node - 1);
+    settle();
+}
+
+static uint32_t lacking_node;
+
+static void one_node_inside_only(struct node_config *config)
+{
+    (config->node_id == lacking_node ? inside_only : both_networks)(config);
+}
+
+/* Each node lacks the listener once, so that the leader, the coordinator and the controller are all affected.
+ */
+static void test_node_without_the_listener_is_unavailable_to_its_clients(void **state)
+{
+    (void)state;
+    unsigned hidden_leaders = 0, hidden_coordinators = 0;
+    for (lacking_node = 1; lacking_node <= NODES; lacking_node++) {
+        struct kafka_metadata_response response;
+        struct kafka_client c;
+        struct client native;
+        uint32_t node = lacking_node % NODES + 1;
+        open_fleet(one_node_inside_only);
+        assert_int_equal(broker_count(node, &inside), NODES);
+        open_kafka(&c, node, &outside);
+        check_describe_cluster(&c, &outside, NODES - 1);
+        hidden_coordinators += find_coordinator(&c, &outside) == 0;
+        bool leader_is_hidden = leader_of_partition_0() == lacking_node;
+        kafka_metadata(&c, &outside, &response);
+        const struct kafka_metadata_response_partition *p = &response.topics.items[0].partitions.items[0];
+        assert_int_equal(response.brokers.count, NODES - 1);
+        assert_int_equal(p->error_code, leader_is_hidden ? KAFKA_ERR_LEADER_NOT_AVAILABLE : KAFKA_ERR_NONE);
+        assert_int_equal(p->leader_id == -1, leader_is_hidden);
+        if (leader_is_hidden)
+            assert_int_equal(produce_to_follower(&c, &outside), 0);
+        hidden_leaders += leader_is_hidden;
+        kafka_client_close(&c);
+
+        open_native(&native, node, &outside);
+        Flotilla__MetadataResponse *metadata = client_metadata(&native, topic_name, 0);
+        assert_string_equal(metadata->nodes[lacking_node - 1]->host, "");
+        assert_int_equal(metadata->nodes[lacking_node - 1]->port, 0);
+        flotilla__metadata_response__free_unpacked(metadata, NULL);
+        client_close(&native);
+        fleet_close(&fleet);
+    }
+    assert_true(hidden_leaders > 0 && hidden_coordinators > 0);
+}
+
+static void test_listeners_added_or_removed_by_a_restart_are_published(void **state)
+{
+    (void)state;
+    open_fleet(inside_only);
+    for (uint32_t node = 1; node <= NODES; node++) {
+        restart_with(node, both_networks);
+        assert_int_equal(broker_count(1, &outside), node);
+        assert_int_equal(broker_count(1, &inside), NODES);
+    }
+    restart_with(2, inside_only);
+    assert_int_equal(broker_count(1, &outside), NODES - 1);
+}
+
+static void level_1(struct node_config *config)
+{
+    both_networks(config);
+    config->max_feature_level = FEATURE_BASE;
+}
+
+static void level_2(struct node_config *config)
+{
+    config->max_feature_level = FEATURE_LISTENER_LISTS;
+}
+
+static void on_upgraded(struct cluster_op *op)
+{
+    assert_int_equal(op->status, 0);
+}
+
+static void test_only_primary_listeners_are_published_until_the_level_is_raised(void **state)
+{
+    (void)state;
+    static struct cluster_op upgrade;
+    open_fleet(level_1);
+    for (uint32_t node = 1; node <= NODES; node++) {
+        restart_with(node, level_2);
+        assert_int_equal(broker_count(1, &inside), NODES);
+        assert_int_equal(broker_count(1, &outside), 1);
+    }
+    cluster_upgrade(fleet.nodes[0]->cluster, &upgrade, SETTLE_S * 1000, on_upgraded);
+    settle();
+    assert_int_equal(broker_count(1, &inside), NODES);
+    assert_int_equal(broker_count(1, &outside), NODES);
+}
+
+static void two_connections(struct node_config *config)
+{
+    both_networks(config);
+    config->max_connections = 2;
+}
+
+static void test_max_connections_applies_to_all_listeners_together(void **state)
+{
+    (void)state;
+    struct client first, second;
+    struct kafka_client rejected, accepted;
+    fleet_open_simulated(&fleet, 1, 1, two_connections);
+    settle();
+    open_native(&first, 1, &inside);
+    open_native(&second, 1, &outside);
+    open_kafka(&rejected, 1, &outside);
+    kafka_client_wait_end(&rejected);
+    kafka_client_close(&rejected);
+    client_close(&first);
+    settle();
+    open_kafka(&accepted, 1, &outside);
+    check_describe_cluster(&accepted, &outside, 1);
+    kafka_client_close(&accepted);
+    client_close(&second);
+}
+
+static void native_only(struct node_config *config)
+{
+    add_listener(config, &inside, LISTENER_NATIVE);
+}
+
+static void test_protocol_without_a_listener_is_not_started(void **state)
+{
+    (void)state;
+    open_fleet(native_only);
+    assert_int_equal(node_kafka_port(fleet.nodes[0]), 0);
+    assert_null(fleet.nodes[0]->server.frontends[LISTENER_KAFKA].state);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_kafka_responses_use_the_listener_of_the_connection, close_fleet),
+        cmocka_unit_test_teardown(test_describe_configs_reports_the_listener_of_the_connection, close_fleet),
+        cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_fleet),
+        cmocka_unit_test(test_node_without_the_listener_is_unavailable_to_its_clients),
+        cmocka_unit_test_teardown(test_listeners_added_or_removed_by_a_restart_are_published, close_fleet),
+        cmocka_unit_test_teardown(test_only_primary_listeners_are_published_until_the_level_is_raised,
+                                  close_fleet),
+        cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_fleet),
+        cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_fleet),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
