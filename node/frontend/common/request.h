@@ -11,7 +11,6 @@
 
 #include "node/frontend/common/connection.h"
 #include "proto/arena.h"
-#include "proto/kafka/codec.h"
 
 struct fetch_call;
 
@@ -26,8 +25,8 @@ struct request {
     /* Set by the protocol. */
     struct queue node; /* in one of the connection's queues of requests */
     uint16_t type;
+    int16_t version; /* of the message; 0 if the protocol has no version per message type */
     uint64_t correlation;
-    struct kafka_request_header header;
     struct slice payload; /* the received bytes that the message refers to; released when the request ends */
     const void *message;  /* decoded, in the arena */
     bool begun;           /* passed to its handler; only for protocols that run requests in order */

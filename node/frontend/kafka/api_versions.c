@@ -7,9 +7,9 @@
 static int16_t check(struct kafka_request *r)
 {
     const struct kafka_api *api = kafka_api_find(KAFKA_API_API_VERSIONS);
-    if (kafka_api_has_version(api, r->header.api_version))
+    if (kafka_api_has_version(api, r->version))
         return KAFKA_ERR_NONE;
-    r->header.api_version = 0;
+    r->version = 0;
     return KAFKA_ERR_UNSUPPORTED_VERSION;
 }
 
@@ -29,8 +29,7 @@ static bool name_ok(struct kafka_string name)
 static int16_t check_software(const struct kafka_request *r)
 {
     const struct kafka_api_versions_request *m = r->message;
-    if (r->header.api_version < 3 ||
-        (name_ok(m->client_software_name) && name_ok(m->client_software_version)))
+    if (r->version < 3 || (name_ok(m->client_software_name) && name_ok(m->client_software_version)))
         return KAFKA_ERR_NONE;
     return KAFKA_ERR_INVALID_REQUEST;
 }

@@ -49,11 +49,11 @@ bool kafka_is_served(int16_t key)
 
 static int decode(struct kafka_request *r, size_t header_size)
 {
-    const struct kafka_request_header *h = &r->header;
-    void *message = arena_alloc(&r->arena, kafka_message_size(KAFKA_REQUEST, h->api_key));
+    int16_t key = kafka_request_key(r);
+    void *message = arena_alloc(&r->arena, kafka_message_size(KAFKA_REQUEST, key));
     if (message == NULL)
         return ERR_TOO_LARGE;
-    int rv = kafka_decode(KAFKA_REQUEST, h->api_key, h->api_version, r->payload.data + header_size,
+    int rv = kafka_decode(KAFKA_REQUEST, key, r->version, r->payload.data + header_size,
                           r->payload.size - header_size, &r->arena, message);
     r->message = message;
     kafka_request_hold(r, r->arena.allocated_bytes);
@@ -63,27 +63,32 @@ static int decode(struct kafka_request *r, size_t header_size)
 /* Without a client that speaks our versions there is no way to say more. */
 static void refuse_unknown(struct kafka_request *r)
 {
-    kafka_refuse(r, kafka_is_served(r->header.api_key) ? "this version of the API is not served"
-                                                       : "this API is not served");
+    kafka_refuse(r, kafka_is_served(kafka_request_key(r)) ? "this version of the API is not served"
+                                                          : "this API is not served");
 }
 
 void kafka_dispatch(struct kafka_request *r)
 {
     size_t header_size;
-    if (kafka_request_header_decode(r->payload.data, r->payload.size, &r->header, &header_size) != 0) {
+    struct kafka_request_header header = {0};
+    int rv = kafka_request_header_decode(r->payload.data, r->payload.size, &header, &header_size);
+    r->type = (uint16_t)header.api_key;
+    r->version = header.api_version;
+    r->correlation = (uint32_t)header.correlation_id;
+    if (rv != 0) {
         kafka_refuse(r, "the request header is malformed");
         return;
     }
-    int16_t key = r->header.api_key;
+    int16_t key = header.api_key;
     bool known = kafka_is_served(key) && header_size > 0;
     if (!known && key != KAFKA_API_API_VERSIONS) {
         refuse_unknown(r);
         return;
     }
     kafka_frontend(r->server)->requests[key]++;
-    struct kafka_string id = r->header.client_id;
+    struct kafka_string id = header.client_id;
     session_set_client_id(&r->connection->session, id.data, id.size > 0 ? (size_t)id.size : 0);
-    int rv = known ? decode(r, header_size) : 0;
+    rv = known ? decode(r, header_size) : 0;
     if (rv == ERR_TOO_LARGE)
         kafka_refuse(r, "the request lists too much; ask for less at a time");
     else if (rv != 0)

@@ -134,10 +134,10 @@ static void on_gap(void *data, size_t position, struct kafka_bytes records)
 static int encode(struct kafka_request *r, const void *response, struct gaps *g, struct slice *encoded)
 {
     struct bytes *out = &kafka_frontend(r->server)->scratch;
-    const struct kafka_request_header *h = &r->header;
+    int16_t key = kafka_request_key(r);
     bytes_clear(out);
-    kafka_response_header_encode(h->api_key, h->api_version, h->correlation_id, out);
-    int status = kafka_encode_with_gaps(KAFKA_RESPONSE, h->api_key, h->api_version, response, out, on_gap, g);
+    kafka_response_header_encode(key, r->version, (int32_t)r->correlation, out);
+    int status = kafka_encode_with_gaps(KAFKA_RESPONSE, key, r->version, response, out, on_gap, g);
     if (status == 0 && g->full)
         status = ERR_TOO_LARGE;
     *encoded = status == 0 ? slice_copy(out->data, out->size) : slice_none();
@@ -204,10 +204,10 @@ void kafka_refuse(struct kafka_request *r, const char *reason)
     struct connection *c = r->connection;
     kafka_frontend(r->server)->malformed++;
     if (c != NULL) {
-        const struct kafka_api *api = kafka_api_find(r->header.api_key);
+        const struct kafka_api *api = kafka_api_find(kafka_request_key(r));
         LOG_REFUSAL(c, "closed a Kafka connection because of its request",
                     "peer=%s api=%s key=%d version=%d reason=\"%s\"", c->session.peer,
-                    api != NULL ? api->name : "unknown", r->header.api_key, r->header.api_version, reason);
+                    api != NULL ? api->name : "unknown", kafka_request_key(r), r->version, reason);
         r->answered = true; /* ends with the connection */
         connection_close(c);
         return;

@@ -16,6 +16,11 @@
 
 /* ---- for handlers ---- */
 
+static inline int16_t kafka_request_key(const struct request *r)
+{
+    return (int16_t)r->type;
+}
+
 /* A zero-terminated copy in the arena; NULL when that is full, or the text has a zero byte in it. */
 const char *kafka_request_text(struct kafka_request *r, struct kafka_string text);
 

@@ -130,7 +130,7 @@ static void answer_topic(struct metadata_call *call, const struct kafka_metadata
 
 static bool wants_all(const struct kafka_request *r, const struct kafka_metadata_request *m)
 {
-    return r->header.api_version == 0 ? m->topics.count <= 0 : m->topics.count < 0;
+    return r->version == 0 ? m->topics.count <= 0 : m->topics.count < 0;
 }
 
 static struct kafka_string id_or_name(const void *topics, size_t index)

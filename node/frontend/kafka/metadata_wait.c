@@ -57,7 +57,7 @@ static void on_waited(struct discovery *discovery)
 
 void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_request *r))
 {
-    if (!describes_cluster(r->header.api_key) || view_is_loaded(r->server->service)) {
+    if (!describes_cluster(kafka_request_key(r)) || view_is_loaded(r->server->service)) {
         handler(r);
         return;
     }

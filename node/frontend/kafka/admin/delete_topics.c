@@ -36,7 +36,7 @@ static void set_by_name_or_id(struct admin_item *item, const struct kafka_delete
 static void set_topics(struct admin_call *call, const struct kafka_delete_topics_request *m)
 {
     for (size_t i = 0; i < call->count; i++) {
-        if (call->request->header.api_version < FIRST_WITH_IDS)
+        if (call->request->version < FIRST_WITH_IDS)
             set_by_name(&call->items[i], m->topic_names.items[i]);
         else
             set_by_name_or_id(&call->items[i], &m->topics.items[i]);
@@ -55,8 +55,8 @@ static void begin(struct admin_item *item, size_t index)
 static struct kafka_string asked_name(const struct admin_call *call, size_t index)
 {
     const struct kafka_delete_topics_request *m = call->request->message;
-    return call->request->header.api_version < FIRST_WITH_IDS ? m->topic_names.items[index]
-                                                              : m->topics.items[index].name;
+    return call->request->version < FIRST_WITH_IDS ? m->topic_names.items[index]
+                                                   : m->topics.items[index].name;
 }
 
 static void fill(const struct admin_call *call, size_t index, struct kafka_delete_topics_response_topic *t)
@@ -67,8 +67,7 @@ static void fill(const struct admin_call *call, size_t index, struct kafka_delet
     t->error_message = kafka_string_of(item->message);
     t->name = item->name != NULL ? kafka_string_of(item->name) : asked_name(call, index);
     memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
-    if (call->request->header.api_version >= FIRST_WITH_IDS &&
-        !kafka_uuid_is_zero(m->topics.items[index].topic_id))
+    if (call->request->version >= FIRST_WITH_IDS && !kafka_uuid_is_zero(m->topics.items[index].topic_id))
         t->topic_id = m->topics.items[index].topic_id;
 }
 
@@ -90,7 +89,7 @@ static void answer(struct admin_call *call)
 void kafka_delete_topics(struct kafka_request *r)
 {
     const struct kafka_delete_topics_request *m = r->message;
-    int32_t count = r->header.api_version < FIRST_WITH_IDS ? m->topic_names.count : m->topics.count;
+    int32_t count = r->version < FIRST_WITH_IDS ? m->topic_names.count : m->topics.count;
     struct admin_call *call = admin_call_create(r, (size_t)count);
     if (call == NULL)
         return;

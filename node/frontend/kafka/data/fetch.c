@@ -24,7 +24,7 @@ struct kafka_fetch {
 
 static int16_t fetch_error(const struct request *r, const struct fetch_partition *p)
 {
-    if (p->status == ERR_UNKNOWN_TOPIC && r->header.api_version >= OLDEST_WITH_IDS)
+    if (p->status == ERR_UNKNOWN_TOPIC && r->version >= OLDEST_WITH_IDS)
         return KAFKA_ERR_UNKNOWN_TOPIC_ID;
     int16_t error = kafka_partition_error(p->status, &p->route, p->expected_epoch);
     /* Java's consumer treats LEADER_NOT_AVAILABLE in a fetch as fatal. */
@@ -52,7 +52,7 @@ static void encode_partitions(struct request *r, struct kafka_fetch *fetch)
         struct kafka_fetch_response_topic *t = &fetch->response.responses.items[i];
         for (int32_t k = 0; k < t->partitions.count; k++, result++) {
             encode_partition(r, result, &t->partitions.items[k]);
-            if (r->header.api_version >= OLDEST_WITH_HINTS)
+            if (r->version >= OLDEST_WITH_HINTS)
                 LEADER_HINTS_SET(&hints, &t->partitions.items[k], fetch_response_current_leader,
                                  &result->route);
         }
@@ -112,9 +112,8 @@ static void decode_partitions(const struct request *r, struct fetch_partition *p
     const struct kafka_fetch_request *m = r->message;
     for (int32_t i = 0; i < m->topics.count; i++) {
         const struct kafka_fetch_request_topic *topic = &m->topics.items[i];
-        struct partition_id id = r->header.api_version >= OLDEST_WITH_IDS
-                                     ? partition_id_of(topic->topic_id.bytes, 0)
-                                     : kafka_partition_id(r, topic->topic, 0);
+        struct partition_id id = r->version >= OLDEST_WITH_IDS ? partition_id_of(topic->topic_id.bytes, 0)
+                                                               : kafka_partition_id(r, topic->topic, 0);
         for (int32_t k = 0; k < topic->partitions.count; k++) {
             const struct kafka_fetch_request_partition *asked = &topic->partitions.items[k];
             id.index = (uint32_t)asked->partition;

@@ -51,7 +51,7 @@ static int16_t list_error(const struct request *r, int status, const struct part
 {
     /* This node leads, but cannot confirm the end of the log at the moment (KIP-207). */
     if (status == ERR_LEADER_NOT_AVAILABLE && call->route.kind == ROUTE_LOCAL &&
-        r->header.api_version >= OLDEST_WITH_NOT_AVAILABLE)
+        r->version >= OLDEST_WITH_NOT_AVAILABLE)
         return KAFKA_ERR_OFFSET_NOT_AVAILABLE;
     if (status == ERR_INVALID_ARGUMENT) /* a special timestamp of a later version */
         return KAFKA_ERR_UNSUPPORTED_VERSION;

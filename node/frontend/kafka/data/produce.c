@@ -93,7 +93,7 @@ static bool fill(struct kafka_produce *produce, struct kafka_produce_response *r
         for (int32_t k = 0; k < count; k++)
             fill_partition(item++, &t->partition_responses.items[k]);
     }
-    if (r->header.api_version >= OLDEST_WITH_HINTS)
+    if (r->version >= OLDEST_WITH_HINTS)
         add_hints(produce, response);
     return true;
 }
@@ -201,7 +201,7 @@ static void start_item(struct kafka_produce *produce, struct produce_item *item,
     const struct kafka_produce_request *m = r->message;
     int16_t error = KAFKA_ERR_INVALID_REQUIRED_ACKS;
     if (m->acks >= ACKS_ALL && m->acks <= ACKS_LEADER)
-        error = check_records(r->header.api_version, records);
+        error = check_records(r->version, records);
     item->call.data = produce;
     if (error != KAFKA_ERR_NONE) {
         finish_item(item, error);

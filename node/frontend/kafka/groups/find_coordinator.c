@@ -74,7 +74,7 @@ static void answer_all(struct kafka_request *r, const struct kafka_find_coordina
 
 static void answer(struct kafka_request *r)
 {
-    if (r->header.api_version < OLDEST_WITH_BATCH)
+    if (r->version < OLDEST_WITH_BATCH)
         answer_one(r, r->message);
     else
         answer_all(r, r->message);
@@ -96,7 +96,7 @@ static void cancel_discovery(struct kafka_request *r)
 void kafka_find_coordinator(struct kafka_request *r)
 {
     const struct kafka_find_coordinator_request *m = r->message;
-    bool is_batch = r->header.api_version >= OLDEST_WITH_BATCH;
+    bool is_batch = r->version >= OLDEST_WITH_BATCH;
     const struct kafka_string *keys = is_batch ? m->coordinator_keys.items : &m->key;
     size_t count = is_batch ? (size_t)m->coordinator_keys.count : 1;
     if (m->key_type != KEY_GROUP || count > DISCOVERY_NAMES_MAX)

@@ -33,7 +33,7 @@ static void respond(struct kafka_request *r, const struct classic_joined *answer
     response.error_code = answer->error;
     response.generation_id = answer->generation;
     response.protocol_type = kafka_string_of(answer->protocol_type);
-    bool null_protocol = answer->protocol[0] == '\0' && r->header.api_version >= OLDEST_WITH_NULL_PROTOCOL;
+    bool null_protocol = answer->protocol[0] == '\0' && r->version >= OLDEST_WITH_NULL_PROTOCOL;
     response.protocol_name = kafka_string_of(null_protocol ? NULL : answer->protocol);
     response.leader = kafka_string_of(answer->leader);
     response.member_id = kafka_string_of(answer->member_id);
@@ -50,7 +50,7 @@ static void respond_error(struct kafka_request *r, int16_t error)
     struct kafka_join_group_response response = kafka_join_group_response_default;
     response.error_code = error;
     response.member_id = m->member_id;
-    if (r->header.api_version >= OLDEST_WITH_NULL_PROTOCOL)
+    if (r->version >= OLDEST_WITH_NULL_PROTOCOL)
         response.protocol_name = kafka_string_null();
     kafka_respond(r, &response);
 }
@@ -77,7 +77,12 @@ static bool take_protocols(struct kafka_request *r, const struct kafka_join_grou
 /* The client id is only a label, so a zero byte ends it instead of failing the request. */
 static const char *client_id_of(struct kafka_request *r)
 {
-    struct kafka_string id = r->header.client_id;
+    /* The session holds a truncated copy, so the complete id is read from the header again. */
+    struct kafka_request_header header;
+    size_t header_size;
+    if (kafka_request_header_decode(r->payload.data, r->payload.size, &header, &header_size) != 0)
+        return NULL;
+    struct kafka_string id = header.client_id;
     return kafka_string_is_empty(id) ? "" : arena_strndup(&r->arena, id.data, (size_t)id.size);
 }
 
@@ -92,8 +97,8 @@ static bool take(struct kafka_request *r, const struct kafka_join_group_request 
     join->protocol_type = kafka_request_text(r, m->protocol_type);
     join->session_timeout_ms = m->session_timeout_ms;
     join->rebalance_timeout_ms = m->rebalance_timeout_ms;
-    join->needs_member_id = r->header.api_version >= OLDEST_WITH_MEMBER_ID;
-    join->may_skip_assignment = r->header.api_version >= OLDEST_WITH_SKIPPING;
+    join->needs_member_id = r->version >= OLDEST_WITH_MEMBER_ID;
+    join->may_skip_assignment = r->version >= OLDEST_WITH_SKIPPING;
     return join->client_id != NULL && join->protocol_type != NULL;
 }
 

@@ -28,7 +28,7 @@ static void respond(struct group_req *base, int status)
     struct kafka_leave_group_response response = kafka_leave_group_response_default;
     if (status != 0) {
         response.error_code = kafka_group_error(base, status);
-    } else if (r->header.api_version < OLDEST_WITH_MEMBERS) {
+    } else if (r->version < OLDEST_WITH_MEMBERS) {
         response.error_code = req->members[0].error;
     } else if (!encode_members(r, req, &response)) {
         kafka_refuse_too_large(r);
@@ -40,7 +40,7 @@ static void respond(struct group_req *base, int status)
 void kafka_leave_group(struct kafka_request *r)
 {
     const struct kafka_leave_group_request *m = r->message;
-    bool is_single = r->header.api_version < OLDEST_WITH_MEMBERS;
+    bool is_single = r->version < OLDEST_WITH_MEMBERS;
     struct classic_members_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
     req->count = is_single ? 1 : (size_t)m->members.count;
     req->members = arena_alloc(&r->arena, req->count * sizeof(req->members[0]));

@@ -174,7 +174,7 @@ static void respond(struct group_batch *batch)
 {
     struct offsets_call *call = container_of(batch, struct offsets_call, batch);
     struct kafka_offset_fetch_response response = kafka_offset_fetch_response_default;
-    if (batch->request->header.api_version < OLDEST_WITH_GROUPS) {
+    if (batch->request->version < OLDEST_WITH_GROUPS) {
         response.error_code = call->results[0].error_code;
         response.topics.items = call->results[0].topics.items;
         response.topics.count = call->results[0].topics.count;
@@ -189,7 +189,7 @@ static void respond(struct group_batch *batch)
 static void set_error(struct fetch_group *g, int16_t error)
 {
     g->answer->error_code = error;
-    if (g->request->header.api_version >= OLDEST_WITH_ERROR)
+    if (g->request->version >= OLDEST_WITH_ERROR)
         return;
     g->full |= !answer_asked(g, false);
     for (int32_t i = 0; i < g->answer->topics.count && !g->full; i++)
@@ -222,7 +222,7 @@ static void on_fetched(struct group_req *base, int status)
 void kafka_offset_fetch(struct kafka_request *r)
 {
     const struct kafka_offset_fetch_request *m = r->message;
-    bool is_single = r->header.api_version < OLDEST_WITH_GROUPS;
+    bool is_single = r->version < OLDEST_WITH_GROUPS;
     int32_t count = is_single ? 1 : m->groups.count;
     struct offsets_call *call = group_batch_create(r, sizeof(*call), (size_t)count, respond);
     call->count = count;
