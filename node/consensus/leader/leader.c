@@ -103,6 +103,10 @@ void leader_push_commit(struct raft_group *g)
 
 void leader_reset_follower(struct raft_group *g, uint32_t node_id)
 {
+    struct follower *f = followers_find(&g->followers, node_id);
+    /* The next probe may start at the same index as an earlier one, and must not inherit its backoff. */
+    if (f != NULL)
+        f->probe = (struct follower_probe){0};
     if (libraft_reset_progress(g->libraft, node_id))
         ticks_soon(&g->consensus->ticks, g);
 }

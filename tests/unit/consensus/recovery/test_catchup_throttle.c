@@ -37,7 +37,7 @@ static void set_disks(uint64_t sync_ns)
 static void open_cluster(unsigned nodes)
 {
     simulated_init(&simulated, nodes, GROUPS);
-    cluster->entry_memory_bytes = PAYLOAD;
+    cluster->entry_memory_bytes = MIB;
     cluster->segment_bytes = 16 * MIB;
     simulated_bring_up(&simulated);
     set_disks(FAST_NS);
@@ -82,12 +82,17 @@ static void start_with_limits(unsigned node, uint64_t min, uint64_t max)
     throttle_set_limits(&cluster->nodes[node].throttle, (struct throttle_limits){min, max});
 }
 
-static unsigned refill_ms(bool has_producer)
+static void replace_disk(void)
 {
     simulated_kill(&simulated, BEHIND);
     simulated_empty(&simulated, BEHIND);
     cluster->distrusted = BEHIND + 1;
     simulated_start(&simulated, BEHIND);
+}
+
+static unsigned refill_ms(bool has_producer)
+{
+    replace_disk();
     fetch_until(1, has_producer); /* elections and reconnects take a random time */
     unsigned ms = fetch_until(FILL_BYTES - MIB, has_producer);
     simulated_settle(&simulated);
@@ -102,6 +107,20 @@ static void test_refill_beside_light_producer_takes_at_most_twice_the_idle_time(
     fill(OLD);
     unsigned idle_ms = refill_ms(false);
     assert_in_range(refill_ms(true), 1, 2 * idle_ms);
+}
+
+/* The leader's backoff from its probes of the previous process must not delay the new one. */
+static void test_refill_repeated_on_idle_partition_is_not_delayed(void **state)
+{
+    (void)state;
+    open_cluster(3);
+    fill(LIVE);
+    simulated_propose(&simulated, 3, 100);
+    for (unsigned i = 0; i < 4; i++) {
+        sim_run_for(simulated.sim, (i < 2 ? 20000ull : 1000ull) * MS);
+        replace_disk();
+        assert_true(simulated_run_until(&simulated, 4000, simulated_is_settled, &simulated));
+    }
 }
 
 /* Returns how long the second half of a catch-up takes while the node's appends are congested. */
@@ -168,6 +187,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_catchup_with_spare_replica_slows_to_minimum_under_congestion,
                                         set_up, simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_catchup_of_most_endangered_partition_runs_first, set_up,
+                                        simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_refill_repeated_on_idle_partition_is_not_delayed, set_up,
                                         simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
