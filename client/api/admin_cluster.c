@@ -24,6 +24,35 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
     return rc;
 }
 
+int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,
+                           uint64_t *rate, int timeout_ms, char *error, size_t error_size)
+{
+    Flotilla__ThrottleRequest m = FLOTILLA__THROTTLE_REQUEST__INIT;
+    Flotilla__ThrottleResponse *response = NULL;
+    struct client_request request = {
+        .call = {.target = CORE_NODE,
+                 .node_id = node_id,
+                 .type = FRAME_THROTTLE,
+                 .timeout_ns = client_timeout_ns(timeout_ms)},
+        .message = &m.base,
+    };
+    struct arena arena;
+
+    m.min = *min;
+    m.max = *max;
+    arena_init(&arena, 1024 * 1024);
+    int rc = client_request_run(client, &request, &arena, &flotilla__throttle_response__descriptor, &response,
+                                NULL, error, error_size);
+    if (rc == 0) {
+        *min = response->min;
+        *max = response->max;
+        if (rate != NULL)
+            *rate = response->rate;
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
                           const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
                           size_t error_size)

@@ -634,6 +634,11 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
  * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size);
+/* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and
+ * `*max` replace the limits until the node restarts. On success, both receive the limits in effect, and
+ * `rate` (may be NULL) receives the current limit between them. */
+int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,
+                           uint64_t *rate, int timeout_ms, char *error, size_t error_size);
 /* Changes a node's log level or injects a network partition; allowed over loopback only. A NULL `log_level`
  * or `blocked` leaves that setting unchanged. Otherwise the node drops all traffic from and to the nodes in
  * `blocked`, provided it was started with allow-fault-injection. */

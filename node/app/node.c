@@ -192,7 +192,8 @@ static int start_consensus(struct start *s)
     const struct node_config *c = &n->config;
     n->flusher = flusher_create(n->env, c->flush_threads);
     throttle_init(&n->throttle, n->env, &n->metrics,
-                  (struct throttle_limits){THROTTLE_DEFAULT_LIMITS.min, c->catchup_bytes_per_s});
+                  (struct throttle_limits){c->throttle_min_bytes_per_s, c->throttle_max_bytes_per_s});
+    n->service.throttle = &n->throttle;
     const struct consensus_options options = {.env = n->env,
                                               .logger = n->logger,
                                               .metrics = &n->metrics,

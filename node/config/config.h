@@ -11,6 +11,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The range of the throttle's limits in bytes per second, in the configuration and at run time. */
+#define CONFIG_THROTTLE_LOWEST  (UINT64_C(1) << 20)
+#define CONFIG_THROTTLE_HIGHEST (UINT64_C(64) << 30)
+
 enum { CONFIG_PEERS_MAX = 7, LISTENER_LABEL_SIZE = LISTENER_NAME_SIZE + 32 };
 
 struct config_peer {
@@ -55,7 +59,8 @@ struct node_config {
     uint32_t max_replicas;
     uint64_t kafka_produce_bytes_per_s; /* of a client id on this node; 0: no quota */
     uint64_t kafka_fetch_bytes_per_s;
-    uint64_t catchup_bytes_per_s;
+    uint64_t throttle_min_bytes_per_s;
+    uint64_t throttle_max_bytes_per_s;
     uint64_t producer_expiry_ms;
     uint64_t producer_state_bytes;
     uint64_t retention_check_ms;

@@ -104,9 +104,18 @@ static const struct setting table[] = {
      "once; over it, the client is told to wait and not read meanwhile. 0: no quota."},
     {"kafka-fetch-bytes-per-second", SETTING_SIZE, FIELD(kafka_fetch_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "The same for what a client id fetches. 0: no quota."},
-    {"catchup-bytes-per-second", SETTING_SIZE, FIELD(catchup_bytes_per_s), MIB, 64 * GIB, "100MiB", NULL,
-     "How fast a node fetches the files of all its replicas that have fallen behind, at most. "
-     "While records are stored on it, it begins at 4 MiB per second, and doubles that with each minute."},
+    {"throttle-min-bytes-per-second", SETTING_SIZE, FIELD(throttle_min_bytes_per_s), CONFIG_THROTTLE_LOWEST,
+     CONFIG_THROTTLE_HIGHEST, "32MiB", NULL,
+     "Rate that background I/O keeps while it delays appends or an urgent repair runs. A value above the "
+     "maximum is lowered to it."},
+    {"throttle-max-bytes-per-second", SETTING_SIZE, FIELD(throttle_max_bytes_per_s), CONFIG_THROTTLE_LOWEST,
+     CONFIG_THROTTLE_HIGHEST, "1GiB", NULL,
+     "Highest rate of background I/O: catch-up, scrubbing, and fetches that miss the page cache. Urgent "
+     "repairs run at this rate. "
+     "The command flotilla cluster throttle changes both limits at run time."},
+    {"catchup-bytes-per-second", SETTING_SIZE, FIELD(throttle_max_bytes_per_s), CONFIG_THROTTLE_LOWEST,
+     CONFIG_THROTTLE_HIGHEST, "", "not set",
+     "The former name of throttle-max-bytes-per-second. If both are given, the later one applies."},
     {"producer-expiry", SETTING_DURATION, FIELD(producer_expiry_ms), MINUTE, 30 * DAY, "24h", NULL,
      "Idle time after which a partition's leader expires an idempotent producer; at most 10min while half of "
      "producer-state-bytes is in use."},

@@ -24,6 +24,7 @@ struct logger;
 struct metrics;
 struct node_config;
 struct rpc;
+struct throttle;
 
 /* The quota of one kind of traffic, for all protocols. */
 struct service_quota {
@@ -44,6 +45,7 @@ struct service {
     struct consensus *consensus;
     struct cluster *cluster;
     struct broker *broker;
+    struct throttle *throttle;
     struct coordinators *coordinators; /* groups/coordinators.h */
 
     /* Read-only. */

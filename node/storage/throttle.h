@@ -25,6 +25,7 @@ struct throttle_limits {
     uint64_t max;
 };
 
+/* For owners without a configuration. */
 #define THROTTLE_DEFAULT_LIMITS                                                                              \
     ((struct throttle_limits){.min = UINT64_C(32) << 20, .max = UINT64_C(1) << 30})
 

@@ -143,6 +143,8 @@ static void cluster_round(struct worker *w)
     flotilla_result_free(info);
     uint32_t node = 1 + w->rounds % NODES, left = 0;
     CALL(w, flotilla_cluster_drain, w->client, node, 0, TIMEOUT_MS, &left, ERROR_OF(w));
+    uint64_t min = 0, max = 0;
+    CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
 }
 

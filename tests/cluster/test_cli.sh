@@ -152,6 +152,12 @@ expect 0 'log_level=debug' flotilla local logs 2 --lines 1000 --dir "$directory/
 expect 1 'trace, debug, info, warn or error' flotilla cluster log-level 2 chatty
 expect 1 'no node 9' timeout 5 flotilla cluster log-level 9 info
 flotilla cluster log-level 2 info >/dev/null
+expect 0 '"node":3,"min":33554432,"max":1073741824' flotilla cluster throttle --json
+expect 0 'node 2: min 8.* MiB/s, max 8.* MiB/s' flotilla cluster throttle 2 --max 8MiB
+expect 0 '"max":1073741824' flotilla cluster throttle 1 --json
+expect 1 'node 2: .*minimum exceeds the maximum' flotilla cluster throttle --min 64MiB
+expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 1KiB
+expect 0 '"node":2,"min":33554432,"max":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
 
 # A cluster that is not well still says so at once.
 expect 0 'holds a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"

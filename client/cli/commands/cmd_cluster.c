@@ -277,6 +277,81 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
+/* Applies the limits to one node and prints its state. Returns the exit status. */
+static int throttle_node(const struct cli_command *self, struct cli_session *s, uint32_t id, uint64_t min,
+                         uint64_t max)
+{
+    uint64_t rate;
+    char texts[3][32];
+    int rc =
+        flotilla_node_throttle(s->client, id, &min, &max, &rate, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    if (rc != 0) {
+        char message[sizeof(s->error) + 64];
+        snprintf(message, sizeof(message), "node %" PRIu32 ": %s", id, s->error);
+        return cli_failed(self, &s->target, rc, message);
+    }
+    if (s->target.json) {
+        printf("{\"node\":%" PRIu32 ",\"min\":%" PRIu64 ",\"max\":%" PRIu64 ",\"rate\":%" PRIu64 "}\n", id,
+               min, max, rate);
+    } else {
+        printf("node %" PRIu32 ": min %s/s, max %s/s, now %s/s\n", id,
+               cli_bytes(texts[0], sizeof(texts[0]), min), cli_bytes(texts[1], sizeof(texts[1]), max),
+               cli_bytes(texts[2], sizeof(texts[2]), rate));
+    }
+    return CLI_OK;
+}
+
+/* Continues after a node fails, because the limits matter most while a node is down. */
+static int throttle_all(const struct cli_command *self, struct cli_session *s, uint64_t min, uint64_t max)
+{
+    const struct flotilla_cluster_info *info = NULL;
+    int status = CLI_OK;
+    int rc = flotilla_cluster_status(s->client, (int)s->target.timeout_ms, &info, CLI_ERROR(*s));
+    if (rc != 0) {
+        return cli_failed(self, &s->target, rc, s->error);
+    }
+    if (info->node_count == 0) {
+        cli_error(self, "the list of nodes is not known yet; try again, or name a node");
+        status = CLI_FAILED;
+    }
+    for (size_t i = 0; i < info->node_count; i++) {
+        rc = throttle_node(self, s, info->nodes[i]->id, min, max);
+        status = rc != CLI_OK ? rc : status;
+    }
+    flotilla_result_free(info);
+    return status;
+}
+
+static int throttle(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    int64_t min = 0, max = 0;
+    struct cli_option options[] = {
+        {"min", 0, CLI_SIZE, &min, "SIZE", "bytes per second that background I/O always gets", 1, INT64_MAX},
+        {"max", 0, CLI_SIZE, &max, "SIZE", "highest rate, in bytes per second; urgent repairs run at it", 1,
+         INT64_MAX},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
+    if (rc >= 0) {
+        return rc;
+    }
+    if (s.rest_count == 0) {
+        rc = throttle_all(self, &s, (uint64_t)min, (uint64_t)max);
+    } else {
+        uint32_t id = parse_node(self, s.rest[0]);
+        rc = id != 0 ? throttle_node(self, &s, id, (uint64_t)min, (uint64_t)max) : CLI_USAGE;
+    }
+    cli_end(self, &s, 0);
+    return rc;
+}
+
+const struct cli_command cmd_cluster_throttle = {
+    "cluster throttle", "[NODE]",
+    "Show or set the limits for background I/O on one or all nodes, until a restart",
+    "  flotilla cluster throttle\n  flotilla cluster throttle --max 200MiB\n  flotilla cluster throttle 2 "
+    "--min 64MiB",
+    throttle};
 const struct cli_command cmd_cluster_status = {
     "cluster status", "", "Show nodes, leaders and problems; exit status 5 if unhealthy",
     "  flotilla cluster status\n  flotilla cluster status --json", status};

@@ -20,6 +20,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_cluster_status,
     &cmd_cluster_drain,
     &cmd_cluster_log_level,
+    &cmd_cluster_throttle,
     &cmd_local_start,
     &cmd_local_status,
     &cmd_local_env,

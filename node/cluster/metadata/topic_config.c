@@ -201,7 +201,7 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
 #define NO_COMPACTION     "there is no log compaction"
 #define NO_REMOTE_STORAGE "there is no remote storage"
-#define OWN_THROTTLE      "catch-up is limited per node, by catchup-bytes-per-second"
+#define OWN_THROTTLE      "catch-up is limited per node, by throttle-max-bytes-per-second"
 #define OWN_INDEX         "the index adapts to the size of the segment"
 #define ONE_FORMAT        "records are always stored and served in format 2"
 

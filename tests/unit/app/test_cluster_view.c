@@ -208,7 +208,7 @@ static bool lists_all(void *data)
 static void slow_catchup(struct node_config *config)
 {
     config->entry_memory_bytes = 256 << 10;
-    config->catchup_bytes_per_s = 128 << 10;
+    config->throttle_max_bytes_per_s = 128 << 10;
 }
 
 static void test_isr_wiped_replica_is_excluded_until_caught_up(void **state)

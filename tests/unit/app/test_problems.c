@@ -18,7 +18,7 @@ static unsigned leader, victim; /* indexes of nodes; the victim is a follower */
 static void slow_catchup(struct node_config *config)
 {
     config->entry_memory_bytes = 256 << 10;
-    config->catchup_bytes_per_s = 128 << 10;
+    config->throttle_max_bytes_per_s = 128 << 10;
 }
 
 static void run_seconds(unsigned seconds)

@@ -118,6 +118,38 @@ static void nobody_cuts_a_node_off_unless_it_allows_that(void **state)
     client_close(&c);
 }
 
+/* Returns the error; on success, checks the limits that the node reports. */
+static int set_throttle(struct client *c, uint64_t min, uint64_t max, uint64_t expected_min,
+                        uint64_t expected_max)
+{
+    Flotilla__ThrottleRequest request = FLOTILLA__THROTTLE_REQUEST__INIT;
+    request.min = min;
+    request.max = max;
+    Flotilla__ThrottleResponse *r =
+        client_call(c, FRAME_THROTTLE, &request.base, NULL, 0, &flotilla__throttle_response__descriptor);
+    int error = r->status->error;
+    assert_int_equal(r->min, expected_min);
+    assert_int_equal(r->max, expected_max);
+    assert_int_equal(r->rate, expected_max);
+    flotilla__throttle_response__free_unpacked(r, NULL);
+    return error;
+}
+
+static void test_throttle_request_changes_only_valid_limits(void **state)
+{
+    enum { MIB = 1 << 20 };
+    struct client c;
+    fleet_connect(*state, 0, &c);
+    assert_int_equal(set_throttle(&c, 0, 0, 32 * MIB, 1024 * MIB), 0);
+    assert_int_equal(set_throttle(&c, 0, 8 * MIB, 8 * MIB, 8 * MIB), 0);
+    assert_int_equal(set_throttle(&c, 2 * MIB, 0, 2 * MIB, 8 * MIB), 0);
+    assert_int_equal(set_throttle(&c, 9 * MIB, 0, 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, 0, MIB - 1, 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, 0, UINT64_MAX, 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, 0, 0, 2 * MIB, 8 * MIB), 0);
+    client_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -125,6 +157,7 @@ int main(void)
         cmocka_unit_test(committed_offsets_are_given_back),
         cmocka_unit_test(a_node_tells_its_state_and_takes_a_log_level),
         cmocka_unit_test(nobody_cuts_a_node_off_unless_it_allows_that),
+        cmocka_unit_test(test_throttle_request_changes_only_valid_limits),
     };
     return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
 }

@@ -1,0 +1,22 @@
+/* Reads and changes this node's limits for background I/O (storage/throttle.h). A change is not persistent: a
+ * restart restores the configured limits. */
+#ifndef SERVICE_ADMIN_BACKGROUND_IO_H
+#define SERVICE_ADMIN_BACKGROUND_IO_H
+
+#include "node/service/session.h"
+
+#include <stdint.h>
+
+/* All in bytes per second. */
+struct background_io_state {
+    uint64_t min;
+    uint64_t max;
+    uint64_t rate; /* the current limit, between the two */
+};
+
+/* Sets the limits that are not 0, and fills `state`. A maximum below the existing minimum lowers that too.
+ * Returns 0, or ERR_INVALID_ARGUMENT with a static `message`; then nothing has changed. */
+int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
+                   struct background_io_state *state, const char **message);
+
+#endif
