@@ -90,6 +90,8 @@ def quantile(before, now, node, name, q):
 
 def holds(expression, before, now):
     """Whether the rule is true of any node, or of their sum."""
+    if " or " in expression:
+        return any(holds(part, before, now) for part in expression.split(" or "))
     if found := re.fullmatch(r"absent\((\w+)\)", expression):
         return not any(now.values(node, found[1]) for node in NODES)
     match = re.fullmatch(r'(.+) (==|<|>) (\S+)', expression)
