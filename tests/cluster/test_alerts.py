@@ -182,7 +182,8 @@ def frame(kind, header):
 def say_garbage_as_peer(node, cluster_id, peer):
     """A greeting as another node would send it, which must be down, and a Raft message that is none."""
     hello = b"".join((b"\x08" + varint(1), b"\x10" + varint(1), b"\x1a" + varint(len(cluster_id)) + cluster_id, b"\x20" + varint(peer),
-                      b"\x28" + varint(node), b"\x31" + struct.pack("<Q", 7)))
+                      b"\x28" + varint(node), b"\x31" + struct.pack("<Q", 7),
+                      b"\x48" + varint(1000)))  # max_feature_level: accepts the level of any cluster
     peer_hello, peer_raft = 64, 65  # proto/frame.h
     with socket.create_connection(("127.0.0.1", ports[node]["peer"])) as s:
         s.sendall(frame(peer_hello, hello))
