@@ -17,15 +17,15 @@ static struct test_cluster *const cluster = &simulated.cluster;
 static void test_the_second_half_is_shared(void **state)
 {
     struct consensus consensus;
-    struct raft_group group;
+    struct raft_group group = {.entry_memory_bytes = OWN_BYTES};
     struct libraft groups[GROUPS];
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(groups, 0, sizeof groups);
-    consensus.options.entry_memory_bytes = OWN_BYTES;
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
     for (unsigned i = 0; i < GROUPS; i++) {
         groups[i].consensus = &consensus;
+        groups[i].group = &group;
         raft_group_map_add(&consensus.groups_by_id, i + 1, &group);
     }
     for (unsigned i = 0; i < 4; i++) {
@@ -48,13 +48,14 @@ static void test_the_second_half_is_shared(void **state)
 static void test_large_snapshots_are_rarer(void **state)
 {
     struct consensus consensus;
+    struct raft_group owner = {.entry_memory_bytes = OWN_BYTES};
     struct libraft group;
     (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(&group, 0, sizeof group);
-    consensus.options.entry_memory_bytes = OWN_BYTES;
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
     group.consensus = &consensus;
+    group.group = &owner;
     group.applied_bytes = OWN_BYTES / 2;
     assert_false(entry_memory_needs_snapshot(&group));
     group.applied_bytes++;

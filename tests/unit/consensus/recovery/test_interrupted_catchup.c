@@ -30,7 +30,7 @@ static int set_up(void **state)
     simulated_propose(&simulated, 20, 1000);
     simulated_settle(&simulated);
     behind = cluster_leader(cluster, 0)->id % NODES;
-    third()->consensus->options.entry_memory_bytes = 1 << 30;
+    third()->groups[0].group->entry_memory_bytes = 1 << 30;
     simulated_kill(&simulated, behind);
     simulated_propose(&simulated, BATCHES, PAYLOAD);
     simulated_start(&simulated, behind);

@@ -35,7 +35,7 @@ static struct test_group *a_follower(void)
 /* The leader remembers everything, the others little. */
 static void grow_apart(void)
 {
-    cluster_leader(cluster, 0)->consensus->options.entry_memory_bytes = 1 << 30;
+    leader_group()->entry_memory_bytes = 1 << 30;
     simulated_propose(&simulated, 300, 1000);
     simulated_settle(&simulated);
     assert_int_equal(libraft_compacted_index(leader_group()->libraft), 0);
