@@ -91,7 +91,6 @@ struct group_info {
     size_t members;
     const struct consumer_group *group; /* its members, or NULL */
 };
-const char *group_state_name(int state);
 void coordinator_each_group(const struct coordinator *c,
                             void (*each)(void *data, const struct group_info *info), void *data);
 /* False: there is no such group. */

@@ -175,11 +175,6 @@ void groups_note_classic(struct groups *g, const char *group, const char *member
 
 /* ---- questions ---- */
 
-const char *group_state_name(int state)
-{
-    return state == GROUP_STATE_EMPTY ? "empty" : state == GROUP_STATE_STABLE ? "stable" : "reconciling";
-}
-
 static struct group_info describe(const char *name, const struct consumer_group *g)
 {
     struct group_info info = {.name = name, .protocol = "", .assignor = "", .group = g};

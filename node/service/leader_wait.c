@@ -10,13 +10,6 @@ struct leader_probe {
     struct leader_wait *wait;
 };
 
-bool leader_is_alive(const struct service *s, uint64_t raft_group_id)
-{
-    int32_t epoch;
-    uint32_t leader = cluster_leader(s->cluster, raft_group_id, &epoch);
-    return leader != 0 && cluster_node_alive(s->cluster, leader);
-}
-
 static void check(struct leader_wait *w)
 {
     struct service *s = w->service;

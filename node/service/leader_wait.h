@@ -36,7 +36,5 @@ void leader_wait_start(struct service *s, struct leader_wait *w,
                        void (*cb)(struct leader_wait *w));
 /* Stops a wait whose callback has not fired. The callback will not fire. */
 void leader_wait_stop(struct leader_wait *w);
-/* Returns true if a live node leads the partition, as far as this node knows. */
-bool leader_is_alive(const struct service *s, uint64_t raft_group_id);
 
 #endif

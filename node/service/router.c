@@ -1,7 +1,7 @@
 #include "node/service/router.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"
-#include "node/service/service.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -20,23 +20,11 @@ struct partition_id partition_id_by_name(const struct session *session, const ch
                                          uint32_t index)
 {
     const struct partition_id missing = {.index = index}; /* no topic has the all-zero id */
-    char text[TOPIC_NAME_MAX + 1];
-    if (name_size == 0 || name_size > TOPIC_NAME_MAX || memchr(name, '\0', name_size) != NULL)
-        return missing;
-    memcpy(text, name, name_size);
-    text[name_size] = '\0';
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(session->service->cluster), text);
+    const struct topic_meta *topic = view_topic_by_name(session->service, name, name_size);
     return topic != NULL ? partition_id_of(topic->id, index) : missing;
 }
 
 /* ---- resolution ---- */
-
-/* A node that has just started, or is in a minority, must not report that a topic does not exist. */
-static int missing_error(const struct service *s, int error)
-{
-    bool is_certain = cluster_metadata_loaded(s->cluster) && cluster_tables_current(s->cluster);
-    return is_certain ? error : ERR_LEADER_NOT_AVAILABLE;
-}
 
 static int find_leader(const struct service *s, uint64_t raft_group_id, struct route *route,
                        struct partition **partition)
@@ -64,7 +52,7 @@ int router_resolve(const struct session *session, const struct partition_id *id,
     if (topic == NULL || id->index >= topic->partition_count) {
         *route = (struct route){.kind = ROUTE_UNKNOWN};
         *partition = NULL;
-        return missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
+        return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
     }
     int status = find_leader(s, topic->partitions[id->index].raft_group_id, route, partition);
     if (status == 0 && expected_epoch >= 0 && expected_epoch != route->leader_epoch)

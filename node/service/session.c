@@ -55,3 +55,11 @@ size_t session_fetch_limit(const struct session *session)
 {
     return quota_portion(&session->service->quotas[QUOTA_FETCH].clients);
 }
+
+void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])
+{
+    memcpy(host, session->peer, SESSION_PEER_SIZE);
+    char *port = strrchr(host, ':');
+    if (port != NULL)
+        *port = '\0';
+}

@@ -46,5 +46,7 @@ void session_set_client_id(struct session *session, const char *id, size_t size)
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);
 /* Returns the most that the session should fetch at a time under its quota; SIZE_MAX if it has none. */
 size_t session_fetch_limit(const struct session *session);
+/* Writes the peer address without its port. */
+void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE]);
 
 #endif

@@ -4,17 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-const char *classic_state_name(enum classic_state state)
-{
-    static const char *const names[] = {
-        [CLASSIC_EMPTY] = "Empty",
-        [CLASSIC_PREPARING] = "PreparingRebalance",
-        [CLASSIC_COMPLETING] = "CompletingRebalance",
-        [CLASSIC_STABLE] = "Stable",
-    };
-    return names[state];
-}
-
 /* ---- begin and end ---- */
 
 static void load_member(struct classic_group *g, const Flotilla__ClassicMember *from, uint64_t now_ms)

@@ -49,7 +49,6 @@ struct classic_protocol {
 };
 
 enum classic_state { CLASSIC_EMPTY, CLASSIC_PREPARING, CLASSIC_COMPLETING, CLASSIC_STABLE };
-const char *classic_state_name(enum classic_state state); /* as Kafka's tools call it: "PreparingRebalance" */
 
 struct classic_joined {
     int16_t error;

@@ -4,6 +4,7 @@
 #include "node/partition/partition.h"
 #include "node/rpc/rpc.h"
 #include "node/service/metadata_view.h"
+#include "node/service/router.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +19,8 @@ uint64_t admin_timeout_ms(uint64_t requested_ms)
     return requested_ms < TIMEOUT_MAX_MS ? requested_ms : TIMEOUT_MAX_MS;
 }
 
-/* Every administrative call passes through here before it has any effect. */
+/* Every administrative call passes through this function before it has any effect. Authorization belongs
+ * here. */
 static struct service *begin(const struct session *session, struct admin_req *req, admin_cb cb)
 {
     *req = (struct admin_req){.data = req->data,
@@ -117,18 +119,19 @@ void admin_delete_topic(const struct session *session, struct admin_req *req, co
     cluster_delete_topic(s->cluster, &req->op, name, admin_timeout_ms(req->timeout_ms), on_done);
 }
 
-static int check_deletion(const struct service *s, const struct topic_meta *topic, struct record_deletion *d)
+static int check_deletion(const struct session *session, const struct topic_meta *topic,
+                          struct record_deletion *d)
 {
-    uint32_t leader_id;
-    int32_t leader_epoch;
-    if (topic != NULL && topic->internal)
+    if (topic == NULL)
+        return view_missing_error(session->service, ERR_UNKNOWN_TOPIC);
+    if (topic->internal)
         return ERR_INVALID_TOPIC;
-    if (topic == NULL || d->partition < 0 || (uint32_t)d->partition >= topic->partition_count)
-        return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
-    const struct partition *p = broker_partition(s->broker, topic->partitions[d->partition].raft_group_id);
-    int status = p != NULL ? partition_check_leader(p, &leader_id, &leader_epoch) : ERR_NOT_LEADER;
+    struct partition_id id = partition_id_of(topic->id, (uint32_t)d->partition);
+    struct route route;
+    struct partition *p;
+    int status = router_resolve(session, &id, LEADER_EPOCH_ANY, &route, &p);
     if (status != 0)
-        return status == ERR_LEADER_NOT_AVAILABLE ? ERR_NOT_LEADER : status;
+        return route.kind == ROUTE_NO_LEADER && status == ERR_LEADER_NOT_AVAILABLE ? ERR_NOT_LEADER : status;
 
     int64_t start = partition_start_offset(p), end = partition_high_watermark(p);
     int64_t offset = d->offset == DELETE_TO_HIGH_WATERMARK ? end : d->offset;
@@ -147,7 +150,7 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
     size_t start_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct record_deletion *d = &deletions[i];
-        d->status = check_deletion(s, topic, d);
+        d->status = check_deletion(session, topic, d);
         if (d->status == 0)
             starts[start_count++] = (struct cluster_partition_start){(uint32_t)d->partition, d->start_offset};
     }

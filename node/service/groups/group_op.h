@@ -23,7 +23,8 @@ struct group_op {
     void (*abandon)(struct group_req *req, struct coordinator *coordinator);
 };
 
-/* Every call of a client about a named group passes through this function, with its session. */
+/* Every call of a client about a named group passes through this function, with its session. Authorization
+ * belongs here. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
                      group_cb cb);
 /* Fails a call with invalid arguments, in place of group_req_start. `message` is static. */
@@ -42,8 +43,5 @@ bool native_members_push(void *data, struct engine_connection *connection, const
 void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch);
 void classic_members_joined(void *data, void *request, const struct classic_joined *result);
 void classic_members_synced(void *data, void *request, const struct classic_synced *result);
-
-/* Writes the host part of the session's peer address. */
-void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE]);
 
 #endif

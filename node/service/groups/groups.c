@@ -19,14 +19,6 @@ const struct partition_meta *group_partition(const struct service *s, const char
     return topic != NULL ? &topic->partitions[offsets_partition_for(group, topic->partition_count)] : NULL;
 }
 
-void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])
-{
-    memcpy(host, session->peer, SESSION_PEER_SIZE);
-    char *port = strrchr(host, ':');
-    if (port != NULL)
-        *port = '\0';
-}
-
 /* ---- completion ---- */
 
 static void run_callback(struct group_req *req, int status)

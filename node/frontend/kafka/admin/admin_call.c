@@ -73,6 +73,8 @@ static void begin_some(struct admin_call *call)
     while (call->next < call->count && call->pending < PARALLEL_MAX) {
         size_t index = call->next++;
         struct admin_item *item = &call->items[index];
+        if (call->request->connection == NULL && call->request->server->service->draining)
+            admin_refuse(item, KAFKA_ERR_NOT_CONTROLLER, NULL); /* the cluster is about to close */
         if (item->error != KAFKA_ERR_NONE)
             continue;
         call->pending++;

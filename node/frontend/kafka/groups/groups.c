@@ -100,12 +100,12 @@ struct classic_member_ref kafka_member_ref(struct kafka_request *r, struct kafka
 
 const char *kafka_group_state(enum group_phase phase)
 {
-    static const enum classic_state states[] = {[GROUP_PHASE_EMPTY] = CLASSIC_EMPTY,
-                                                [GROUP_PHASE_RECONCILING] = CLASSIC_PREPARING,
-                                                [GROUP_PHASE_PREPARING] = CLASSIC_PREPARING,
-                                                [GROUP_PHASE_COMPLETING] = CLASSIC_COMPLETING,
-                                                [GROUP_PHASE_STABLE] = CLASSIC_STABLE};
-    return classic_state_name(states[phase]);
+    static const char *const states[] = {[GROUP_PHASE_EMPTY] = "Empty",
+                                         [GROUP_PHASE_RECONCILING] = "PreparingRebalance",
+                                         [GROUP_PHASE_PREPARING] = "PreparingRebalance",
+                                         [GROUP_PHASE_COMPLETING] = "CompletingRebalance",
+                                         [GROUP_PHASE_STABLE] = "Stable"};
+    return states[phase];
 }
 
 const char *kafka_group_protocol_type(const struct group_summary *group)

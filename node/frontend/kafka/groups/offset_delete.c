@@ -72,7 +72,8 @@ static void respond(struct group_req *base, int status)
     } else if (call->is_uncertain) {
         response.error_code = KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
     } else {
-        if (call->req.skipped.count > 0)
+        /* Without a connection, the node may be stopping and have closed its metadata. */
+        if (call->req.skipped.count > 0 && call->request->connection != NULL)
             mark_skipped(call);
         response.topics.items = call->results.topics;
         response.topics.count = call->results.count;
