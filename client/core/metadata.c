@@ -94,6 +94,7 @@ static void metadata_ask(struct core *core, struct core_endpoint *e)
     for (struct core_topic *t = TAILQ_FIRST(&core->metadata.topics); t != NULL; t = TAILQ_NEXT(t, link))
         names[m.n_topics++] = t->name;
     m.topics = names;
+    m.create_missing = core->settings.auto_create_topics != 0;
     m.all_topics = core->metadata.all_needed;
     if (e->question != core->metadata.question)
         e->view = 0;

@@ -38,6 +38,7 @@ static const struct option option_table[] = {
     {"request.timeout.ms", OPTION_NUMBER, AT(request_timeout_ms), "1000", 50, 60000, NULL},
     {"connect.timeout.ms", OPTION_NUMBER, AT(connect_timeout_ms), "1000", 10, 60000, NULL},
     {"metadata.refresh.ms", OPTION_NUMBER, AT(metadata_refresh_ms), "30000", 100, HOUR_MS, NULL},
+    FLAG("auto.create.topics", auto_create_topics, "false"),
     {"acks", OPTION_CHOICE, AT(acks), "all", 0, 0, "all 1 0"},
     FLAG("idempotence", idempotence, "true"),
     FLAG("retry.unknown", retry_unknown, "false"),

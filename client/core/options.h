@@ -17,6 +17,7 @@ struct client_settings {
     int64_t request_timeout_ms;
     int64_t connect_timeout_ms;
     int64_t metadata_refresh_ms;
+    int64_t auto_create_topics;
 
     int64_t acks;
     int64_t idempotence;

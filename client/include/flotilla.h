@@ -120,6 +120,8 @@ const char *flotilla_version(void);
  *                                                   due is considered down, and the client asks another node.
  *     connect.timeout.ms    1000      10..60000     Applies to each address and excludes name resolution.
  *     metadata.refresh.ms   30000     100..3600000  Interval of the periodic metadata refresh.
+ *     auto.create.topics    false     flag          Creates a missing topic with the default settings when this
+ *                                                   client uses it, if the node's auto-create-topics allows that.
  *   producer
  *     acks                  all       all, 1, 0     all: on a quorum's disks; 1: on the leader's disk; 0: sent.
  *     idempotence           true      flag          Retries never duplicate or reorder records. Off with acks=0.

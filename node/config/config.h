@@ -43,7 +43,7 @@ struct node_config {
     enum log_level log_level;
     uint32_t default_partitions;
     uint32_t default_replicas;
-    bool auto_create_topics; /* for Kafka clients that allow it */
+    bool auto_create_topics; /* for clients that allow it */
     bool allow_fault_injection;
     uint32_t offsets_partitions;
     uint64_t heartbeat_ms;

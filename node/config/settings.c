@@ -61,7 +61,7 @@ static const struct setting table[] = {
     {"default-replicas", SETTING_NUMBER, FIELD(default_replicas), 1, 7, "3", NULL,
      "Replicas of a topic that is created without a number; at most as many as there are nodes."},
     {"auto-create-topics", SETTING_SWITCH, FIELD(auto_create_topics), 0, 1, "true", NULL,
-     "Whether a topic that a Kafka client asks for is created when it is missing and the client allows it."},
+     "Whether a topic that a client asks for is created when it is missing and the client allows it."},
     {"allow-fault-injection", SETTING_SWITCH, FIELD(allow_fault_injection), 0, 1, "false", NULL,
      "Whether a client on the node's own machine may have it drop the traffic with other nodes. For tests."},
     {"offsets-partitions", SETTING_NUMBER, FIELD(offsets_partitions), 1, 1000, "16", NULL,

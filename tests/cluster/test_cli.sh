@@ -54,6 +54,8 @@ flotilla consume orders --from beginning --exit-at-end | sort -n | cmp - "$direc
 expect 0 '"acknowledged":1,' flotilla produce orders --json --header a=b --key-separator : <<<'k:v'
 expect 0 '^[0-9]/[0-9]+ k=v a=b$' sh -c "flotilla consume orders --from beginning --exit-at-end --format '%p/%o %k=%s %h\n' | grep a=b"
 expect 1 'nosuch' flotilla produce nosuch <<<x
+expect 0 '"acknowledged":1,' flotilla produce automatic --create --json <<<x
+expect 0 'deleted' flotilla topic delete automatic
 expect 0 '^3$' sh -c "flotilla consume orders --from beginning --count 3 | wc -l"
 
 expect 1 'orders/0: offset 99999 is out of range: it holds 0 up to' flotilla consume orders --partition 0 --from 99999

@@ -27,6 +27,7 @@ struct produce {
     struct flotilla_header headers[HEADERS_MAX];
     size_t header_count;
     bool from_json;
+    bool create;
     uint64_t lines;
     char bad_input[128];
     uint64_t sent;
@@ -252,7 +253,8 @@ static int produce(struct produce *p, const struct cli_target *target, const str
         return CLI_USAGE;
     }
     /* Before a line is read: whoever types them learns at once that there is no such topic. */
-    int status = cli_find_topic(p->command, target, client, p->topic, p->partition, NULL);
+    int status =
+        p->create ? CLI_OK : cli_find_topic(p->command, target, client, p->topic, p->partition, NULL);
     if (status == CLI_OK) {
         status = produce_from(p, target, client, options, in);
     }
@@ -283,6 +285,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"compression", 'z', CLI_TEXT, &compression, "CODEC", "none, gzip, snappy, lz4 or zstd", 0, 0},
         {"delivery-timeout", 0, CLI_DURATION, &delivery_timeout_ms, "TIME", "give a record up after so long",
          100, 3600000},
+        {"create", 0, CLI_FLAG, &p.create, NULL,
+         "create the topic with the default settings if it is missing", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };
     char **rest = NULL;
@@ -308,6 +312,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     status = CLI_USAGE;
     if (take_headers(&p, &headers) && cli_set(self, library, "acks", acks) &&
         cli_set(self, library, "compression", compression) &&
+        cli_set(self, library, "auto.create.topics", p.create ? "true" : "false") &&
         cli_set(self, library, "delivery.timeout.ms", delivery_timeout)) {
         status = produce(&p, &target, library, in);
     }
