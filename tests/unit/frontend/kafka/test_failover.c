@@ -161,6 +161,53 @@ static int16_t commit_offset(struct kafka_client *c, const char *name)
     return response.topics.items[0].partitions.items[0].error_code;
 }
 
+static void test_commit_to_new_coordinator_waits_until_it_is_ready(void **state)
+{
+    (void)state;
+    enum { SYNC_NS = 20 * 1000000 };
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct kafka_client c, member;
+        uint32_t dead = begin_beside(&c, seed, ask_coordinator);
+        kafka_client_close(&c);
+        open_node(&c, (dead + (uint32_t)seed % 2) % NODES + 1);
+        sim_run_for(fleet.sim, 1000000000);
+        for (unsigned i = 0; i < NODES; i++)
+            sim_disk_latency(fleet.hosts[i], SYNC_NS, SYNC_NS);
+        fleet_kill_node(&fleet, dead - 1);
+        open_node(&member, ask_coordinator(&c));
+        assert_int_equal(commit_offset(&member, topic_name), KAFKA_ERR_NONE);
+        kafka_client_close(&member);
+        end(&c);
+    }
+}
+
+static int16_t describe_group(struct kafka_client *c)
+{
+    struct kafka_string group = kafka_string_of("members");
+    struct kafka_describe_groups_request request = kafka_describe_groups_request_default;
+    struct kafka_describe_groups_response response;
+    SET_ITEMS(request.groups, &group, 1);
+    kafka_client_call(c, KAFKA_API_DESCRIBE_GROUPS, 5, &request, &response);
+    return response.groups.items[0].error_code;
+}
+
+/* The coordinator does not know yet that it is cut off, and its successor may already have changed the group.
+ */
+static void test_describe_groups_on_isolated_coordinator_fails(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    uint32_t coordinator = begin_beside(&c, 1, ask_coordinator);
+    kafka_client_close(&c);
+    open_node(&c, coordinator);
+    assert_int_equal(describe_group(&c), KAFKA_ERR_NONE);
+    for (unsigned i = 0; i < NODES; i++)
+        if (i != coordinator - 1)
+            sim_link_cut(fleet.hosts[i], fleet.hosts[coordinator - 1]);
+    assert_int_equal(describe_group(&c), KAFKA_ERR_NOT_COORDINATOR);
+    end(&c);
+}
+
 /* The error, or 0 and the right offset. */
 static int16_t ask_offset(struct kafka_client *c, const char *name)
 {
@@ -227,6 +274,8 @@ int main(void)
         cmocka_unit_test(nobody_is_sent_to_a_leader_that_has_just_died),
         cmocka_unit_test(nobody_is_sent_to_a_coordinator_that_has_just_died),
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
+        cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
+        cmocka_unit_test(test_describe_groups_on_isolated_coordinator_fails),
         cmocka_unit_test(a_lost_node_is_named_for_a_while),
         cmocka_unit_test(a_silent_node_is_not_waited_for_long),
     };
