@@ -67,7 +67,7 @@ find_package(Threads REQUIRED)
 include(packaging/libraft.cmake)
 
 # The protobuf code is generated from proto/*.proto at build time.
-find_program(PROTOC_C protoc-c REQUIRED)
+find_program(PROTOC NAMES protoc protoc-c REQUIRED) # protoc-c is deprecated; protoc needs the plugin protoc-gen-c
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/*.proto)
 foreach(file ${PROTO_FILES})
@@ -75,7 +75,7 @@ foreach(file ${PROTO_FILES})
   add_custom_command(
     OUTPUT ${GENERATED}/proto/${name}.pb-c.c ${GENERATED}/proto/${name}.pb-c.h
     COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/proto
-    COMMAND ${PROTOC_C} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/${name}.proto
+    COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/${name}.proto
     DEPENDS ${PROTO_FILES}
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   list(APPEND PROTO_GENERATED ${GENERATED}/proto/${name}.pb-c.c)

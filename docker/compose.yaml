@@ -1,10 +1,13 @@
-# Three nodes on one machine, to try things out:
+# Three nodes on one machine, for trying Flotilla:
 #
 #   docker compose -f docker/compose.yaml up --build --detach
-#   docker run --rm --network host flotilla flotilla cluster status
+#   docker compose -f docker/compose.yaml exec node-1 flotilla cluster status
 #
-# Programs on this machine connect to localhost:9192,localhost:9193,localhost:9194 (Kafka's: localhost:9092, 9093, 9094).
-# Programs in containers need other advertised addresses: see docker/README.md.
+#                               native protocol                Kafka protocol
+#   clients in this network     node-1:9192 (also -2, -3)      node-1:9092 (also -2, -3)
+#   clients on this machine     localhost:9192, 9193, 9194     localhost:9092, 9093, 9094
+#
+# The listeners named "outside" serve this machine: they advertise the ports that `ports` maps to them.
 name: flotilla
 
 x-node: &node
@@ -12,30 +15,47 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 60s
-  ulimits: {nofile: {soft: 1048576, hard: 1048576}}
+  # A container does not start if this exceeds the host's hard limit. For production, see docker/README.md.
+  ulimits: {nofile: {soft: 16384, hard: 16384}}
 
 x-settings: &settings
   FLOTILLA_PEERS: 1@node-1:9292,2@node-2:9292,3@node-3:9292
-  # What clients are told to connect to; empty: node-1, node-2 and node-3, for clients in containers.
-  FLOTILLA_ADVERTISE_HOST: ${FLOTILLA_ADVERTISE_HOST-localhost}
 
 services:
   node-1:
     <<: *node
-    # For all three: builds of one name, side by side, get in each other's way.
+    # Only this service builds the shared image, because concurrent builds of one image conflict.
     build: {context: .., dockerfile: docker/Dockerfile}
-    environment: {<<: *settings, FLOTILLA_NODE_ID: 1, FLOTILLA_CLIENT_PORT: 9192, FLOTILLA_KAFKA_PORT: 9092}
-    ports: ["127.0.0.1:9192:9192", "127.0.0.1:9092:9092", "127.0.0.1:9392:9392"]
+    environment:
+      <<: *settings
+      FLOTILLA_NODE_ID: 1
+      FLOTILLA_LISTENERS: >-
+        native://:9192 kafka://:9092 http://:9392
+        outside=native://:19192?advertise=localhost:9192
+        outside=kafka://:19092?advertise=localhost:9092
+    ports: ["127.0.0.1:9192:19192", "127.0.0.1:9092:19092", "127.0.0.1:9392:9392"]
     volumes: ["data-1:/var/lib/flotilla"]
   node-2:
     <<: *node
-    environment: {<<: *settings, FLOTILLA_NODE_ID: 2, FLOTILLA_CLIENT_PORT: 9193, FLOTILLA_KAFKA_PORT: 9093}
-    ports: ["127.0.0.1:9193:9193", "127.0.0.1:9093:9093", "127.0.0.1:9393:9392"]
+    environment:
+      <<: *settings
+      FLOTILLA_NODE_ID: 2
+      FLOTILLA_LISTENERS: >-
+        native://:9192 kafka://:9092 http://:9392
+        outside=native://:19192?advertise=localhost:9193
+        outside=kafka://:19092?advertise=localhost:9093
+    ports: ["127.0.0.1:9193:19192", "127.0.0.1:9093:19092", "127.0.0.1:9393:9392"]
     volumes: ["data-2:/var/lib/flotilla"]
   node-3:
     <<: *node
-    environment: {<<: *settings, FLOTILLA_NODE_ID: 3, FLOTILLA_CLIENT_PORT: 9194, FLOTILLA_KAFKA_PORT: 9094}
-    ports: ["127.0.0.1:9194:9194", "127.0.0.1:9094:9094", "127.0.0.1:9394:9392"]
+    environment:
+      <<: *settings
+      FLOTILLA_NODE_ID: 3
+      FLOTILLA_LISTENERS: >-
+        native://:9192 kafka://:9092 http://:9392
+        outside=native://:19192?advertise=localhost:9194
+        outside=kafka://:19092?advertise=localhost:9094
+    ports: ["127.0.0.1:9194:19192", "127.0.0.1:9094:19092", "127.0.0.1:9394:9392"]
     volumes: ["data-3:/var/lib/flotilla"]
 
 volumes: {data-1: , data-2: , data-3: }
