@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Starts a node in a container. Settings come as variables (FLOTILLA_PEERS=..., see docs/configuration.md) or flags. Two things
-# a container has to find out by itself:
-#   FLOTILLA_NODE_ID=ordinal       from a host name that ends in a number: flotilla-0 is node 1 (a StatefulSet's pods)
-#   FLOTILLA_ADVERTISE_HOST=fqdn   this host's full name
+# Starts a node in a container. Settings are environment variables (see docs/configuration.md) or flags. Two special values
+# are derived from the container's host name:
+#   FLOTILLA_NODE_ID=ordinal       the number at the end of the name, plus one: the StatefulSet's pod flotilla-0 is node 1
+#   FLOTILLA_ADVERTISE_HOST=fqdn   the fully qualified name
 set -euo pipefail
 if [ "${FLOTILLA_NODE_ID:-}" = ordinal ]; then
     ordinal=${HOSTNAME##*-}

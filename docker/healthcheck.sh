@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Exit status 0: the node's event loop turns (/livez), or with `ready` as argument it has caught up (/readyz).
+# Succeeds if the node's event loop is running (/livez) or, with the argument `ready`, if the node has caught up (/readyz).
+# It connects to FLOTILLA_HTTP_PORT, so with FLOTILLA_LISTENERS keep the HTTP listener on the default port, 9392.
 set -euo pipefail
 path=/livez
 [ "${1:-}" = ready ] && path=/readyz

@@ -1,13 +1,14 @@
 # Three nodes as a StatefulSet: kubectl apply -f docker/kubernetes.yaml
-# Before: put the image into a registry, set `image` to it, and the storage class and size of the volumes to yours.
-# Clients in the cluster: flotilla:9192,flotilla-nodes:9192; Kafka's: the same with 9092.
+# First push the image to a registry, and set `image` and the storage class and size of the volumes.
+# Clients inside Kubernetes connect to flotilla:9192,flotilla-nodes:9192, or to port 9092 for the Kafka protocol.
+# For clients outside, also apply kubernetes-nodeports.yaml.
 apiVersion: v1
 kind: Service
 metadata:
   name: flotilla-nodes
   labels: {app: flotilla}
 spec:
-  # Each pod's own name; also of pods that are not ready: nodes must find each other to become so.
+  # Gives each pod a DNS name, even before it is ready: the nodes must reach each other to become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: flotilla}
@@ -33,7 +34,7 @@ kind: PodDisruptionBudget
 metadata:
   name: flotilla
 spec:
-  # A majority stays, whatever is drained.
+  # Draining hosts never stops a majority of the nodes.
   maxUnavailable: 1
   selector:
     matchLabels: {app: flotilla}
@@ -46,7 +47,7 @@ metadata:
 spec:
   serviceName: flotilla-nodes
   replicas: 3
-  # The first start needs all pods together; updates still go one pod after the other, as each becomes ready.
+  # Bootstrap needs all pods at the same time. Updates still replace one pod at a time and wait until it is ready.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: 5
@@ -67,7 +68,7 @@ spec:
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch # else each start would walk through all files
+        fsGroupChangePolicy: OnRootMismatch # otherwise each start changes the owner of every file
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
@@ -89,11 +90,23 @@ spec:
             - {name: FLOTILLA_ADVERTISE_HOST, value: fqdn}
             - name: FLOTILLA_PEERS
               value: 1@flotilla-0.flotilla-nodes:9292,2@flotilla-1.flotilla-nodes:9292,3@flotilla-2.flotilla-nodes:9292
+            - name: HOST_IP
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+            - name: POD_INDEX # 0, 1 or 2; Kubernetes sets this label since version 1.28
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            # The "outside" listeners advertise the pod's NodePorts. On IPv6 hosts, write [$(HOST_IP)].
+            - name: FLOTILLA_LISTENERS
+              value: >-
+                native://:9192 kafka://:9092 http://:9392
+                outside=native://:19192?advertise=$(HOST_IP):3019$(POD_INDEX)
+                outside=kafka://:19092?advertise=$(HOST_IP):3009$(POD_INDEX)
           ports:
             - {name: peers, containerPort: 9292}
             - {name: clients, containerPort: 9192}
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 9392}
+            - {name: clients-outside, containerPort: 19192}
+            - {name: kafka-outside, containerPort: 19092}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 2

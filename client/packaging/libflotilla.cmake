@@ -1,7 +1,7 @@
-# What others build against: libflotilla.so, libflotilla.a, the header, and how pkg-config and CMake find them. Both
-# libraries hold everything of ours that the client needs and show nothing but flotilla.h.
+# Defines the installed client library: libflotilla.so, libflotilla.a, the header, and the pkg-config and CMake files. Both
+# libraries contain all of the client's code and export only the functions of flotilla.h.
 include(GNUInstallDirs)
-set(FLOTILLA_PUBLIC_SYMBOLS "flotilla_[a-z]*") # not flotilla__*, the messages
+set(FLOTILLA_PUBLIC_SYMBOLS "flotilla_[a-z]*") # excludes flotilla__*, the generated protobuf code
 set(libflotilla_objects $<TARGET_OBJECTS:flotilla_client> $<TARGET_OBJECTS:proto> $<TARGET_OBJECTS:messages>)
 set_target_properties(flotilla_client proto messages PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
@@ -12,14 +12,14 @@ set_target_properties(flotilla_shared PROPERTIES OUTPUT_NAME flotilla LINKER_LAN
 target_link_options(flotilla_shared PRIVATE -Wl,--version-script=${CMAKE_BINARY_DIR}/libflotilla.map)
 # The thread of an abandoned name lookup can outlive its client, so dlclose must not unload the code.
 target_link_options(flotilla_shared PRIVATE -Wl,-z,nodelete)
-if(NOT FLOTILLA_SANITIZE) # whose runtime only programs have
+if(NOT FLOTILLA_SANITIZE) # only programs link the sanitizers' runtime
   target_link_options(flotilla_shared PRIVATE -Wl,--no-undefined)
 endif()
 target_link_libraries(
   flotilla_shared PRIVATE PkgConfig::UV PkgConfig::PROTOBUF_C PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB
                           ${SNAPPY_LIBRARY} ${ISAL_LIBRARY} Threads::Threads)
 
-# An archive has no such thing as a hidden symbol: its members are joined first, and the rest made local.
+# An archive cannot hide symbols, so the objects are linked into one, in which all private symbols are made local.
 set(joined ${CMAKE_BINARY_DIR}/libflotilla.o)
 add_custom_command(
   OUTPUT ${CMAKE_BINARY_DIR}/libflotilla.a

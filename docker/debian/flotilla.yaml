@@ -1,5 +1,5 @@
-# This node's settings; `flotillad --print-defaults` shows all of them. As it is, a cluster of this node alone,
-# which can't become one of three. For three hosts, before the first start, the same on each but for node-id:
+# This node's settings; `flotillad --print-defaults` lists all of them. Unchanged, this file starts a single-node cluster,
+# which cannot be extended later. For three hosts, add these lines before the first start, with each host's own node-id:
 #
 # node-id: 1
 # peers:

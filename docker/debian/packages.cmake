@@ -1,4 +1,4 @@
-# Debian packages: cpack -G DEB in the build directory. flotilla-node, flotilla-tool, libflotilla0, libflotilla-dev.
+# Defines the Debian packages that `./run deb` builds: flotilla-node, flotilla-tool, libflotilla0 and libflotilla-dev.
 install(FILES ${CMAKE_SOURCE_DIR}/docker/flotilla.service DESTINATION lib/systemd/system COMPONENT node)
 install(FILES ${CMAKE_SOURCE_DIR}/docker/debian/flotilla.yaml DESTINATION share/flotilla COMPONENT node)
 
@@ -7,7 +7,7 @@ set(CPACK_PACKAGE_CONTACT "Flotilla maintainers <maintainers@flotilla.invalid>")
 set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_GENERATOR DEB)
-set(CPACK_STRIP_FILES OFF) # a core dump from a user's node must be readable
+set(CPACK_STRIP_FILES OFF) # keeps core dumps readable
 set(CPACK_DEBIAN_COMPRESSION_TYPE gzip)
 set(CPACK_COMPONENTS_ALL node tool library development)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
@@ -19,7 +19,7 @@ set(CPACK_DEBIAN_NODE_PACKAGE_NAME flotilla-node)
 set(CPACK_COMPONENT_NODE_DESCRIPTION "replicated log: the node\n A node of a cluster that replicates topics through Raft.")
 set(CPACK_DEBIAN_NODE_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_NODE_PACKAGE_SUGGESTS flotilla-tool)
-set(CPACK_DEBIAN_NODE_PACKAGE_RECOMMENDS curl) # a rolling restart asks /readyz
+set(CPACK_DEBIAN_NODE_PACKAGE_RECOMMENDS curl) # the rolling restart procedure polls /readyz
 set(debian ${CMAKE_SOURCE_DIR}/docker/debian)
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_EXTRA "${debian}/postinst;${debian}/prerm;${debian}/postrm")
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_STRICT_PERMISSION ON)

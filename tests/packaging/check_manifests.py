@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""check_manifests.py SOURCE FLOTILLAD: the deployment files are sound YAML and agree with the program and with each other."""
+"""check_manifests.py SOURCE FLOTILLAD: checks that the deployment files are consistent with the program and each other."""
 import re
 import subprocess
 import sys
@@ -12,15 +12,22 @@ settings = {line.split(":")[0].lstrip("# ") for line in
             if re.match(r"^#? ?[a-z-]+:", line)}
 
 
-def check(condition, what):
+def check(condition, message):
     if not condition:
-        sys.exit("FAILED: " + what)
+        sys.exit("FAILED: " + message)
 
 
 def check_variables(names, where):
     for name in names:
         setting = name.removeprefix("FLOTILLA_").lower().replace("_", "-")
-        check(setting in settings, f"{where}: {name} is no setting")
+        check(setting in settings, f"{where}: {name} is not a setting")
+
+
+def outside_listeners(text):
+    """Returns the bound port and the advertised address of each listener named "outside"."""
+    found = re.findall(r"outside=\w+://:(\d+)\?advertise=(\S+)", text)
+    check(len(found) == 2, f"expected a native and a Kafka listener named outside in: {text}")
+    return found
 
 
 compose = yaml.safe_load(open(f"{source}/docker/compose.yaml"))
@@ -30,8 +37,9 @@ for name, service in compose["services"].items():
     check_variables(variables, f"compose.yaml, {name}")
     ids.add(variables["FLOTILLA_NODE_ID"])
     check(f'{variables["FLOTILLA_NODE_ID"]}@{name}:9292' in variables["FLOTILLA_PEERS"], f"compose.yaml: {name} is not in its peers")
-    port = variables["FLOTILLA_CLIENT_PORT"]
-    check(f"127.0.0.1:{port}:{port}" in service["ports"], f"compose.yaml: {name} is not reached at the port it advertises")
+    for port, address in outside_listeners(variables["FLOTILLA_LISTENERS"]):
+        check(f'{address.replace("localhost", "127.0.0.1")}:{port}' in service["ports"],
+              f"compose.yaml: {name} advertises {address}, which is not mapped to port {port}")
     check(all(p.startswith("127.0.0.1:") for p in service["ports"]), f"compose.yaml: {name} is open to other machines")
     volume = service["volumes"][0].split(":")[0]
     check(volume in compose["volumes"], f"compose.yaml: volume {volume}")
@@ -41,25 +49,34 @@ documents = {d["kind"] + "/" + d["metadata"]["name"]: d for d in yaml.safe_load_
 stateful = documents["StatefulSet/flotilla"]["spec"]
 pod = stateful["template"]["spec"]
 node = pod["containers"][0]
-variables = {e["name"]: e["value"] for e in node["env"]}
+variables = {e["name"]: e["value"] for e in node["env"] if "value" in e}
 check_variables(variables, "kubernetes.yaml")
 peers = variables["FLOTILLA_PEERS"].split(",")
 check(peers == [f'{i + 1}@flotilla-{i}.{stateful["serviceName"]}:9292' for i in range(stateful["replicas"])], "kubernetes.yaml: peers")
 check("Service/" + stateful["serviceName"] in documents, "kubernetes.yaml: the headless service")
 check(documents["Service/" + stateful["serviceName"]]["spec"]["publishNotReadyAddresses"], "kubernetes.yaml: unready nodes must find each other")
 budget = documents["PodDisruptionBudget/flotilla"]["spec"]
-check(stateful["replicas"] - budget["maxUnavailable"] > stateful["replicas"] // 2, "kubernetes.yaml: the budget allows to lose the majority")
+check(stateful["replicas"] - budget["maxUnavailable"] > stateful["replicas"] // 2, "kubernetes.yaml: the budget allows a majority to stop")
 check(node["livenessProbe"]["httpGet"]["path"] == "/livez" and node["readinessProbe"]["httpGet"]["path"] == "/readyz", "kubernetes.yaml: probes")
-# What a namespace with the "restricted" Pod Security Standard admits.
+# The requirements of the "restricted" Pod Security Standard.
 restricted = {**pod["securityContext"], **node["securityContext"]}
 check(restricted["runAsNonRoot"] and restricted["seccompProfile"]["type"] == "RuntimeDefault" and
       not restricted["allowPrivilegeEscalation"] and restricted["capabilities"] == {"drop": ["ALL"]},
-      "kubernetes.yaml: a restricted namespace would refuse the pod")
+      "kubernetes.yaml: a restricted namespace would reject the pod")
 labels = stateful["template"]["metadata"]["labels"]
 for name, document in documents.items():
     selector = document["spec"].get("selector", {})
     selector = selector.get("matchLabels", selector)
     check(selector.items() <= labels.items(), f"kubernetes.yaml: {name} selects other pods")
+
+services = list(yaml.safe_load_all(open(f"{source}/docker/kubernetes-nodeports.yaml")))
+check(len(services) == stateful["replicas"], "kubernetes-nodeports.yaml: each pod needs one service")
+for index, service in enumerate(services):
+    check(service["spec"]["selector"] == {**labels, "statefulset.kubernetes.io/pod-name": f"flotilla-{index}"},
+          f"kubernetes-nodeports.yaml: service {index} selects other pods")
+    mapped = [(str(p["port"]), f'$(HOST_IP):{p["nodePort"]}') for p in service["spec"]["ports"]]
+    check(mapped == outside_listeners(variables["FLOTILLA_LISTENERS"].replace("$(POD_INDEX)", str(index))),
+          f"kubernetes-nodeports.yaml: pod {index} does not advertise its NodePorts")
 
 dockerfile = open(f"{source}/docker/Dockerfile").read()
 check(f'USER {pod["securityContext"]["runAsUser"]}:' in dockerfile, "the image's user is not the pod's")
@@ -68,4 +85,4 @@ for name in re.findall(r"FLOTILLA_[A-Z_]+(?==)", dockerfile):
 check(node["volumeMounts"][0]["mountPath"] in re.findall(r"^VOLUME (\S+)", dockerfile, re.M), "the image's volume is not the pod's")
 yaml.safe_load(open(f"{source}/docker/debian/flotilla.yaml"))
 yaml.safe_load(open(f"{source}/docs/alerts.yml"))
-print("manifests agree")
+print("the manifests are consistent")

@@ -2,14 +2,14 @@
 # its own name, network and systemd. All hosts run in namespaces that are removed when the script exits.
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-# make_packages BUILD_DIR: into the current directory.
+# make_packages BUILD_DIR: builds the Debian packages into the current directory.
 make_packages() {
     quietly cpack -G DEB --config "$1/CPackConfig.cmake" -B "$PWD"
     rm -rf _CPack_Packages
 }
 
-# with_hosts COMMAND...: runs it where it may boot hosts, with WITH_HOSTS set. Of the control groups it sees one alone, of
-# version 2, below the caller's own.
+# with_hosts COMMAND...: runs a command, with WITH_HOSTS set, in namespaces in which it can boot hosts. The command sees a
+# single version 2 control group, a child of the caller's.
 with_hosts() {
     local hierarchy cgroup status=0
     [ "$(id -u)" -eq 0 ] || skip "only root can boot a host"
@@ -28,15 +28,15 @@ with_hosts() {
     return $status
 }
 
-# host_create NAME: its files are NAME/root, with the packages of the current directory in /packages; its network namespace is NAME.
+# host_create NAME: creates the root NAME/root and the network namespace NAME, and copies ./*.deb to the host's /packages.
 host_create() {
     local root=$1/root
     mkdir "$1"
     mount -t tmpfs none "$1"
     mkdir "$1/upper" "$1/work" "$root"
     mount -t overlay none "$root" -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" 2>/dev/null || skip "no overlay here"
-    # It starts none of this system's services, mounts none of its disks, and spends no seconds on an index of all manuals.
-    # From inside, so that no absolute link leads back to this system's own files.
+    # The host must not start this system's services, mount its disks or index its man pages. The chroot keeps absolute
+    # symbolic links from reaching this system's files.
     chroot "$root" bash -ec '
         rm -rf /etc/{systemd/system/*,rc?.d/*,rc.local,fstab,crypttab,hostname} /var/{log/journal,lib/man-db/auto-update}
         for unit in timers.target getty.target systemd-tmpfiles-setup.service; do ln -s /dev/null "/etc/systemd/system/$unit"; done
@@ -48,10 +48,10 @@ host_create() {
     ip -netns "$1" link set lo up
 }
 
-# The process id of a host's systemd.
+# Prints the process id of a host's systemd.
 host_init() { pgrep --parent "$(cat "$1/pid")" --exact systemd; }
 
-# on NAME COMMAND...: as root, in /packages.
+# on NAME COMMAND...: runs a command on a host, as root, in /packages.
 on() {
     local init
     init=$(host_init "$1") || return
@@ -63,7 +63,7 @@ host_is_up() { [[ $(on "$1" systemctl is-system-running) =~ running|degraded ]];
 host_is_down() { ! kill -0 "$(cat "$1/pid")" 2>/dev/null; }
 host_is_up_or_down() { host_is_up "$1" || host_is_down "$1"; }
 
-# host_boot NAME: false if it does not come up.
+# host_boot NAME: boots a host, and returns false if that fails.
 host_boot() {
     (
         echo $BASHPID >"$(mktemp -d "/sys/fs/cgroup/$1-XXXXXX")/cgroup.procs"

@@ -13,7 +13,7 @@ declare -A native=([inside]=node-1:9192,node-2:9192,node-3:9192 [outside]=localh
 declare -A kafka=([inside]=node-1:9092,node-2:9092,node-3:9092 [outside]=localhost:9092,localhost:9093,localhost:9094)
 
 podman() {
-    command podman --root "$work/storage" --runroot "$work/run" --tmpdir "$work/tmp" --network-config-dir "$work/networks" \
+    DISABLE_HC_SYSTEMD=true command podman --root "$work/storage" --runroot "$work/run" --tmpdir "$work/tmp" --network-config-dir "$work/networks" \
         --runtime runc --cgroup-manager cgroupfs --events-backend none "$@"
 }
 
@@ -54,19 +54,12 @@ kafka_client() { "$1" kcat -b "${kafka[$1]}" "${@:2}"; }
 
 is_ready() { podman exec "$1" flotilla-healthcheck ready; }
 
-# Clients could succeed by chance with the other side's addresses, so this checks the addresses themselves.
-check_advertised_addresses() {
-    local side address
-    for side in inside outside; do
-        tool $side cluster status >"$work/status"
-        kafka_client $side -L >"$work/metadata"
-        for address in ${native[$side]//,/ }; do
-            grep -qw "$address" "$work/status" || fail "$side, the native protocol lacks $address: $(cat "$work/status")"
-        done
-        for address in ${kafka[$side]//,/ }; do
-            grep -qw "$address" "$work/metadata" || fail "$side, the Kafka protocol lacks $address: $(cat "$work/metadata")"
-        done
-    done
+# advertises_addresses SIDE: clients on that side receive the addresses of all nodes, for both protocols.
+advertises_addresses() {
+    local address
+    tool "$1" cluster status >"$work/status" && kafka_client "$1" -L >"$work/metadata" || return
+    for address in ${native[$1]//,/ }; do grep -qE " up +$address " "$work/status" || return; done
+    for address in ${kafka[$1]//,/ }; do grep -qw "at $address" "$work/metadata" || return; done
 }
 
 # exchange_records LABEL: each of the four clients produces to every partition, and then reads all records so far.
@@ -104,7 +97,8 @@ run_cluster() {
     for node in "${nodes[@]}"; do wait_until "$node is ready" is_ready "$node"; done
     quietly podman healthcheck run node-1
     [ "$(podman exec node-1 stat -c %u /proc/1)" != 0 ] || fail "the node runs as root"
-    check_advertised_addresses
+    wait_until "the inside addresses are advertised" advertises_addresses inside
+    wait_until "the outside addresses are advertised" advertises_addresses outside
     quietly tool outside topic create orders --partitions 3 --replicas 3
     exchange_records healthy
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# test_debian.sh BUILD_DIR: the life of the Debian packages on a host with systemd, from installing to purging.
-# Skipped (77) where no host can be booted; the packages are built and looked at in any case.
+# test_debian.sh BUILD_DIR: installs, runs, upgrades, removes and purges the Debian packages on a host with systemd.
+# Skipped (77) where no host can be booted; the packages' contents are checked in any case.
 set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1")
 . "$(dirname "$self")/hosts.sh"
@@ -29,15 +29,15 @@ unit_is() { [ "$(unit "$1")" = "$2" ]; }
 expect_unit() { unit_is "$1" "$2" || fail "the unit's $1 is $(unit "$1"), not $2"; }
 journal_has() { on host journalctl --unit flotilla --grep "$1"; }
 expect_record() {
-    [ "$(on host flotilla consume greetings --from beginning --exit-at-end --format %s)" = hello ] || fail "what was sent is not read"
+    [ "$(on host flotilla consume greetings --from beginning --exit-at-end --format %s)" = hello ] || fail "the record was not read back"
 }
 
-installing_starts_nothing() {
+install_does_not_start_node() {
     quietly on host dpkg --install ./*.deb
     expect_unit ActiveState inactive
 }
 
-it_serves_once_started() {
+started_node_serves_clients() {
     quietly on host timeout 60 systemctl enable --now flotilla
     expect_unit Type notify
     quietly on host flotilla topic create greetings --partitions 1 --replicas 1
@@ -45,28 +45,28 @@ it_serves_once_started() {
     expect_record
 }
 
-it_runs_as_its_own_user_and_confined() {
+node_runs_unprivileged_and_confined() {
     local process
     process=/proc/$(unit MainPID)
-    [ "$(on host stat -c %U "$process" /var/lib/flotilla/journal | uniq)" = flotilla ] || fail "node or data are another user's"
+    [ "$(on host stat -c %U "$process" /var/lib/flotilla/journal | uniq)" = flotilla ] || fail "the process or its data belongs to another user"
     quietly on host grep -E '^CapBnd:\s0+$' "$process/status"
-    ! on host touch "$process/root/etc/intruder" 2>/dev/null || fail "it can write outside of its data directory"
+    ! on host touch "$process/root/etc/intruder" 2>/dev/null || fail "the node can write outside of its data directory"
 }
 
-it_comes_back_after_a_crash() {
+node_restarts_after_crash() {
     on host systemctl kill --signal KILL flotilla
-    wait_until "it is restarted" unit_is NRestarts 1
-    wait_until "it runs again" unit_is SubState running
+    wait_until "the node has restarted" unit_is NRestarts 1
+    wait_until "the node is running" unit_is SubState running
     expect_record
 }
 
-it_comes_back_after_a_reboot() {
+node_starts_after_reboot() {
     host_reboot host
     expect_unit SubState running
     expect_record
 }
 
-an_upgrade_leaves_it_running_and_keeps_its_settings() {
+upgrade_keeps_process_and_settings() {
     local pid
     pid=$(unit MainPID)
     echo "# the operator's" >>host/root/etc/flotilla/flotilla.yaml
@@ -76,35 +76,35 @@ an_upgrade_leaves_it_running_and_keeps_its_settings() {
     quietly grep "the operator's" host/root/etc/flotilla/flotilla.yaml
 }
 
-it_stops_in_order() {
+node_shuts_down_cleanly() {
     on host systemctl stop flotilla
     expect_unit Result success
-    wait_until "the journal tells of the stop" journal_has 'msg="stopped"'
+    wait_until "the journal reports the shutdown" journal_has 'msg="stopped"'
 }
 
-a_mistake_in_the_settings_keeps_it_down() {
+invalid_setting_prevents_start() {
     echo "no-such: setting" >>host/root/etc/flotilla/flotilla.yaml
-    ! on host timeout 60 systemctl start flotilla 2>/dev/null || fail "systemctl does not tell that it failed"
+    ! on host timeout 60 systemctl start flotilla 2>/dev/null || fail "systemctl did not report the failure"
     expect_unit SubState failed
-    wait_until "the journal names the mistake" journal_has no-such
+    wait_until "the journal names the unknown setting" journal_has no-such
     sed -i /no-such/d host/root/etc/flotilla/flotilla.yaml
     quietly on host systemctl start flotilla
 }
 
-removing_stops_it_and_keeps_the_data() {
+remove_stops_node_and_keeps_data() {
     quietly on host dpkg --remove flotilla-node
     expect_unit MainPID 0
     [ -e host/root/var/lib/flotilla/journal ] || fail "removing the package removed its data"
     [ ! -e host/root/usr/sbin/flotillad ] || fail "the program is still there"
 }
 
-purging_leaves_nothing() {
+purge_deletes_all_files() {
     local left
-    on host mount --bind /var/lib/flotilla /var/lib/flotilla # as if the data had a disk of its own
+    on host mount --bind /var/lib/flotilla /var/lib/flotilla # simulates a dedicated data disk
     quietly on host dpkg --purge flotilla-node flotilla-tool libflotilla-dev libflotilla0
     on host umount /var/lib/flotilla
     quietly on host rmdir /var/lib/flotilla
-    left=$(find host/upper/{etc,usr,var} -name '*flotilla*' ! -type c) # a device there stands for a file that was removed
+    left=$(find host/upper/{etc,usr,var} -name '*flotilla*' ! -type c) # overlayfs marks a removed file with a device node
     [ -z "$left" ] || fail "left behind: $left"
     ! on host getent passwd flotilla || fail "the user is still there"
 }
@@ -122,9 +122,9 @@ fi
 host_create host
 host_boot host || skip "systemd does not boot here"
 trap '[ $? -eq 0 ] || on host journalctl --unit flotilla --lines 30' EXIT
-for stage in installing_starts_nothing it_serves_once_started it_runs_as_its_own_user_and_confined it_comes_back_after_a_crash \
-    it_comes_back_after_a_reboot an_upgrade_leaves_it_running_and_keeps_its_settings it_stops_in_order \
-    a_mistake_in_the_settings_keeps_it_down removing_stops_it_and_keeps_the_data purging_leaves_nothing; do
+for stage in install_does_not_start_node started_node_serves_clients node_runs_unprivileged_and_confined node_restarts_after_crash \
+    node_starts_after_reboot upgrade_keeps_process_and_settings node_shuts_down_cleanly \
+    invalid_setting_prevents_start remove_stops_node_and_keeps_data purge_deletes_all_files; do
     echo "${stage//_/ }"
     $stage
 done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# test_three_hosts.sh BUILD_DIR: docker/README.md, "Three hosts", as it stands there: its settings and its commands, on three hosts
-# with names, addresses, packages and a systemd of their own, and on a fourth that only has the tool. Then the upgrade of
-# docs/operations.md, beside a producer. Skipped (77) where no host can be booted.
+# test_three_hosts.sh BUILD_DIR: runs the settings and commands of "Three hosts" in docker/README.md on three hosts, each with its
+# own name, address and systemd, and on a fourth host with only the tool. Then it runs the upgrade procedure of
+# docs/operations.md while a producer writes. Skipped (77) where no host can be booted.
 set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
 . "$source/tests/packaging/hosts.sh"
@@ -9,7 +9,7 @@ self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/
 nodes=(ten eleven twelve)
 declare -A address=([ten]=10.78.0.10 [eleven]=10.78.0.11 [twelve]=10.78.0.12 [client]=10.78.0.13)
 
-# What the documents say. Commands that are not found are a failure.
+# These functions extract commands and settings from the documents. The test fails if they find none.
 step() {
     awk -v step="**$1." '/^##/ { on = /^## Three hosts$/ } /^\*\*/ { this = index($0, step) == 1 } on && this' \
         "$source/docker/README.md" | grep '^    '
@@ -26,7 +26,7 @@ plug_in() {
     ip link set "to-$host" master switch up
     ip -netns "$host" link set eth0 up
     ip -netns "$host" address add "${address[$host]}/24" dev eth0
-    # As Debian's installer leaves it, and the other names.
+    # Debian's installer maps the host's own name to a loopback address.
     printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$host" >"$host/root/etc/hosts"
     for other in "${nodes[@]}"; do
         [ "$other" = "$host" ] || echo "${address[$other]} $other" >>"$host/root/etc/hosts"
@@ -47,9 +47,9 @@ all_is_up() {
 
 see_that_it_works() {
     quietly on client dpkg --install flotilla-tool_*.deb
-    wait_until "all is up" all_is_up # a script is faster than a reader: the last node has only just begun to listen
+    wait_until "all nodes are up" all_is_up # the last node has only just started
     step 4 | type_on client | tee seen || fail "step 4"
-    grep -q hello seen || fail "what was sent is not read"
+    grep -q hello seen || fail "the record was not read back"
 }
 
 count_until_upgraded() {
@@ -67,15 +67,15 @@ upgrade_under_load() {
     count_until_upgraded | tee sent | tool produce numbers &
     producer=$!
     for host in "${nodes[@]}"; do
-        wait_until "all is up" all_is_up
+        wait_until "all nodes are up" all_is_up
         before=$(on "$host" pgrep --exact flotillad)
         upgrade | quietly type_on "$host" || fail "the upgrade of $host"
         [ "$(on "$host" pgrep --exact flotillad)" != "$before" ] || fail "$host runs the old program"
     done
     touch upgraded
     wait $producer || fail "the producer saw an error"
-    tool consume numbers --from beginning --exit-at-end --format '%s\n' | sort -n | cmp - sent || fail "not each record is there once"
-    echo "$(wc -l <sent) records were sent during the upgrade, and each is there once"
+    tool consume numbers --from beginning --exit-at-end --format '%s\n' | sort -n | cmp - sent || fail "records were lost or duplicated"
+    echo "$(wc -l <sent) records were sent during the upgrade, and each was read once"
 }
 
 if [ -z "${WITH_HOSTS:-}" ]; then
