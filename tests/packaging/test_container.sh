@@ -50,7 +50,7 @@ outside() { PATH=$build:$PATH timeout 60 "$@"; }
 
 # tool SIDE ARGUMENT... and kafka_client SIDE ARGUMENT...
 tool() { "$1" flotilla "${@:2}" --bootstrap "${native[$1]}"; }
-kafka_client() { "$1" kcat -b "${kafka[$1]}" "${@:2}"; }
+kafka_client() { "$1" kcat -E -b "${kafka[$1]}" "${@:2}"; } # -E: continue while a node is down
 
 is_ready() { podman exec "$1" flotilla-healthcheck ready; }
 
