@@ -1,13 +1,10 @@
-/* Reading committed records, with long wait.
+/* Reads committed records. A read never waits for new records; long polling is in service/data/fetch.c.
  *
  *   READING --> DONE --> callback
  *     |  ^
- *     v  |      the high watermark moved far enough, or the time is over
- *   WAITING, or, once, CONFIRMING: the offset is beyond the log's end; is this node still the leader?
- *   or THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h)
- *
- * How much is missing is counted in bytes applied to the partition, so that a waiter is looked at again only
- * when its min_bytes can be there, however many small batches arrive. */
+ *     v  |
+ *   CONFIRMING (at most once): the offset is beyond the end of the log, so leadership must be confirmed
+ *   THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h) */
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
@@ -70,68 +67,12 @@ static void finish(struct fetch_req *req, int status)
     struct env *env = p->broker->env;
     req->state = FETCH_DONE;
     req->status = status;
-    env_timer_stop(env, &req->timer);
-    partition_unwatch(&req->watcher);
     queue_remove(&req->throttled_node);
     throttle_release(p->broker->options.throttle, &req->permit, 0);
     req->high_watermark = p->high_watermark;
     req->start_offset = partition_start_offset(p);
     count_result(p, req);
     env_defer(env, &req->task, on_done);
-}
-
-/* ---- waiting ---- */
-
-void partition_fetch_expire(struct fetch_req *req)
-{
-    req->expired = true;
-    if (req->state != FETCH_WAITING)
-        return;
-    partition_unwatch(&req->watcher);
-    read_more(req);
-}
-
-static void on_timeout(struct env_timer *timer)
-{
-    partition_fetch_expire(container_of(timer, struct fetch_req, timer));
-}
-
-static void on_moved(struct partition_watcher *w, int status)
-{
-    struct fetch_req *req = container_of(w, struct fetch_req, watcher);
-    if (status != 0) {
-        finish(req, status);
-    } else if (req->partition->applied_bytes >= req->wake_at_bytes) {
-        partition_unwatch(w);
-        read_more(req);
-    }
-}
-
-static void park(struct fetch_req *req)
-{
-    struct partition *p = req->partition;
-    struct env *env = p->broker->env;
-    uint64_t now_ns = env_now_ns(env);
-    if (now_ns >= req->deadline_ns) {
-        req->expired = true;
-        finish(req, 0);
-        return;
-    }
-    req->wake_at_bytes = req->read_at_bytes + (req->min_bytes - req->read.size);
-    drop_slices(req);
-    if (p->applied_bytes >= req->wake_at_bytes) {
-        read_more(req);
-        return;
-    }
-    int status = partition_watch(p, &req->watcher, on_moved);
-    if (status != 0) {
-        finish(req, status);
-        return;
-    }
-    req->state = FETCH_WAITING;
-    p->broker->metrics.fetch_waits++;
-    if (!env_timer_running(&req->timer))
-        env_timer_start(env, &req->timer, req->deadline_ns - now_ns, on_timeout);
 }
 
 bool fetch_fail_throttled(struct partition *p, unsigned most)
@@ -143,23 +84,6 @@ bool fetch_fail_throttled(struct partition *p, unsigned most)
 
 /* ---- reading ---- */
 
-/* Enough, or nothing better to come: more stands below the high watermark than fits the answer. */
-static bool is_enough(const struct fetch_req *req)
-{
-    return req->expired || req->canceled || req->read.size >= req->min_bytes ||
-           (req->read.n > 0 && req->read.next_offset < req->limit_offset);
-}
-
-static void look(struct fetch_req *req, int status)
-{
-    if (req->canceled)
-        status = ERR_CANCELED;
-    if (status != 0 || is_enough(req))
-        finish(req, status);
-    else
-        park(req);
-}
-
 static void read_disk(struct fetch_req *req);
 
 static void has_read(struct fetch_req *req, int status)
@@ -169,7 +93,7 @@ static void has_read(struct fetch_req *req, int status)
     if (status == 0 && req->read.needs_disk && !req->canceled)
         read_disk(req);
     else
-        look(req, status);
+        finish(req, req->canceled ? ERR_CANCELED : status);
 }
 
 static void on_read(struct log_read_req *read, int status)
@@ -271,7 +195,6 @@ static void read_more(struct fetch_req *req)
     req->read.size = 0;
     req->read.next_offset = req->offset;
     req->limit_offset = served_end(p);
-    req->read_at_bytes = p->applied_bytes;
     struct log *log = raft_group_log(p->group);
     bool beyond = req->offset > log_end_offset(log);
     if (beyond && !req->confirmed) {
@@ -283,25 +206,20 @@ static void read_more(struct fetch_req *req)
         return;
     }
     if (req->offset >= req->limit_offset) {
-        look(req, 0);
+        finish(req, 0);
         return;
     }
     start_read(req, log_is_cached(log, req->offset) ? req->max_bytes : file_read_bytes(req));
 }
 
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
-                     size_t min_bytes, uint64_t max_wait_ns,
                      size_t (*room)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status))
 {
-    struct env *env = p->broker->env;
-    uint64_t now_ns = env_now_ns(env);
     req->cb = cb;
     req->room = room;
-    queue_init(&req->watcher.node);
     queue_init(&req->throttled_node);
     req->permit = (struct throttle_req){0};
-    memset(&req->timer, 0, sizeof req->timer);
     memset(&req->task, 0, sizeof req->task);
     req->read.n = 0;
     req->read.size = 0;
@@ -310,11 +228,8 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
     req->broker = p->broker;
     req->offset = offset;
     req->max_bytes = max_bytes;
-    req->min_bytes = min_bytes;
     req->held_bytes = 0;
-    req->deadline_ns = max_wait_ns > UINT64_MAX - now_ns ? UINT64_MAX : now_ns + max_wait_ns;
     req->confirmed = false;
-    req->expired = false;
     req->canceled = false;
     p->broker->metrics.fetches++;
 
@@ -330,6 +245,6 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
 void partition_fetch_cancel(struct fetch_req *req)
 {
     req->canceled = true;
-    if (req->state == FETCH_WAITING || req->state == FETCH_THROTTLED)
+    if (req->state == FETCH_THROTTLED)
         finish(req, ERR_CANCELED);
 }

@@ -63,7 +63,6 @@ struct partition {
     int64_t leader_start_offset; /* the high watermark when this replica last became the ready leader */
     uint64_t leader_start_term;
     int64_t announced_high_watermark; /* what waiters and watchers have seen */
-    uint64_t applied_bytes;           /* of all batches since the replica was opened */
     uint64_t refused_answer; /* the last for want of room or of a leader, by its place among the answers */
     int refusal;             /* and its error */
     struct produce_queue produce_queue;

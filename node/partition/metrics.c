@@ -88,8 +88,6 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
     metrics_add_gauge(registry, next++, "flotilla_produce_queued_bytes",
                       "Produced bytes that wait for validation or are being validated", "", queued_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_fetches_total", "Fetch requests", "", &m->fetches);
-    metrics_add_counter(registry, next++, "flotilla_fetch_waits_total",
-                        "Fetches that had to wait for records", "", &m->fetch_waits);
     metrics_add_gauge(registry, next++, "flotilla_produce_inflight_bytes",
                       "Produced bytes that are proposed and not yet committed", "", in_flight_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_scrub_bytes_total",

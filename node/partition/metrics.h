@@ -31,7 +31,7 @@ struct error_counters {
 };
 void error_counters_add(struct error_counters *e, int code);
 
-enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 11 };
+enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 10 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
     uint64_t acks[PRODUCE_DURABILITIES]; /* answers by the durability they stand for */
@@ -40,7 +40,6 @@ struct broker_metrics {
     uint64_t headers_repaired;
     uint64_t recompressed;
     uint64_t fetches;
-    uint64_t fetch_waits;
     struct error_counters produce_errors;
     struct error_counters fetch_errors;
     struct metric metrics[BROKER_METRICS]; /* private */

@@ -80,7 +80,6 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
-    p->applied_bytes += header->size;
     wake_later(p);
 }
 

@@ -120,7 +120,7 @@ void partition_unwatch(struct partition_watcher *w); /* removed already: no effe
 
 /* ---- fetch ---- */
 
-enum fetch_state { FETCH_READING = 1, FETCH_WAITING, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_DONE };
+enum fetch_state { FETCH_READING = 1, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_DONE };
 
 struct fetch_req {
     void *data;
@@ -129,9 +129,7 @@ struct fetch_req {
     int64_t start_offset;
     void (*cb)(struct fetch_req *req, int status); /* private from here */
     size_t (*room)(struct fetch_req *req, size_t wanted);
-    struct partition_watcher watcher; /* while it waits for records */
-    struct queue throttled_node;      /* in partition.throttled */
-    struct env_timer timer;
+    struct queue throttled_node; /* in partition.throttled */
     struct env_task task;
     struct read_index_req read_index;
     struct throttle_req permit;
@@ -139,35 +137,26 @@ struct fetch_req {
     struct broker *broker;
     int64_t offset;
     size_t max_bytes;
-    size_t min_bytes;
-    size_t held_bytes; /* of the broker's reading_bytes */
-    uint64_t deadline_ns;
-    int64_t limit_offset;   /* the high watermark at the last look */
-    uint64_t wake_at_bytes; /* the partition's applied bytes that make another look worth it */
-    uint64_t read_at_bytes; /* and what they were at the last look */
+    size_t held_bytes;    /* of the broker's reading_bytes */
+    int64_t limit_offset; /* the high watermark when the read started */
     enum fetch_state state;
     int status;
     bool confirmed; /* a majority has said that this node leads */
-    bool expired;
     bool canceled;
 };
-/* Committed records from `offset` on. With less than min_bytes there it waits up to max_wait_ns for the high
- * watermark to move, or until leadership or the partition goes (ERR_NOT_LEADER). At the end without data: 0
- * with no slices. ERR_OFFSET_OUT_OF_RANGE below the start or above the end offset, the latter only after a
- * ReadIndex round: a deposed leader's log ends before its successor's; between the high watermark and the end
- * it waits.
+/* Reads committed records from `offset` on: up to `max_bytes`, but at least one batch. From the high
+ * watermark up to the end offset, the result is 0 with no slices. Fails with ERR_OFFSET_OUT_OF_RANGE below
+ * the log start offset or above the end offset; the latter only after a ReadIndex round, because a deposed
+ * leader's log ends before its successor's.
  *
- * Old records are read when their turn comes, which may be much later: `room` is asked then how many of the
- * `wanted` bytes there is room for. NULL: for all. */
+ * A read from a file may start much later. `room` is called then, and returns how many of the `wanted` bytes
+ * fit into memory; it may be NULL. */
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
-                     size_t min_bytes, uint64_t max_wait_ns,
                      size_t (*room)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status));
-/* Ends the wait as if max_wait_ns were over; calls back later. Only while the callback is still due. */
-void partition_fetch_expire(struct fetch_req *req);
 /* Calls back with ERR_CANCELED and no slices, later. Only while the callback is still due. */
 void partition_fetch_cancel(struct fetch_req *req);
-/* Memory of fetches that are reading, or have read and not called back yet. A fetch that waits holds none. */
+/* Memory of fetches that are reading, or have read and not called back yet. */
 size_t broker_reading_bytes(const struct broker *b);
 
 /* ---- offsets ---- */

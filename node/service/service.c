@@ -20,6 +20,8 @@ void service_init(struct service *s)
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
                         "Times that a request was queued to wait for a leader or for capacity.", "",
                         &s->waits.waits);
+    metrics_add_counter(s->metrics, &s->fetch_waits_metric, "flotilla_fetch_waits_total",
+                        "Fetches that had to wait for records.", "", &s->fetch_waits);
     init_quota(s, QUOTA_PRODUCE, s->config->kafka_produce_bytes_per_s, "operation=\"produce\"");
     init_quota(s, QUOTA_FETCH, s->config->kafka_fetch_bytes_per_s, "operation=\"fetch\"");
 }
@@ -50,6 +52,7 @@ void service_close(struct service *s)
     ASSERT(s->fetched_bytes == 0);
     wait_queues_close(&s->waits);
     metrics_remove(&s->waits_metric);
+    metrics_remove(&s->fetch_waits_metric);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
         metrics_remove(&s->quotas[kind].metric);
         quota_close(&s->quotas[kind].clients);

@@ -56,8 +56,8 @@ struct service {
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;
     size_t fetched_bytes; /* records that fetches have read and not delivered yet */
-    uint64_t fetch_waits;
-    struct metric waits_metric;
+    uint64_t fetch_waits; /* fetches that had to wait for records */
+    struct metric waits_metric, fetch_waits_metric;
     uint64_t started_ns;
     uint64_t liveness_changes; /* of partition leaders and of peers */
 };

@@ -151,5 +151,5 @@ void cursor_read(struct cursor *c, size_t max_bytes)
 {
     ASSERT(c->partition != NULL && !c->reading);
     c->reading = true;
-    partition_fetch(c->partition, &c->fetch, c->position.next_offset, max_bytes, 0, 0, limit_read, on_read);
+    partition_fetch(c->partition, &c->fetch, c->position.next_offset, max_bytes, limit_read, on_read);
 }

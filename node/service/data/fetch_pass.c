@@ -158,7 +158,7 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     f->reserved_bytes += max_bytes;
     f->read_count++;
     queue_push(&f->reads, &read->node);
-    partition_fetch(partition, &read->req, offset, max_bytes, 0, 0, limit_read, on_read);
+    partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
 }
 
 /* An offset between the high watermark and the log end offset waits. One beyond the end fails its read. */

@@ -91,7 +91,7 @@ static void continue_search(struct epoch_search *search)
     else if (partition == NULL)
         end_search(search, ERR_NOT_LEADER);
     else
-        partition_fetch(partition, &search->fetch, middle, ONE_BATCH, 0, 0, NULL, on_batch_read);
+        partition_fetch(partition, &search->fetch, middle, ONE_BATCH, NULL, on_batch_read);
 }
 
 static void on_batch_read(struct fetch_req *fetch, int status)

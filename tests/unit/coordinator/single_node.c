@@ -294,7 +294,7 @@ static void on_fetched(struct fetch_req *req, int status)
 void fetch_from(struct node *n, struct fetch *f, int64_t offset)
 {
     *f = (struct fetch){0};
-    partition_fetch(orders(n), &f->req, offset, 10000, 1, 0, NULL, on_fetched);
+    partition_fetch(orders(n), &f->req, offset, 10000, NULL, on_fetched);
     WAIT_FOR(n, f->answered);
 }
 

@@ -1,4 +1,4 @@
-/* Fetch: what is returned, and when a waiting fetch wakes. */
+/* Reading a partition, and watching its high watermark. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include <setjmp.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_BYTES = 1 << 20, FOREVER_MS = 1000000 };
+enum { MAX_BYTES = 1 << 20 };
 
 struct fetch {
     struct fetch_req req;
@@ -23,11 +23,10 @@ static void on_fetched(struct fetch_req *req, int status)
     t->status = status;
 }
 
-static void fetch(struct fixture *f, struct fetch *t, int64_t offset, size_t max_bytes, size_t min_bytes,
-                  uint64_t wait_ms)
+static void fetch(struct fixture *f, struct fetch *t, int64_t offset, size_t max_bytes)
 {
     t->answers = 0;
-    partition_fetch(f->partition, &t->req, offset, max_bytes, min_bytes, wait_ms * 1000000, NULL, on_fetched);
+    partition_fetch(f->partition, &t->req, offset, max_bytes, NULL, on_fetched);
     assert_int_equal(t->answers, 0); /* never from inside */
     fixture_turn(f);
 }
@@ -64,18 +63,18 @@ static void test_reads_from_the_batch_that_holds_the_offset(void **state)
     for (int i = 0; i < 3; i++)
         append_committed(f, 10);
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, 0);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_got(&t, 3, 30);
     assert_int_equal(t.req.high_watermark, 30);
     assert_int_equal(t.req.start_offset, 0);
-    fetch(f, &t, 15, MAX_BYTES, 1, 0); /* inside the second: the whole of it */
+    fetch(f, &t, 15, MAX_BYTES); /* inside the second: the whole of it */
     assert_int_equal(t.answers, 1);
     struct batch_header header;
     assert_int_equal(
         batch_header_decode(t.req.read.slices[0].data, t.req.read.slices[0].size, MAX_BYTES, &header), 0);
     assert_int_equal(header.base_offset, 10);
     assert_got(&t, 2, 30);
-    fetch(f, &t, 0, 1, 1, 0); /* at least one */
+    fetch(f, &t, 0, 1); /* at least one */
     assert_got(&t, 1, 10);
 }
 
@@ -86,11 +85,11 @@ static void test_out_of_range(void **state)
     append_committed(f, 10);
     f->group->start_offset = 10;
     struct fetch t;
-    fetch(f, &t, 9, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 9, MAX_BYTES);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(t.req.start_offset, 10);
     assert_int_equal(t.req.high_watermark, 20);
-    fetch(f, &t, -1, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, -1, MAX_BYTES);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
 }
 
@@ -100,12 +99,12 @@ static void test_beyond_the_end_is_refused_by_a_confirmed_leader_only(void **sta
     struct fixture *f = *state;
     append_committed(f, 20);
     struct fetch t;
-    fetch(f, &t, 21, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 21, MAX_BYTES);
     assert_int_equal(t.answers, 0);
     fixture_confirm(f, ERR_NOT_LEADER);
     assert_failed_with(&t, ERR_NOT_LEADER);
 
-    fetch(f, &t, 21, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 21, MAX_BYTES);
     assert_int_equal(t.answers, 0);
     fixture_confirm(f, 0);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
@@ -116,26 +115,24 @@ static void test_the_log_may_grow_up_to_the_offset_meanwhile(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
-    fetch(f, &t, 5, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 5, MAX_BYTES);
     append_committed(f, 5);
     fixture_confirm(f, 0);
-    assert_int_equal(t.answers, 0); /* waits at the end */
-    append_committed(f, 1);
-    assert_got(&t, 1, 6);
+    assert_got(&t, 0, 5);
 }
 
 static void test_cancel_and_stop_while_leadership_is_confirmed(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
-    fetch(f, &t, 5, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 5, MAX_BYTES);
     partition_fetch_cancel(&t.req);
     fixture_turn(f);
     assert_int_equal(t.answers, 0);
     fixture_confirm(f, 0);
     assert_failed_with(&t, ERR_CANCELED);
 
-    fetch(f, &t, 5, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 5, MAX_BYTES);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
     assert_failed_with(&t, ERR_NOT_LEADER);
@@ -148,136 +145,115 @@ static void test_uncommitted_records_are_not_served(void **state)
     struct produce p;
     append_uncommitted(f, &p, 10);
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, 0);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_got(&t, 1, 10);
-    fetch(f, &t, 10, MAX_BYTES, 1, 0);
+    fetch(f, &t, 10, MAX_BYTES);
     assert_got(&t, 0, 10);
-    fetch(f, &t, 15, MAX_BYTES, 1, 0); /* between high watermark and end: no error */
+    fetch(f, &t, 15, MAX_BYTES); /* between high watermark and end: no error */
     assert_got(&t, 0, 15);
-    fetch(f, &t, 20, MAX_BYTES, 1, 0);
+    fetch(f, &t, 20, MAX_BYTES);
     assert_got(&t, 0, 20);
     settle(f);
 }
 
-/* ---- waiting ---- */
-
-static void test_waits_for_the_high_watermark(void **state)
-{
-    struct fixture *f = *state;
-    struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
-    struct produce p;
-    append_uncommitted(f, &p, 10);
-    assert_int_equal(t.answers, 0);
-    fake_group_commit(f->group, 1);
-    assert_int_equal(t.answers, 0); /* not inside apply */
-    fixture_turn(f);
-    assert_got(&t, 1, 10);
-}
-
-static void test_wait_ends_with_nothing(void **state)
-{
-    struct fixture *f = *state;
-    append_committed(f, 10);
-    struct fetch t;
-    fetch(f, &t, 10, MAX_BYTES, 1, 500);
-    fake_env_advance(&f->env, 499);
-    assert_int_equal(t.answers, 0);
-    fake_env_advance(&f->env, 1);
-    assert_got(&t, 0, 10);
-}
-
-static void test_min_bytes(void **state)
-{
-    struct fixture *f = *state;
-    append_committed(f, 1);
-    size_t one = f->group->batches[0].bytes.size;
-    struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 3 * one, FOREVER_MS);
-    append_committed(f, 1);
-    assert_int_equal(t.answers, 0);
-    append_committed(f, 1);
-    assert_got(&t, 3, 3);
-    fetch(f, &t, 0, MAX_BYTES, 4 * one, 100);
-    fake_env_advance(&f->env, 100); /* less than asked, but time is over */
-    assert_got(&t, 3, 3);
-}
-
-static void test_full_answer_does_not_wait_for_min_bytes(void **state)
+static void test_fetch_of_many_batches_is_limited_in_slices(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < LOG_READ_MAX_SLICES + 1; i++)
         append_committed(f, 1);
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_got(&t, LOG_READ_MAX_SLICES, LOG_READ_MAX_SLICES);
-    fetch(f, &t, 0, 1, MAX_BYTES, FOREVER_MS);
-    assert_got(&t, 1, 1);
 }
 
-static void test_waits_above_the_high_watermark(void **state)
+/* ---- watching ---- */
+
+struct watch {
+    struct partition_watcher watcher;
+    unsigned calls;
+    int status;
+};
+
+static void on_watch(struct partition_watcher *w, int status)
+{
+    struct watch *t = (struct watch *)w;
+    t->calls++;
+    t->status = status;
+    partition_unwatch(w);
+}
+
+static void watch(struct fixture *f, struct watch *t)
+{
+    t->calls = 0;
+    assert_int_equal(partition_watch(f->partition, &t->watcher, on_watch), 0);
+}
+
+static void assert_notified(const struct watch *t, int status)
+{
+    assert_int_equal(t->calls, 1);
+    assert_int_equal(t->status, status);
+}
+
+static void test_watcher_after_commit_is_notified_outside_apply(void **state)
 {
     struct fixture *f = *state;
-    struct produce p, q;
+    struct watch t;
+    watch(f, &t);
+    struct produce p;
     append_uncommitted(f, &p, 10);
-    append_uncommitted(f, &q, 10);
-    struct fetch t;
-    fetch(f, &t, 15, MAX_BYTES, 1, FOREVER_MS);
+    assert_int_equal(t.calls, 0);
     fake_group_commit(f->group, 1);
+    assert_int_equal(t.calls, 0);
     fixture_turn(f);
-    assert_int_equal(t.answers, 0);
-    fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_got(&t, 1, 20);
+    assert_notified(&t, 0);
 }
 
-static void test_many_waiters_wake_once_per_turn(void **state)
+static void count_call(struct partition_watcher *w, int status)
+{
+    (void)status;
+    ((struct watch *)w)->calls++;
+}
+
+static void test_watcher_after_several_commits_is_notified_once(void **state)
 {
     struct fixture *f = *state;
-    enum { WAITERS = 50 };
-    struct fetch *t = calloc(WAITERS, sizeof *t);
-    for (int i = 0; i < WAITERS; i++)
-        fetch(f, &t[i], 0, MAX_BYTES, 1, FOREVER_MS);
+    struct watch t = {0};
     struct produce p[3];
+    assert_int_equal(partition_watch(f->partition, &t.watcher, count_call), 0);
     for (int i = 0; i < 3; i++)
         produce_plain(f, &p[i], 1, ACKS_ALL);
     fake_group_commit(f->group, 3);
     fixture_turn(f);
-    for (int i = 0; i < WAITERS; i++)
-        assert_got(&t[i], 3, 3);
+    assert_int_equal(t.calls, 1);
+    partition_unwatch(&t.watcher);
+}
+
+static void test_thousands_of_watchers_are_notified_over_several_iterations(void **state)
+{
+    struct fixture *f = *state;
+    enum { WATCHERS = 2500, PER_ITERATION = 1000 };
+    struct watch *t = calloc(WATCHERS, sizeof *t);
+    for (int i = 0; i < WATCHERS; i++)
+        watch(f, &t[i]);
+    append_committed(f, 1);
+    assert_int_equal(t[PER_ITERATION - 1].calls, 1);
+    assert_int_equal(t[PER_ITERATION].calls, 0);
+    fake_env_advance(&f->env, 1);
+    fake_env_advance(&f->env, 1);
+    for (int i = 0; i < WATCHERS; i++)
+        assert_notified(&t[i], 0);
     free(t);
 }
 
-static void test_thousands_of_waiters_wake_in_turns(void **state)
-{
-    struct fixture *f = *state;
-    enum { WAITERS = 2500, PER_TURN = 1000 };
-    struct fetch *t = calloc(WAITERS, sizeof *t);
-    for (int i = 0; i < WAITERS; i++)
-        fetch(f, &t[i], 0, MAX_BYTES, 1, FOREVER_MS);
-    append_committed(f, 1);
-    assert_int_equal(t[PER_TURN - 1].answers, 1);
-    assert_int_equal(t[PER_TURN].answers, 0);
-    fake_env_advance(&f->env, 1);
-    fake_env_advance(&f->env, 1);
-    for (int i = 0; i < WAITERS; i++)
-        assert_got(&t[i], 1, 1);
-    free(t);
-}
+/* ---- cancellation ---- */
 
 static void test_cancel(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS); /* waiting */
-    partition_fetch_cancel(&t.req);
-    assert_int_equal(t.answers, 0);
-    fixture_turn(f);
-    assert_failed_with(&t, ERR_CANCELED);
-
     append_committed(f, 1);
     t.answers = 0; /* answered, callback due: the slices are released */
-    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, 1, 0, NULL, on_fetched);
+    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, NULL, on_fetched);
     partition_fetch_cancel(&t.req);
     fixture_turn(f);
     assert_failed_with(&t, ERR_CANCELED);
@@ -285,7 +261,7 @@ static void test_cancel(void **state)
 
     f->group->async_reads = true; /* the log is reading */
     t.answers = 0;
-    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, 1, 0, NULL, on_fetched);
+    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, NULL, on_fetched);
     partition_fetch_cancel(&t.req);
     fixture_turn(f);
     assert_failed_with(&t, ERR_CANCELED);
@@ -300,63 +276,8 @@ static void test_asynchronous_read(void **state)
     f->group->async_reads = true;
     append_committed(f, 10);
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_got(&t, 1, 10);
-}
-
-static void test_commit_during_an_asynchronous_read_is_not_missed(void **state)
-{
-    struct fixture *f = *state;
-    append_committed(f, 1);
-    size_t one = f->group->batches[0].bytes.size;
-    f->group->async_reads = true;
-    f->group->hold_reads = true;
-    struct fetch t;
-    t.answers = 0;
-    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, 2 * one, FOREVER_MS * 1000000ull, NULL, on_fetched);
-    struct produce p;
-    produce_plain(f, &p, 1, ACKS_ALL);
-    fake_group_commit(f->group, 1);
-    fixture_turn(f); /* all waiters have been woken */
-    f->group->hold_reads = false;
-    fake_group_release_reads(f->group);
-    fixture_turn(f);
-    assert_got(&t, 2, 2);
-}
-
-static void test_time_over_during_an_asynchronous_read(void **state)
-{
-    struct fixture *f = *state;
-    append_committed(f, 1);
-    f->group->async_reads = true;
-    struct fetch t;
-    t.answers = 0;
-    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, MAX_BYTES, 1000000, NULL, on_fetched);
-    f->env.now_ns += 2000000;
-    fixture_turn(f);
-    assert_int_equal(t.answers, 1);
-    assert_int_equal(t.status, 0);
-    for (unsigned i = 0; i < t.req.read.n; i++)
-        slice_unref(&t.req.read.slices[i]);
-}
-
-static void test_a_commit_during_the_last_read_does_not_begin_another(void **state)
-{
-    struct fixture *f = *state;
-    append_committed(f, 1);
-    struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 2 * f->group->batches[0].bytes.size, 1);
-    assert_int_equal(t.answers, 0);
-    f->group->async_reads = true;
-    f->group->hold_reads = true;
-    fake_env_advance(&f->env, 2); /* its time is over */
-    unsigned reads = f->group->read_count;
-    assert_int_equal(reads, 1);
-    append_committed(f, 1);
-    assert_int_equal(f->group->read_count, reads);
-    fake_group_release_reads(f->group);
-    fixture_turn(f);
-    assert_got(&t, 1, 1);
 }
 
 static void test_damage_sends_the_client_to_another_replica(void **state)
@@ -366,7 +287,7 @@ static void test_damage_sends_the_client_to_another_replica(void **state)
     f->group->async_reads = true;
     f->group->read_status = ERR_CORRUPT;
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_failed_with(&t, ERR_REPLICA_FAILED);
 }
 
@@ -378,34 +299,33 @@ static void test_follower_does_not_serve(void **state)
     append_committed(f, 1);
     fake_group_lose(f->group, 2, 0);
     struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &t, 0, MAX_BYTES);
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
 
 static void test_lost_leadership_ends_the_wait(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS);
+    struct watch t;
+    watch(f, &t);
     fake_group_lose(f->group, 2, 0);
     fixture_turn(f);
-    assert_failed_with(&t, ERR_NOT_LEADER);
+    assert_notified(&t, ERR_NOT_LEADER);
 }
 
 static void test_stop_ends_waits_and_reads(void **state)
 {
     struct fixture *f = *state;
-    struct fetch waiting, reading;
-    fetch(f, &waiting, 0, MAX_BYTES, 1, FOREVER_MS);
+    struct watch waiting;
+    struct fetch reading;
     append_committed(f, 1);
-    assert_got(&waiting, 1, 1);
-    fetch(f, &waiting, 1, MAX_BYTES, 1, FOREVER_MS);
+    watch(f, &waiting);
     f->group->async_reads = true;
     reading.answers = 0;
-    partition_fetch(f->partition, &reading.req, 0, MAX_BYTES, 1, 0, NULL, on_fetched);
+    partition_fetch(f->partition, &reading.req, 0, MAX_BYTES, NULL, on_fetched);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_turn(f);
-    assert_failed_with(&waiting, ERR_NOT_LEADER);
+    assert_notified(&waiting, ERR_NOT_LEADER);
     assert_failed_with(&reading, ERR_NOT_LEADER);
     assert_int_equal(f->cluster.stopped, 1);
 }
@@ -430,7 +350,7 @@ static void test_fetch_from_disk_waits_for_the_throttle(void **state)
     append_committed(f, 1);
     make_busy(f);
     f->group->async_reads = true;
-    fetch(f, &old, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &old, 0, MAX_BYTES);
     assert_int_equal(old.answers, 0);
     fake_env_advance(&f->env, 1);
     assert_int_equal(old.answers, 0);
@@ -446,11 +366,11 @@ static void test_fetch_from_memory_is_not_throttled(void **state)
     append_committed(f, 1);
     make_busy(f);
     uint64_t charged = f->throttle.buckets[THROTTLE_NORMAL].total_bytes;
-    fetch(f, &t, 0, MAX_BYTES, 1, 0); /* from the tail cache */
+    fetch(f, &t, 0, MAX_BYTES); /* from the tail cache */
     assert_got(&t, 1, 1);
     f->group->async_reads = true;
     f->group->is_cold = false;
-    fetch(f, &t, 0, MAX_BYTES, 1, FOREVER_MS); /* from the page cache */
+    fetch(f, &t, 0, MAX_BYTES); /* from the page cache */
     assert_got(&t, 1, 1);
     assert_int_equal(f->throttle.buckets[THROTTLE_NORMAL].total_bytes, charged);
 }
@@ -472,8 +392,7 @@ static void test_old_records_are_read_as_far_as_there_is_room(void **state)
     make_busy(f);
     f->group->async_reads = true;
     t.answers = 0;
-    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, 1, FOREVER_MS * 1000000ull, room_for_one_batch,
-                    on_fetched);
+    partition_fetch(f->partition, &t.req, 0, MAX_BYTES, room_for_one_batch, on_fetched);
     fake_env_advance(&f->env, 40);
     assert_got(&t, 1, 1);
 }
@@ -485,8 +404,8 @@ static void test_cancel_and_stop_while_giving_way(void **state)
     append_committed(f, 1);
     make_busy(f);
     f->group->async_reads = true;
-    fetch(f, &canceled, 0, MAX_BYTES, 1, FOREVER_MS);
-    fetch(f, &stopped, 0, MAX_BYTES, 1, FOREVER_MS);
+    fetch(f, &canceled, 0, MAX_BYTES);
+    fetch(f, &stopped, 0, MAX_BYTES);
     partition_fetch_cancel(&canceled.req);
     fixture_turn(f);
     assert_failed_with(&canceled, ERR_CANCELED);
@@ -508,18 +427,12 @@ int main(void)
         TEST(test_the_log_may_grow_up_to_the_offset_meanwhile),
         TEST(test_cancel_and_stop_while_leadership_is_confirmed),
         TEST(test_uncommitted_records_are_not_served),
-        TEST(test_waits_for_the_high_watermark),
-        TEST(test_wait_ends_with_nothing),
-        TEST(test_min_bytes),
-        TEST(test_full_answer_does_not_wait_for_min_bytes),
-        TEST(test_waits_above_the_high_watermark),
-        TEST(test_many_waiters_wake_once_per_turn),
-        TEST(test_thousands_of_waiters_wake_in_turns),
+        TEST(test_fetch_of_many_batches_is_limited_in_slices),
+        TEST(test_watcher_after_commit_is_notified_outside_apply),
+        TEST(test_watcher_after_several_commits_is_notified_once),
+        TEST(test_thousands_of_watchers_are_notified_over_several_iterations),
         TEST(test_cancel),
         TEST(test_asynchronous_read),
-        TEST(test_commit_during_an_asynchronous_read_is_not_missed),
-        TEST(test_time_over_during_an_asynchronous_read),
-        TEST(test_a_commit_during_the_last_read_does_not_begin_another),
         TEST(test_damage_sends_the_client_to_another_replica),
         TEST(test_follower_does_not_serve),
         TEST(test_lost_leadership_ends_the_wait),

@@ -16,7 +16,7 @@ enum {
     TOPICS = 40,
     CACHE_BYTES = 64 * 1024,
     READ_MS = 100,
-    GATHER_MAX_MS = 500, /* as fetch_read.c has it */
+    GATHER_MAX_MS = 500, /* PASS_MAX_MS in service/data/fetch_pass.c */
 };
 
 static struct fleet fleet;
