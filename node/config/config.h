@@ -57,8 +57,8 @@ struct node_config {
     uint64_t clients_bytes;    /* of all clients: requests half-way in and answers half-way out */
     uint32_t max_connections;
     uint32_t max_replicas;
-    uint64_t kafka_produce_bytes_per_s; /* of a client id on this node; 0: no quota */
-    uint64_t kafka_fetch_bytes_per_s;
+    uint64_t quota_produce_bytes_per_s; /* of a client id on this node; 0: no quota */
+    uint64_t quota_fetch_bytes_per_s;
     uint64_t throttle_min_bytes_per_s;
     uint64_t throttle_max_bytes_per_s;
     uint64_t producer_expiry_ms;

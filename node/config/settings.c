@@ -98,12 +98,16 @@ static const struct setting table[] = {
     {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
      "Partition replicas that may be placed on this node; topics and partitions that do not fit are "
      "rejected. A low limit of open files lowers it."},
-    {"kafka-produce-bytes-per-second", SETTING_SIZE, FIELD(kafka_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,
-     "Bytes that each client id of the Kafka protocol may produce at this node per second, a second's worth "
-     "at "
-     "once; over it, the client is told to wait and not read meanwhile. 0: no quota."},
-    {"kafka-fetch-bytes-per-second", SETTING_SIZE, FIELD(kafka_fetch_bytes_per_s), 0, 64 * GIB, "0", NULL,
-     "The same for what a client id fetches. 0: no quota."},
+    {"quota-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,
+     "Bytes per second that each client id may produce to this node, through any protocol. After a burst of "
+     "one second's worth, its requests are delayed. 0: no quota."},
+    {"quota-fetch-bytes-per-second", SETTING_SIZE, FIELD(quota_fetch_bytes_per_s), 0, 64 * GIB, "0", NULL,
+     "The same limit for the bytes that a client id fetches or receives from subscriptions. 0: no quota."},
+    {"kafka-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "",
+     "not set",
+     "The former name of quota-produce-bytes-per-second. If both are given, the later one applies."},
+    {"kafka-fetch-bytes-per-second", SETTING_SIZE, FIELD(quota_fetch_bytes_per_s), 0, 64 * GIB, "", "not set",
+     "The former name of quota-fetch-bytes-per-second. If both are given, the later one applies."},
     {"throttle-min-bytes-per-second", SETTING_SIZE, FIELD(throttle_min_bytes_per_s), CONFIG_THROTTLE_LOWEST,
      CONFIG_THROTTLE_HIGHEST, "32MiB", NULL,
      "Rate that background I/O keeps while it delays appends or an urgent repair runs. A value above the "

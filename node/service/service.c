@@ -22,8 +22,8 @@ void service_init(struct service *s)
                         &s->waits.waits);
     metrics_add_counter(s->metrics, &s->fetch_waits_metric, "flotilla_fetch_waits_total",
                         "Fetches that had to wait for records.", "", &s->fetch_waits);
-    init_quota(s, QUOTA_PRODUCE, s->config->kafka_produce_bytes_per_s, "operation=\"produce\"");
-    init_quota(s, QUOTA_FETCH, s->config->kafka_fetch_bytes_per_s, "operation=\"fetch\"");
+    init_quota(s, QUOTA_PRODUCE, s->config->quota_produce_bytes_per_s, "operation=\"produce\"");
+    init_quota(s, QUOTA_FETCH, s->config->quota_fetch_bytes_per_s, "operation=\"fetch\"");
 }
 
 void service_leader_changed(struct service *s, uint64_t raft_group_id)

@@ -24,8 +24,8 @@ def local(command, directory, *more):
 
 
 def start(directory):
-    local("start", directory, "--nodes", "1", "--node-option", "--kafka-produce-bytes-per-second=%d" % QUOTA, "--node-option",
-          "--kafka-fetch-bytes-per-second=%d" % QUOTA)
+    local("start", directory, "--nodes", "1", "--node-option", "--quota-produce-bytes-per-second=%d" % QUOTA, "--node-option",
+          "--quota-fetch-bytes-per-second=%d" % QUOTA)
     lines = local("env", directory).splitlines()
     return dict(line[len("export "):].split("=", 1) for line in lines)["KAFKA_BOOTSTRAP"]
 

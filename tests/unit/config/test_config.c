@@ -52,6 +52,15 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/configuration.md"
 #define PEERS         "1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9294"
 
+static void test_quota_settings_under_former_names_are_accepted(void **state)
+{
+    (void)state;
+    struct load l;
+    load_ok(&l, "--kafka-produce-bytes-per-second=1KiB", "FLOTILLA_KAFKA_FETCH_BYTES_PER_SECOND=2KiB");
+    assert_int_equal(l.config.quota_produce_bytes_per_s, 1024);
+    assert_int_equal(l.config.quota_fetch_bytes_per_s, 2048);
+}
+
 static void test_defaults(void **state)
 {
     (void)state;
@@ -465,6 +474,7 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_quota_settings_under_former_names_are_accepted),
         cmocka_unit_test(test_values),
         cmocka_unit_test(test_hosts_follow_the_peers),
         cmocka_unit_test(test_cluster_id_is_the_peer_list),

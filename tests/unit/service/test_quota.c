@@ -122,8 +122,8 @@ static struct fleet fleet;
 
 static void set_quotas(struct node_config *config)
 {
-    config->kafka_produce_bytes_per_s = QUOTA_BYTES_PER_S;
-    config->kafka_fetch_bytes_per_s = QUOTA_BYTES_PER_S;
+    config->quota_produce_bytes_per_s = QUOTA_BYTES_PER_S;
+    config->quota_fetch_bytes_per_s = QUOTA_BYTES_PER_S;
 }
 
 static int setup(void **state)
@@ -280,7 +280,7 @@ static void only_the_client_over_its_quota_is_kept_quiet(void **state)
 
 static void set_small_quota(struct node_config *config)
 {
-    config->kafka_produce_bytes_per_s = BATCH_BYTES / 32;
+    config->quota_produce_bytes_per_s = BATCH_BYTES / 32;
     config->shutdown_timeout_ms = 2 * QUOTA_WAIT_MAX_MS;
 }
 

@@ -322,7 +322,7 @@ enum { QUOTA_BYTES_PER_S = 100 };
 
 static void low_quota(struct node_config *config)
 {
-    config->kafka_produce_bytes_per_s = QUOTA_BYTES_PER_S;
+    config->quota_produce_bytes_per_s = QUOTA_BYTES_PER_S;
 }
 
 static bool has_no_connection(void *data)

@@ -1,0 +1,218 @@
+/* Native clients obey the byte-rate quotas, and their connections stay responsive. On a simulated clock. */
+#include "node/service/quota.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+enum { SEED = 42, RECORDS = 1000, BATCHES = 20, BATCHES_PER_S = 4, PROMPT_MS = 20 };
+
+static struct fleet fleet;
+static struct client client;
+static uint8_t topic_id[16];
+static struct bytes batch;
+static uint64_t started_ms;
+
+static uint64_t now_ms(void)
+{
+    return env_clock_ns(fleet.env) / NS_PER_MS;
+}
+
+static void limit_produce(struct node_config *config)
+{
+    config->quota_produce_bytes_per_s = BATCHES_PER_S * batch.size;
+}
+
+static void limit_fetch(struct node_config *config)
+{
+    config->quota_fetch_bytes_per_s = BATCHES_PER_S * batch.size;
+}
+
+static void start(void (*adjust)(struct node_config *config))
+{
+    fleet_open_simulated(&fleet, SEED, 1, adjust);
+    fleet_connect(&fleet, 0, &client);
+    create_topic(&client, "metered", 1, 1, topic_id);
+    sim_run_for(fleet.sim, QUOTA_BURST_MS * NS_PER_MS);
+    started_ms = now_ms();
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    client_close(&client);
+    fleet_close(&fleet);
+    return 0;
+}
+
+/* Returns the correlation id of the first request. */
+static uint64_t send_batches(int acks)
+{
+    Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
+    request.topic_id = topic_id_field(topic_id);
+    request.acks = acks;
+    uint64_t first = client_send(&client, FRAME_PRODUCE, &request.base, batch.data, batch.size);
+    for (unsigned i = 1; i < BATCHES; i++)
+        client_send(&client, FRAME_PRODUCE, &request.base, batch.data, batch.size);
+    return first;
+}
+
+static void await_batches(uint64_t first)
+{
+    for (unsigned i = 0; i < BATCHES; i++) {
+        struct received *r = client_wait(&client, first + i);
+        Flotilla__ProduceResponse *response = received_unpack(r, &flotilla__produce_response__descriptor);
+        assert_int_equal(response->status->error, 0);
+        assert_int_equal(response->base_offset, i * RECORDS);
+        flotilla__produce_response__free_unpacked(response, NULL);
+        received_free(r);
+    }
+}
+
+static void assert_ping_is_prompt(void)
+{
+    uint64_t before_ms = now_ms();
+    client_ping(&client);
+    assert_in_range(now_ms() - before_ms, 0, PROMPT_MS);
+}
+
+/* The first second's worth is free, and the delay for the last `unpaid` batches follows their response. */
+static void assert_rate_was_kept(unsigned unpaid)
+{
+    uint64_t all_ms = BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS;
+    assert_in_range(now_ms() - started_ms, all_ms - unpaid * 1000 / BATCHES_PER_S - 1, all_ms);
+}
+
+static void test_pipelined_produce_over_quota_is_delayed_in_order(void **state)
+{
+    (void)state;
+    start(limit_produce);
+    uint64_t first = send_batches(-1);
+    assert_ping_is_prompt();
+    await_batches(first);
+    assert_rate_was_kept(1);
+}
+
+static void test_produce_without_acks_over_quota_is_delayed(void **state)
+{
+    (void)state;
+    int64_t offset;
+    start(limit_produce);
+    send_batches(0);
+    assert_int_equal(produce(&client, topic_id, 0, "last", 1, -1, &offset), 0);
+    assert_int_equal(offset, BATCHES * RECORDS);
+    assert_true(now_ms() - started_ms >= BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS - 1);
+}
+
+static void test_held_produce_when_node_stops_is_served(void **state)
+{
+    (void)state;
+    start(limit_produce);
+    uint64_t first = send_batches(-1);
+    assert_ping_is_prompt();
+    fleet_stop_node(&fleet, 0, true);
+    await_batches(first);
+    assert_true(now_ms() - started_ms < 1000);
+}
+
+static void fill_topic(void)
+{
+    start(limit_fetch);
+    await_batches(send_batches(-1));
+    started_ms = now_ms();
+}
+
+static void test_subscription_over_quota_is_pushed_at_its_rate(void **state)
+{
+    (void)state;
+    fill_topic();
+    Flotilla__SubscribeRequest request = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
+    request.topic_id = topic_id_field(topic_id);
+    request.credit_bytes = UINT32_MAX;
+    assert_int_equal(client_call_status(&client, FRAME_SUBSCRIBE, &request.base), 0);
+    for (size_t bytes = 0; bytes < BATCHES * batch.size;) {
+        assert_ping_is_prompt();
+        struct received *push = client_wait_type(&client, FRAME_PUSH);
+        bytes += push->payload.size;
+        received_free(push);
+    }
+    assert_rate_was_kept(BATCHES_PER_S);
+}
+
+static uint64_t send_fetch(int64_t offset)
+{
+    Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
+    request.topic_id = topic_id_field(topic_id);
+    request.offset = offset;
+    return client_send(&client, FRAME_FETCH, &request.base, NULL, 0);
+}
+
+/* Returns the number of batches. */
+static unsigned await_fetch(uint64_t correlation)
+{
+    struct received *r = client_wait(&client, correlation);
+    unsigned batches = (unsigned)(r->payload.size / batch.size);
+    received_free(r);
+    assert_in_range(batches, 1, BATCHES_PER_S);
+    return batches;
+}
+
+static void test_fetch_over_quota_is_delayed(void **state)
+{
+    (void)state;
+    fill_topic();
+    for (unsigned batches = 0; batches < BATCHES;)
+        batches += await_fetch(send_fetch(batches * RECORDS));
+    assert_rate_was_kept(BATCHES_PER_S);
+}
+
+/* Concurrent fetches are all admitted before the first is charged, so their debt can exceed the longest
+ * delay. */
+static void test_concurrent_fetches_over_quota_pay_their_whole_debt(void **state)
+{
+    (void)state;
+    enum { FETCHES = 21 };
+    fill_topic();
+    Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
+    request.topic_id = topic_id_field(topic_id);
+    request.max_bytes = (uint32_t)(BATCHES_PER_S * batch.size);
+    request.offset = BATCHES * RECORDS;
+    request.min_bytes = request.max_bytes;
+    request.max_wait_ms = 5000;
+    uint64_t first = client.correlation + 1;
+    for (unsigned i = 0; i < FETCHES; i++)
+        client_send(&client, FRAME_FETCH, &request.base, NULL, 0);
+    send_batches(0);
+    unsigned batches = 0;
+    for (unsigned i = 0; i < FETCHES; i++)
+        batches += await_fetch(first + i);
+    uint64_t debt_ms = batches * 1000 / BATCHES_PER_S - QUOTA_BURST_MS;
+    assert_true(debt_ms > QUOTA_WAIT_MAX_MS + 5000);
+    uint64_t next = send_fetch(0);
+    sim_run_for(fleet.sim, (debt_ms - 1000) * NS_PER_MS);
+    QUEUE_FOREACH (node, &client.received)
+        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, next);
+    await_fetch(next);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_pipelined_produce_over_quota_is_delayed_in_order),
+        TEST(test_produce_without_acks_over_quota_is_delayed),
+        TEST(test_held_produce_when_node_stops_is_served),
+        TEST(test_subscription_over_quota_is_pushed_at_its_rate),
+        TEST(test_fetch_over_quota_is_delayed),
+        TEST(test_concurrent_fetches_over_quota_pay_their_whole_debt),
+    };
+    bytes_init(&batch);
+    make_batch(&batch, "value", RECORDS, 1000);
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    bytes_close(&batch);
+    return failed;
+}
