@@ -1,8 +1,9 @@
 /* One client request of any protocol, from its frame to its response.
  *
  * The protocol's dispatcher creates a request and passes it to a handler. The handler must end it exactly
- * once, now or later, with one of the protocol's response functions (native/response.h, kafka/response.h).
- * Finished requests go to one pool per node, so that a steady flow of small requests does not allocate them.
+ * once, now or later, with one of the protocol's response functions (native/request.h,
+ * kafka/kafka_request.h). Finished requests go to one pool per node, so that a steady flow of small requests
+ * does not allocate them.
  *
  * Invariants: a request may outlive its connection; its response is then discarded. A request's memory counts
  * against the limits of its connection (connection-bytes) and of the node (clients-bytes) until it ends. */
@@ -32,8 +33,7 @@ struct request {
     bool begun;           /* passed to its handler; only for protocols that run requests in order */
     bool answered;        /* the response is complete, and no other may be sent */
     bool silent;          /* the client expects no response */
-    struct slice
-        *response; /* an encoded response that waits for earlier ones; released when the request ends */
+    struct slice *response; /* encoded, while it waits for earlier responses; owned */
     unsigned response_count;
 
     /* Set by the handler. Both functions may be NULL. */

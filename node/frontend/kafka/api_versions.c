@@ -4,7 +4,7 @@
 
 /* A client that is newer than we are: nothing of its request can be read, and only a version 0 body is sure
  * to be understood. It tries again with a version from our list. */
-static int16_t check(struct kafka_request *r)
+static int16_t check(struct request *r)
 {
     const struct kafka_api *api = kafka_api_find(KAFKA_API_API_VERSIONS);
     if (kafka_api_has_version(api, r->version))
@@ -26,7 +26,7 @@ static bool name_ok(struct kafka_string name)
     return true;
 }
 
-static int16_t check_software(const struct kafka_request *r)
+static int16_t check_software(const struct request *r)
 {
     const struct kafka_api_versions_request *m = r->message;
     if (r->version < 3 || (name_ok(m->client_software_name) && name_ok(m->client_software_version)))
@@ -34,7 +34,7 @@ static int16_t check_software(const struct kafka_request *r)
     return KAFKA_ERR_INVALID_REQUEST;
 }
 
-void kafka_api_versions(struct kafka_request *r)
+void kafka_api_versions(struct request *r)
 {
     struct kafka_api_versions_response response = kafka_api_versions_response_default;
     response.error_code = check(r);

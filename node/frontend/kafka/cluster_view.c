@@ -22,7 +22,7 @@ static void anticipate_first_leader(const struct service *s, const struct partit
             view->in_sync[view->in_sync_count++] = meta->replicas[i];
 }
 
-bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *meta,
+bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *out)
 {
     struct partition_view view;
@@ -47,7 +47,7 @@ bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *
     return true;
 }
 
-int32_t kafka_controller_id(const struct kafka_request *r)
+int32_t kafka_controller_id(const struct request *r)
 {
     uint32_t controller_id = view_controller(r->server->service);
     bool is_usable = controller_id != 0 && kafka_node_address(r, controller_id).port != 0;

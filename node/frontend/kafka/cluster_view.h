@@ -33,10 +33,10 @@ struct kafka_partition_view {
     } while (0)
 
 /* False when the arena is full. */
-bool kafka_partition_view(struct kafka_request *r, const struct partition_meta *meta,
+bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *view);
 /* A live node that clients may take for the controller: any of them passes on what the controller has to do.
  */
-int32_t kafka_controller_id(const struct kafka_request *r);
+int32_t kafka_controller_id(const struct request *r);
 
 #endif

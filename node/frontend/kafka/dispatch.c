@@ -3,7 +3,7 @@
 #include "proto/error.h"
 #include "proto/frame.h"
 
-typedef void handler(struct kafka_request *r);
+typedef void handler(struct request *r);
 
 static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_PRODUCE] = kafka_produce,
@@ -47,7 +47,7 @@ bool kafka_is_served(int16_t key)
     return find_handler(key) != NULL && kafka_api_find(key) != NULL;
 }
 
-static int decode(struct kafka_request *r, size_t header_size)
+static int decode(struct request *r, size_t header_size)
 {
     int16_t key = kafka_request_key(r);
     void *message = arena_alloc(&r->arena, kafka_message_size(KAFKA_REQUEST, key));
@@ -56,18 +56,18 @@ static int decode(struct kafka_request *r, size_t header_size)
     int rv = kafka_decode(KAFKA_REQUEST, key, r->version, r->payload.data + header_size,
                           r->payload.size - header_size, &r->arena, message);
     r->message = message;
-    kafka_request_hold(r, r->arena.allocated_bytes);
+    request_hold(r, r->arena.allocated_bytes);
     return rv;
 }
 
 /* Without a client that speaks our versions there is no way to say more. */
-static void refuse_unknown(struct kafka_request *r)
+static void refuse_unknown(struct request *r)
 {
     kafka_refuse(r, kafka_is_served(kafka_request_key(r)) ? "this version of the API is not served"
                                                           : "this API is not served");
 }
 
-void kafka_dispatch(struct kafka_request *r)
+void kafka_dispatch(struct request *r)
 {
     size_t header_size;
     struct kafka_request_header header = {0};

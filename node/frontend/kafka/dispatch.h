@@ -7,41 +7,41 @@
 #include "node/frontend/kafka/kafka_request.h"
 
 /* Reads the header and the message, and calls the handler. */
-void kafka_dispatch(struct kafka_request *r);
+void kafka_dispatch(struct request *r);
 /* Whether there is a handler, so that ApiVersions may name it. */
 bool kafka_is_served(int16_t key);
 
-void kafka_api_versions(struct kafka_request *r);
-void kafka_produce(struct kafka_request *r);
-void kafka_fetch(struct kafka_request *r);
-void kafka_list_offsets(struct kafka_request *r);
-void kafka_metadata(struct kafka_request *r);
-void kafka_find_coordinator(struct kafka_request *r);
-void kafka_offset_commit(struct kafka_request *r);
-void kafka_offset_fetch(struct kafka_request *r);
-void kafka_join_group(struct kafka_request *r);
-void kafka_sync_group(struct kafka_request *r);
-void kafka_heartbeat(struct kafka_request *r);
-void kafka_leave_group(struct kafka_request *r);
-void kafka_describe_groups(struct kafka_request *r);
-void kafka_list_groups(struct kafka_request *r);
-void kafka_delete_groups(struct kafka_request *r);
-void kafka_offset_delete(struct kafka_request *r);
-void kafka_init_producer_id(struct kafka_request *r);
+void kafka_api_versions(struct request *r);
+void kafka_produce(struct request *r);
+void kafka_fetch(struct request *r);
+void kafka_list_offsets(struct request *r);
+void kafka_metadata(struct request *r);
+void kafka_find_coordinator(struct request *r);
+void kafka_offset_commit(struct request *r);
+void kafka_offset_fetch(struct request *r);
+void kafka_join_group(struct request *r);
+void kafka_sync_group(struct request *r);
+void kafka_heartbeat(struct request *r);
+void kafka_leave_group(struct request *r);
+void kafka_describe_groups(struct request *r);
+void kafka_list_groups(struct request *r);
+void kafka_delete_groups(struct request *r);
+void kafka_offset_delete(struct request *r);
+void kafka_init_producer_id(struct request *r);
 
 /* ---- administration ---- */
 
-void kafka_create_topics(struct kafka_request *r);
-void kafka_delete_topics(struct kafka_request *r);
-void kafka_delete_records(struct kafka_request *r);
-void kafka_create_partitions(struct kafka_request *r);
-void kafka_describe_configs(struct kafka_request *r);
-void kafka_alter_configs(struct kafka_request *r);
-void kafka_incremental_alter_configs(struct kafka_request *r);
-void kafka_describe_cluster(struct kafka_request *r);
-void kafka_describe_topic_partitions(struct kafka_request *r);
-void kafka_describe_log_dirs(struct kafka_request *r);
-void kafka_elect_leaders(struct kafka_request *r);
-void kafka_offset_for_leader_epoch(struct kafka_request *r);
+void kafka_create_topics(struct request *r);
+void kafka_delete_topics(struct request *r);
+void kafka_delete_records(struct request *r);
+void kafka_create_partitions(struct request *r);
+void kafka_describe_configs(struct request *r);
+void kafka_alter_configs(struct request *r);
+void kafka_incremental_alter_configs(struct request *r);
+void kafka_describe_cluster(struct request *r);
+void kafka_describe_topic_partitions(struct request *r);
+void kafka_describe_log_dirs(struct request *r);
+void kafka_elect_leaders(struct request *r);
+void kafka_offset_for_leader_epoch(struct request *r);
 
 #endif

@@ -53,9 +53,9 @@ static int next_frame(struct connection *base)
 
 /* ---- order ---- */
 
-static struct kafka_request *first(const struct queue *q)
+static struct request *first(const struct queue *q)
 {
-    return QUEUE_ENTRY(queue_first(q), struct kafka_request, node);
+    return QUEUE_ENTRY(queue_first(q), struct request, node);
 }
 
 static bool may_begin(const struct kafka_connection *c)

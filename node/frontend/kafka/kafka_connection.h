@@ -18,7 +18,7 @@ enum {
 
 struct kafka_connection {
     struct connection base;
-    struct queue waiting;    /* struct kafka_request, in order of arrival */
+    struct queue waiting;    /* struct request, in order of arrival */
     struct queue running;    /* begun, also those whose answer waits for an earlier one's */
     unsigned running_others; /* of these, not produce requests */
     struct unacked_table unacked;

@@ -26,7 +26,7 @@ void kafka_request_create(struct kafka_connection *c, struct slice frame)
 static void detach_queue(struct queue *q)
 {
     while (!queue_empty(q)) {
-        struct kafka_request *r = QUEUE_ENTRY(queue_first(q), struct kafka_request, node);
+        struct request *r = QUEUE_ENTRY(queue_first(q), struct request, node);
         bool is_done = r->answered || !r->begun;
         request_detach(r);
         if (is_done)
@@ -45,19 +45,19 @@ void kafka_request_detach_all(struct kafka_connection *c)
 void kafka_request_end_waits(struct kafka_connection *c)
 {
     for (struct queue *node = queue_first(&c->running), *next; node != &c->running; node = next) {
-        struct kafka_request *r = QUEUE_ENTRY(node, struct kafka_request, node);
+        struct request *r = QUEUE_ENTRY(node, struct request, node);
         next = node->next;
         if (!r->answered && r->end_wait != NULL)
             r->end_wait(r);
     }
 }
 
-bool kafka_request_is_produce(const struct kafka_request *r)
+bool kafka_request_is_produce(const struct request *r)
 {
     return load_be16(r->payload.data) == KAFKA_API_PRODUCE;
 }
 
-void kafka_request_begin(struct kafka_request *r)
+void kafka_request_begin(struct request *r)
 {
     struct kafka_connection *c = kafka_connection_of(r->connection);
     queue_remove(&r->node);
@@ -70,7 +70,7 @@ void kafka_request_begin(struct kafka_request *r)
 
 /* ---- for handlers ---- */
 
-const char *kafka_request_text(struct kafka_request *r, struct kafka_string text)
+const char *kafka_request_text(struct request *r, struct kafka_string text)
 {
     size_t size = text.size > 0 ? (size_t)text.size : 0;
     if (size > 0 && memchr(text.data, '\0', size) != NULL)
@@ -80,7 +80,7 @@ const char *kafka_request_text(struct kafka_request *r, struct kafka_string text
 
 /* ---- answers ---- */
 
-static void set_answered(struct kafka_request *r)
+static void set_answered(struct request *r)
 {
     ASSERT(!r->answered);
     r->answered = true;
@@ -90,7 +90,7 @@ static void set_answered(struct kafka_request *r)
         kafka_connection_advance_later(kafka_connection_of(r->connection));
 }
 
-void kafka_finish_silently(struct kafka_request *r)
+void kafka_finish_silently(struct request *r)
 {
     set_answered(r);
 }
@@ -131,7 +131,7 @@ static void on_gap(void *data, size_t position, struct kafka_bytes records)
 }
 
 /* Header and body. */
-static int encode(struct kafka_request *r, const void *response, struct gaps *g, struct slice *encoded)
+static int encode(struct request *r, const void *response, struct gaps *g, struct slice *encoded)
 {
     struct bytes *out = &kafka_frontend(r->server)->scratch;
     int16_t key = kafka_request_key(r);
@@ -149,7 +149,7 @@ static int encode(struct kafka_request *r, const void *response, struct gaps *g,
 }
 
 /* Takes pieces until they make up the gap; returns how many. */
-static unsigned take_pieces(struct kafka_request *r, const struct gap *gap, struct slice *pieces)
+static unsigned take_pieces(struct request *r, const struct gap *gap, struct slice *pieces)
 {
     unsigned n = 0;
     for (size_t left = gap->size; left > 0; n++) {
@@ -160,8 +160,7 @@ static unsigned take_pieces(struct kafka_request *r, const struct gap *gap, stru
     return n;
 }
 
-static void interleave(struct kafka_request *r, struct slice encoded, const struct gaps *g,
-                       struct slice *pieces)
+static void interleave(struct request *r, struct slice encoded, const struct gaps *g, struct slice *pieces)
 {
     size_t at = 0;
     for (unsigned i = 0; i < g->count; i++) {
@@ -174,8 +173,7 @@ static void interleave(struct kafka_request *r, struct slice encoded, const stru
     slice_unref(&encoded);
 }
 
-void kafka_respond_with_records(struct kafka_request *r, const void *response, struct slice *pieces,
-                                unsigned count)
+void kafka_respond_with_records(struct request *r, const void *response, struct slice *pieces, unsigned count)
 {
     struct gaps g = {.arena = &r->arena};
     struct slice encoded = slice_none();
@@ -194,12 +192,12 @@ void kafka_respond_with_records(struct kafka_request *r, const void *response, s
         set_answered(r);
 }
 
-void kafka_respond(struct kafka_request *r, const void *response)
+void kafka_respond(struct request *r, const void *response)
 {
     kafka_respond_with_records(r, response, NULL, 0);
 }
 
-void kafka_refuse(struct kafka_request *r, const char *reason)
+void kafka_refuse(struct request *r, const char *reason)
 {
     struct connection *c = r->connection;
     kafka_frontend(r->server)->malformed++;
@@ -215,17 +213,17 @@ void kafka_refuse(struct kafka_request *r, const char *reason)
     set_answered(r);
 }
 
-void kafka_refuse_too_large(struct kafka_request *r)
+void kafka_refuse_too_large(struct request *r)
 {
     kafka_refuse(r, "the answer would be too large");
 }
 
-void kafka_refuse_all_topics(struct kafka_request *r)
+void kafka_refuse_all_topics(struct request *r)
 {
     kafka_refuse(r, "this node cannot list all topics: its metadata replica has failed");
 }
 
-static void send_pieces(struct connection *c, struct kafka_request *r, size_t size)
+static void send_pieces(struct connection *c, struct request *r, size_t size)
 {
     struct slice *head = &r->response[0];
     bool small = head->size <= SMALL_ANSWER_BYTES;
@@ -240,7 +238,7 @@ static void send_pieces(struct connection *c, struct kafka_request *r, size_t si
     connection_flush_later(c);
 }
 
-void kafka_request_send(struct kafka_request *r)
+void kafka_request_send(struct request *r)
 {
     size_t size = 0;
     for (unsigned i = 0; i < r->response_count; i++)

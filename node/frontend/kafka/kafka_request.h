@@ -10,10 +10,6 @@
 #include "proto/kafka/codec.h"
 #include "proto/kafka/errors.h"
 
-#define kafka_request       request
-#define kafka_request_state request_state
-#define kafka_request_hold  request_hold
-
 /* ---- for handlers ---- */
 
 static inline int16_t kafka_request_key(const struct request *r)
@@ -22,31 +18,31 @@ static inline int16_t kafka_request_key(const struct request *r)
 }
 
 /* A zero-terminated copy in the arena; NULL when that is full, or the text has a zero byte in it. */
-const char *kafka_request_text(struct kafka_request *r, struct kafka_string text);
+const char *kafka_request_text(struct request *r, struct kafka_string text);
 
 /* `response` is a struct kafka_<api>_response. */
-void kafka_respond(struct kafka_request *r, const void *response);
+void kafka_respond(struct request *r, const void *response);
 /* The same for a response with records, of which only the sizes are filled in: their bytes are `pieces`, all
  * in the order of the wire, whose references are taken over. */
-void kafka_respond_with_records(struct kafka_request *r, const void *response, struct slice *pieces,
+void kafka_respond_with_records(struct request *r, const void *response, struct slice *pieces,
                                 unsigned count);
 /* No answer: acks=0. */
-void kafka_finish_silently(struct kafka_request *r);
+void kafka_finish_silently(struct request *r);
 /* The protocol has no answer for this: logs the reason and closes the connection. */
-void kafka_refuse(struct kafka_request *r, const char *reason);
+void kafka_refuse(struct request *r, const char *reason);
 /* The answer did not fit the arena's bound. */
-void kafka_refuse_too_large(struct kafka_request *r);
+void kafka_refuse_too_large(struct request *r);
 /* A list of all topics has no place to say that some may be missing: the client is to ask another node. */
-void kafka_refuse_all_topics(struct kafka_request *r);
+void kafka_refuse_all_topics(struct request *r);
 
 /* ---- for the connection ---- */
 
 /* Takes over the frame, and queues the request as the connection's last. */
 void kafka_request_create(struct kafka_connection *c, struct slice frame);
-bool kafka_request_is_produce(const struct kafka_request *r); /* begun or not */
-void kafka_request_begin(struct kafka_request *r);
+bool kafka_request_is_produce(const struct request *r); /* begun or not */
+void kafka_request_begin(struct request *r);
 /* Sends the answer and ends the request. */
-void kafka_request_send(struct kafka_request *r);
+void kafka_request_send(struct request *r);
 void kafka_request_end_waits(struct kafka_connection *c);
 void kafka_request_detach_all(struct kafka_connection *c);
 

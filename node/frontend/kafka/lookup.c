@@ -31,14 +31,14 @@ int16_t kafka_unknown_topic_id(const struct server *s)
     return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_ID : KAFKA_ERR_LEADER_NOT_AVAILABLE;
 }
 
-int16_t kafka_missing_topic(struct kafka_request *r, struct kafka_string name)
+int16_t kafka_missing_topic(struct request *r, struct kafka_string name)
 {
     const char *text = kafka_request_text(r, name);
     bool possible = text != NULL && topic_name_check(text) == 0;
     return possible ? kafka_unknown_topic(r->server) : KAFKA_ERR_INVALID_TOPIC_EXCEPTION;
 }
 
-struct node_address kafka_node_address(const struct kafka_request *r, uint32_t node_id)
+struct node_address kafka_node_address(const struct request *r, uint32_t node_id)
 {
     if (r->connection == NULL) /* the response will be discarded */
         return (struct node_address){"", 0};

@@ -16,9 +16,9 @@ struct kafka_uuid kafka_topic_uuid(const struct topic_meta *topic);
 int16_t kafka_unknown_topic(const struct server *s);
 int16_t kafka_unknown_topic_id(const struct server *s);
 /* The same, where the name may be one that no topic can have. */
-int16_t kafka_missing_topic(struct kafka_request *r, struct kafka_string name);
+int16_t kafka_missing_topic(struct request *r, struct kafka_string name);
 
 /* Returns the address at which this client reaches the node; the port is 0 if there is none. */
-struct node_address kafka_node_address(const struct kafka_request *r, uint32_t node_id);
+struct node_address kafka_node_address(const struct request *r, uint32_t node_id);
 
 #endif

@@ -18,7 +18,7 @@ enum {
 };
 
 struct metadata_call {
-    struct kafka_request *request;
+    struct request *request;
     struct auto_create_req creation;
     struct discovery discovery;
     bool full; /* the arena's limit is reached */
@@ -34,7 +34,7 @@ struct brokers {
 static void add_broker(void *data, const struct node_meta *node)
 {
     struct brokers *b = data;
-    struct kafka_request *r = b->call->request;
+    struct request *r = b->call->request;
     struct node_address address = kafka_node_address(r, node->id);
     if (address.port == 0 || view_node_is_down(r->server->service, node->id, LOST_NODE_S * NS_PER_S))
         return;
@@ -48,7 +48,7 @@ static void add_broker(void *data, const struct node_meta *node)
 
 static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_response *response)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     const struct metadata *tables = view_metadata(r->server->service);
     struct brokers b = {call, response};
     response->brokers.items = KAFKA_NEW(&r->arena, metadata_response_broker, metadata_node_count(tables));
@@ -128,7 +128,7 @@ static void answer_topic(struct metadata_call *call, const struct kafka_metadata
     t->error_code = by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, asked->name);
 }
 
-static bool wants_all(const struct kafka_request *r, const struct kafka_metadata_request *m)
+static bool wants_all(const struct request *r, const struct kafka_metadata_request *m)
 {
     return r->version == 0 ? m->topics.count <= 0 : m->topics.count < 0;
 }
@@ -144,7 +144,7 @@ static struct kafka_string id_or_name(const void *topics, size_t index)
 
 static void fill_topics(struct metadata_call *call, struct kafka_metadata_response *response)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
     const struct metadata *tables = view_metadata(r->server->service);
     size_t count = wants_all(r, m) ? metadata_topic_count(tables) : (size_t)m->topics.count;
@@ -177,7 +177,7 @@ static void fill_authorized_operations(const struct kafka_metadata_request *m,
             response->topics.items[i].topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
 }
 
-static void answer(struct kafka_request *r)
+static void answer(struct request *r)
 {
     struct metadata_call *call = r->state;
     struct kafka_metadata_response response = kafka_metadata_response_default;
@@ -194,12 +194,12 @@ static void answer(struct kafka_request *r)
 
 static void on_leaders_known(struct discovery *discovery)
 {
-    struct kafka_request *r = discovery->data;
+    struct request *r = discovery->data;
     r->cancel = NULL;
     answer(r);
 }
 
-static void cancel_discovery(struct kafka_request *r)
+static void cancel_discovery(struct request *r)
 {
     struct metadata_call *call = r->state;
     discovery_stop(&call->discovery);
@@ -208,7 +208,7 @@ static void cancel_discovery(struct kafka_request *r)
 
 static void await_leaders(struct metadata_call *call)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
     size_t count =
         m->topics.count > 0 && m->topics.count <= DISCOVERY_NAMES_MAX ? (size_t)m->topics.count : 0;
@@ -234,14 +234,14 @@ static void on_topics_created(struct auto_create_req *creation)
     await_leaders(creation->data);
 }
 
-void kafka_metadata(struct kafka_request *r)
+void kafka_metadata(struct request *r)
 {
     const struct kafka_metadata_request *m = r->message;
     if (wants_all(r, m) && view_has_failed(r->server->service)) {
         kafka_refuse_all_topics(r);
         return;
     }
-    struct metadata_call *call = kafka_request_state(r, sizeof(*call));
+    struct metadata_call *call = request_state(r, sizeof(*call));
     call->request = r;
     call->creation.data = call;
     auto_create_init(&call->creation, r->server->service, &r->arena, m->allow_auto_topic_creation);

@@ -4,7 +4,7 @@
 
 struct metadata_wait {
     struct discovery discovery;
-    void (*handler)(struct kafka_request *r);
+    void (*handler)(struct request *r);
 };
 
 /* All other APIs name their partitions or groups, and have a retriable error for each. */
@@ -25,13 +25,13 @@ static bool describes_cluster(int16_t key)
     }
 }
 
-static void reject(struct kafka_request *r)
+static void reject(struct request *r)
 {
     kafka_refuse(r, "this node has not loaded the cluster metadata since it started");
 }
 
 /* Leaves the request as its handler expects to find it. */
-static struct metadata_wait *take_wait(struct kafka_request *r)
+static struct metadata_wait *take_wait(struct request *r)
 {
     struct metadata_wait *w = r->state;
     r->state = NULL;
@@ -39,7 +39,7 @@ static struct metadata_wait *take_wait(struct kafka_request *r)
     return w;
 }
 
-static void cancel(struct kafka_request *r)
+static void cancel(struct request *r)
 {
     discovery_stop(&take_wait(r)->discovery);
     reject(r);
@@ -47,7 +47,7 @@ static void cancel(struct kafka_request *r)
 
 static void on_waited(struct discovery *discovery)
 {
-    struct kafka_request *r = discovery->data;
+    struct request *r = discovery->data;
     struct metadata_wait *w = take_wait(r);
     if (view_is_loaded(r->server->service))
         w->handler(r);
@@ -55,7 +55,7 @@ static void on_waited(struct discovery *discovery)
         reject(r);
 }
 
-void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_request *r))
+void kafka_await_metadata(struct request *r, void (*handler)(struct request *r))
 {
     if (!describes_cluster(kafka_request_key(r)) || view_is_loaded(r->server->service)) {
         handler(r);

@@ -8,6 +8,6 @@
 
 /* Calls `handler`, immediately if the request does not depend on the metadata or that is loaded. Closes the
  * connection instead if loading takes more than a few seconds, so that the client tries another node. */
-void kafka_await_metadata(struct kafka_request *r, void (*handler)(struct kafka_request *r));
+void kafka_await_metadata(struct request *r, void (*handler)(struct request *r));
 
 #endif

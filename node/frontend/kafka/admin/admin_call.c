@@ -8,14 +8,14 @@ enum {
     PARALLEL_MAX = 64,
 };
 
-struct admin_call *admin_call_create(struct kafka_request *r, size_t count)
+struct admin_call *admin_call_create(struct request *r, size_t count)
 {
     struct admin_item *items = arena_alloc(&r->arena, count * sizeof(*items));
     if (items == NULL) {
         kafka_refuse_too_large(r);
         return NULL;
     }
-    struct admin_call *call = kafka_request_state(r, sizeof(*call));
+    struct admin_call *call = request_state(r, sizeof(*call));
     call->request = r;
     call->session = *request_session(r);
     call->began_ms = env_now_ms(r->server->env);

@@ -20,7 +20,7 @@ struct admin_item {
 };
 
 struct admin_call {
-    struct kafka_request *request;
+    struct request *request;
     struct admin_item *items; /* in the arena */
     size_t count;
     size_t next; /* not begun yet */
@@ -35,7 +35,7 @@ struct admin_call {
 };
 
 /* As many items as the request names things. NULL: it was too much, and the request has been refused. */
-struct admin_call *admin_call_create(struct kafka_request *r, size_t count);
+struct admin_call *admin_call_create(struct request *r, size_t count);
 /* `message` is static or in the arena. */
 void admin_refuse(struct admin_item *item, int16_t error, const char *message);
 /* Sets the item's key and name. Rejects the item with `error_if_invalid` if no topic can have that name. */

@@ -21,7 +21,7 @@ static struct kafka_alter_configs_response_resource *results_of(const struct adm
     return call->context;
 }
 
-static struct admin_call *call_create(struct kafka_request *r, int32_t count)
+static struct admin_call *call_create(struct request *r, int32_t count)
 {
     struct admin_call *call = admin_call_create(r, (size_t)count);
     if (call == NULL)
@@ -99,7 +99,7 @@ static void alter(const struct config_change *c, bool reset_others, bool validat
 
 static void begin_replacing(struct admin_item *item, size_t index)
 {
-    struct kafka_request *r = item->call->request;
+    struct request *r = item->call->request;
     const struct kafka_alter_configs_request *m = r->message;
     const struct kafka_alter_configs_request_resource *asked = &m->resources.items[index];
     struct config_change c;
@@ -119,7 +119,7 @@ static void answer_replaced(struct admin_call *call)
     kafka_respond(call->request, &response);
 }
 
-void kafka_alter_configs(struct kafka_request *r)
+void kafka_alter_configs(struct request *r)
 {
     const struct kafka_alter_configs_request *m = r->message;
     struct admin_call *call = call_create(r, m->resources.count);
@@ -174,7 +174,7 @@ static void answer_changed(struct admin_call *call)
     kafka_respond(call->request, &response);
 }
 
-void kafka_incremental_alter_configs(struct kafka_request *r)
+void kafka_incremental_alter_configs(struct request *r)
 {
     const struct kafka_incremental_alter_configs_request *m = r->message;
     struct admin_call *call = call_create(r, m->resources.count);

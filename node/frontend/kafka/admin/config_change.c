@@ -18,7 +18,7 @@ static bool refuse(struct config_change *c, const char *why)
 bool config_change_add(struct config_change *c, struct kafka_string name,
                        enum topic_config_operation operation, struct kafka_string value)
 {
-    struct kafka_request *r = c->item->call->request;
+    struct request *r = c->item->call->request;
     if (kafka_string_is_null(value))
         return refuse(c, "a setting has a null value");
     const char *name_text = kafka_request_text(r, name), *value_text = kafka_request_text(r, value);

@@ -7,7 +7,7 @@
 
 enum { MESSAGE_SIZE = 160 };
 
-static const char *too_few(struct kafka_request *r, const struct topic_meta *topic, int32_t wanted)
+static const char *too_few(struct request *r, const struct topic_meta *topic, int32_t wanted)
 {
     char text[MESSAGE_SIZE];
     int size = snprintf(text, sizeof(text),
@@ -18,7 +18,7 @@ static const char *too_few(struct kafka_request *r, const struct topic_meta *top
 
 static void check(struct admin_item *item, const struct kafka_create_partitions_request_topic *asked)
 {
-    struct kafka_request *r = item->call->request;
+    struct request *r = item->call->request;
     const struct topic_meta *topic = kafka_topic_by_name(r->server, asked->name);
     if (topic == NULL)
         admin_refuse(item, kafka_unknown_topic(r->server), "there is no such topic");
@@ -31,7 +31,7 @@ static void check(struct admin_item *item, const struct kafka_create_partitions_
 
 static void begin(struct admin_item *item, size_t index)
 {
-    struct kafka_request *r = item->call->request;
+    struct request *r = item->call->request;
     const struct kafka_create_partitions_request *m = r->message;
     const struct topic_spec spec = {.name = item->name, .partitions = (uint32_t)m->topics.items[index].count};
     item->req.validate_only = m->validate_only;
@@ -41,7 +41,7 @@ static void begin(struct admin_item *item, size_t index)
 
 static void answer(struct admin_call *call)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     const struct kafka_create_partitions_request *m = r->message;
     struct kafka_create_partitions_response response = kafka_create_partitions_response_default;
     response.results.items = KAFKA_NEW(&r->arena, create_partitions_response_result, call->count);
@@ -61,7 +61,7 @@ static void answer(struct admin_call *call)
     kafka_respond(r, &response);
 }
 
-void kafka_create_partitions(struct kafka_request *r)
+void kafka_create_partitions(struct request *r)
 {
     const struct kafka_create_partitions_request *m = r->message;
     struct admin_call *call = admin_call_create(r, (size_t)m->topics.count);

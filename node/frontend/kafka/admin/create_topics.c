@@ -52,7 +52,7 @@ static void begin(struct admin_item *item, size_t index)
 /* ---- answering ---- */
 
 /* As the request has it: a topic that has only been checked cannot be asked. */
-static const char *asked_value(struct kafka_request *r, const struct kafka_create_topics_request_topic *asked,
+static const char *asked_value(struct request *r, const struct kafka_create_topics_request_topic *asked,
                                const struct topic_config_key *key, bool *is_own)
 {
     for (int32_t i = asked->configs.count - 1; i >= 0; i--) /* the last value of a repeated setting applies */
@@ -64,7 +64,7 @@ static const char *asked_value(struct kafka_request *r, const struct kafka_creat
     return key->default_value;
 }
 
-static bool fill_configs(struct kafka_request *r, const struct kafka_create_topics_request_topic *asked,
+static bool fill_configs(struct request *r, const struct kafka_create_topics_request_topic *asked,
                          struct kafka_create_topics_response_topic *t)
 {
     size_t count;
@@ -125,7 +125,7 @@ static bool fill(const struct admin_item *item, const struct kafka_create_topics
 
 static void answer(struct admin_call *call)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     struct kafka_create_topics_response response = kafka_create_topics_response_default;
     response.topics.items = KAFKA_NEW(&r->arena, create_topics_response_topic, call->count);
     bool fits = response.topics.items != NULL;
@@ -139,7 +139,7 @@ static void answer(struct admin_call *call)
         kafka_refuse_too_large(r);
 }
 
-void kafka_create_topics(struct kafka_request *r)
+void kafka_create_topics(struct request *r)
 {
     const struct kafka_create_topics_request *m = r->message;
     struct admin_call *call = admin_call_create(r, (size_t)m->topics.count);

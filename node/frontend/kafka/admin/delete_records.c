@@ -10,7 +10,7 @@ static struct record_deletion **deletions_of(const struct admin_call *call)
 
 static bool decode(struct admin_call *call, const struct kafka_delete_records_request *m)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     call->context = arena_alloc(&r->arena, call->count * sizeof(struct record_deletion *));
     for (size_t i = 0; i < call->count && call->context != NULL; i++) {
         const struct kafka_delete_records_request_topic *asked = &m->topics.items[i];
@@ -58,7 +58,7 @@ static bool encode_topic(const struct admin_call *call, size_t index,
 
 static void respond(struct admin_call *call)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     struct kafka_delete_records_response response = kafka_delete_records_response_default;
     response.topics.items = KAFKA_NEW(&r->arena, delete_records_response_topic, call->count);
     response.topics.count = (int32_t)call->count;
@@ -71,7 +71,7 @@ static void respond(struct admin_call *call)
         kafka_refuse_too_large(r);
 }
 
-void kafka_delete_records(struct kafka_request *r)
+void kafka_delete_records(struct request *r)
 {
     const struct kafka_delete_records_request *m = r->message;
     struct admin_call *call = admin_call_create(r, (size_t)m->topics.count);

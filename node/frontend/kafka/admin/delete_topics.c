@@ -45,7 +45,7 @@ static void set_topics(struct admin_call *call, const struct kafka_delete_topics
 
 static void begin(struct admin_item *item, size_t index)
 {
-    struct kafka_request *r = item->call->request;
+    struct request *r = item->call->request;
     const struct kafka_delete_topics_request *m = r->message;
     (void)index;
     item->req.timeout_ms = admin_time_left_ms(item->call, m->timeout_ms);
@@ -73,7 +73,7 @@ static void fill(const struct admin_call *call, size_t index, struct kafka_delet
 
 static void answer(struct admin_call *call)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     struct kafka_delete_topics_response response = kafka_delete_topics_response_default;
     response.responses.items = KAFKA_NEW(&r->arena, delete_topics_response_topic, call->count);
     if (response.responses.items == NULL) {
@@ -86,7 +86,7 @@ static void answer(struct admin_call *call)
     kafka_respond(r, &response);
 }
 
-void kafka_delete_topics(struct kafka_request *r)
+void kafka_delete_topics(struct request *r)
 {
     const struct kafka_delete_topics_request *m = r->message;
     int32_t count = r->version < FIRST_WITH_IDS ? m->topic_names.count : m->topics.count;

@@ -7,7 +7,7 @@
 enum { ENDPOINT_BROKERS = 1, ENDPOINT_CONTROLLERS = 2 };
 
 struct listing {
-    const struct kafka_request *request;
+    const struct request *request;
     bool with_fenced;
     struct kafka_describe_cluster_response *response;
 };
@@ -29,7 +29,7 @@ static void add_node(void *data, const struct node_meta *node)
         broker->rack = kafka_string_of(node->rack);
 }
 
-static bool fill(struct kafka_request *r, struct kafka_describe_cluster_response *response)
+static bool fill(struct request *r, struct kafka_describe_cluster_response *response)
 {
     const struct kafka_describe_cluster_request *m = r->message;
     const struct metadata *tables = view_metadata(r->server->service);
@@ -46,7 +46,7 @@ static bool fill(struct kafka_request *r, struct kafka_describe_cluster_response
     return true;
 }
 
-void kafka_describe_cluster(struct kafka_request *r)
+void kafka_describe_cluster(struct request *r)
 {
     const struct kafka_describe_cluster_request *m = r->message;
     struct kafka_describe_cluster_response response = kafka_describe_cluster_response_default;

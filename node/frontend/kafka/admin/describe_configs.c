@@ -15,7 +15,7 @@ enum { DESCRIBE_ARENA_BYTES = 64 * 1024 * 1024 };
 
 /* One resource being described. */
 struct description {
-    struct kafka_request *request;
+    struct request *request;
     const struct kafka_describe_configs_request *message;
     const struct kafka_describe_configs_request_resource *asked;
     struct kafka_describe_configs_response_result *result;
@@ -176,7 +176,7 @@ static void describe(struct description *d)
         refuse(d, KAFKA_ERR_INVALID_REQUEST, "only topics and brokers have settings");
 }
 
-void kafka_describe_configs(struct kafka_request *r)
+void kafka_describe_configs(struct request *r)
 {
     const struct kafka_describe_configs_request *m = r->message;
     struct kafka_describe_configs_response response = kafka_describe_configs_response_default;

@@ -12,7 +12,7 @@ struct replica {
 };
 
 struct listing {
-    struct kafka_request *request;
+    struct request *request;
     struct replica *replicas; /* in the arena */
     size_t count;
     size_t capacity;
@@ -130,7 +130,7 @@ static bool fill(struct listing *l, struct kafka_describe_log_dirs_response_resu
     return fits;
 }
 
-void kafka_describe_log_dirs(struct kafka_request *r)
+void kafka_describe_log_dirs(struct request *r)
 {
     struct kafka_describe_log_dirs_response_result result = kafka_describe_log_dirs_response_result_default;
     struct kafka_describe_log_dirs_response response = kafka_describe_log_dirs_response_default;

@@ -10,7 +10,7 @@
 enum { PARTITIONS_MAX = 2000 };
 
 struct description {
-    struct kafka_request *request;
+    struct request *request;
     struct kafka_describe_topic_partitions_response response;
     const struct kafka_describe_topic_partitions_request_cursor *from; /* NULL: from the beginning */
     struct kafka_string *names;                                        /* sorted, none twice */
@@ -99,7 +99,7 @@ static void fill_partitions(struct description *d, const struct topic_meta *topi
 
 static void fill_topic(struct description *d, struct kafka_string name)
 {
-    struct kafka_request *r = d->request;
+    struct request *r = d->request;
     struct kafka_describe_topic_partitions_response_topic *t =
         &d->response.topics.items[d->response.topics.count++];
     const struct topic_meta *topic = kafka_topic_by_name(r->server, name);
@@ -129,7 +129,7 @@ static void fill_topics(struct description *d)
     }
 }
 
-void kafka_describe_topic_partitions(struct kafka_request *r)
+void kafka_describe_topic_partitions(struct request *r)
 {
     const struct kafka_describe_topic_partitions_request *m = r->message;
     if (m->topics.count == 0 && view_has_failed(r->server->service)) {

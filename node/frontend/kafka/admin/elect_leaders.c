@@ -8,7 +8,7 @@ enum { ELECT_PREFERRED = 0, ELECT_UNCLEAN = 1 };
 
 /* `election.partitions` has one entry per partition of `response`, in the same order. */
 struct election_call {
-    struct kafka_request *request;
+    struct request *request;
     struct kafka_elect_leaders_response response;
     struct election_req election;
     bool all;  /* the request names no partitions */
@@ -21,7 +21,7 @@ struct election_call {
 static void add_topic(struct election_call *call, struct kafka_string name, const int32_t *indexes,
                       uint32_t count)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     struct kafka_elect_leaders_response_topic *t =
         &call->response.replica_election_results.items[call->response.replica_election_results.count++];
     const char *text = kafka_request_text(r, name); /* a copy: the topic may be deleted during the wait */
@@ -117,16 +117,16 @@ static void respond(struct election_req *election)
     kafka_respond(call->request, &call->response);
 }
 
-static void end_wait(struct kafka_request *r)
+static void end_wait(struct request *r)
 {
     struct election_call *call = r->state;
     admin_elect_leaders_expire(&call->election);
 }
 
-void kafka_elect_leaders(struct kafka_request *r)
+void kafka_elect_leaders(struct request *r)
 {
     const struct kafka_elect_leaders_request *m = r->message;
-    struct election_call *call = kafka_request_state(r, sizeof(*call));
+    struct election_call *call = request_state(r, sizeof(*call));
     call->request = r;
     call->response = kafka_elect_leaders_response_default;
     call->all = m->topic_partitions.count < 0;

@@ -1,7 +1,7 @@
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/produce.h"
 
-static void answer(struct kafka_request *r, int16_t error, int64_t producer_id, int16_t epoch)
+static void answer(struct request *r, int16_t error, int64_t producer_id, int16_t epoch)
 {
     struct kafka_init_producer_id_response response = kafka_init_producer_id_response_default;
     response.error_code = error;
@@ -20,7 +20,7 @@ static void on_allocated(struct producer_id_call *call, int status)
 
 /* A producer that asks for a newer epoch of its id has lost track of what it has sent. A fresh id says the
  * same as a higher epoch would: whatever comes under the old one is another producer's. */
-void kafka_init_producer_id(struct kafka_request *r)
+void kafka_init_producer_id(struct request *r)
 {
     const struct kafka_init_producer_id_request *m = r->message;
     if (!kafka_string_is_null(m->transactional_id)) {

@@ -1,6 +1,6 @@
 #include "node/frontend/kafka/data/leader_hints.h"
 
-void leader_hints_init(struct leader_hints *h, struct kafka_request *r)
+void leader_hints_init(struct leader_hints *h, struct request *r)
 {
     *h = (struct leader_hints){.request = r};
 }

@@ -8,7 +8,7 @@
 #include "node/service/partition_call.h"
 
 struct leader_hints {
-    struct kafka_request *request;
+    struct request *request;
     const struct node_meta **nodes; /* in the arena: those that have been named, each once */
     size_t count, capacity;
 };
@@ -18,7 +18,7 @@ struct leader_hint {
     int32_t leader_epoch;
 };
 
-void leader_hints_init(struct leader_hints *h, struct kafka_request *r);
+void leader_hints_init(struct leader_hints *h, struct request *r);
 /* False when the error does not mean that somebody else leads, or when nobody is known to. */
 bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route *route,
                        struct leader_hint *hint);

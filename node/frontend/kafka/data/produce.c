@@ -74,7 +74,7 @@ static void add_hints(const struct kafka_produce *produce, struct kafka_produce_
 
 static bool fill(struct kafka_produce *produce, struct kafka_produce_response *response)
 {
-    struct kafka_request *r = produce->request;
+    struct request *r = produce->request;
     const struct kafka_produce_request *m = r->message;
     const struct produce_item *item = produce->items;
     response->responses.items = KAFKA_NEW(&r->arena, produce_response_topic, (size_t)m->topic_data.count);
@@ -177,7 +177,7 @@ static int16_t check_records(int16_t version, const struct kafka_bytes *records)
     return KAFKA_ERR_NONE;
 }
 
-static struct slice take_batch(const struct kafka_request *r, const struct kafka_bytes *records)
+static struct slice take_batch(const struct request *r, const struct kafka_bytes *records)
 {
     size_t size = (size_t)records->size;
     if (r->payload.owner != NULL && size >= r->payload.owner->capacity / PIN_FACTOR)

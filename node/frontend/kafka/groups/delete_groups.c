@@ -29,7 +29,7 @@ static void on_deleted(struct group_req *base, int status)
 
 static void start(struct delete_call *call, struct kafka_string group_id)
 {
-    struct kafka_request *r = call->batch.request;
+    struct request *r = call->batch.request;
     struct delete_item *item = group_batch_add(&call->batch, sizeof(*item), group_id);
     if (item == NULL)
         return;
@@ -43,7 +43,7 @@ static struct kafka_string group_id_at(const void *group_ids, size_t index)
     return ((const struct kafka_string *)group_ids)[index];
 }
 
-void kafka_delete_groups(struct kafka_request *r)
+void kafka_delete_groups(struct request *r)
 {
     const struct kafka_delete_groups_request *m = r->message;
     size_t count = (size_t)m->groups_names.count;

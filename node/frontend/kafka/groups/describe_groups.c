@@ -9,12 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct kafka_string copy(struct kafka_request *r, const char *text)
+static struct kafka_string copy(struct request *r, const char *text)
 {
     return kafka_string_of(arena_strndup(&r->arena, text, strlen(text)));
 }
 
-static struct kafka_bytes copy_bytes(struct kafka_request *r, struct classic_bytes b)
+static struct kafka_bytes copy_bytes(struct request *r, struct classic_bytes b)
 {
     const char *data = arena_strndup(&r->arena, b.size > 0 ? b.data : "", b.size);
     return (struct kafka_bytes){(const unsigned char *)data, data != NULL ? (int32_t)b.size : 0};
@@ -23,7 +23,7 @@ static struct kafka_bytes copy_bytes(struct kafka_request *r, struct classic_byt
 /* ---- native groups ---- */
 
 /* Moves `encoded` into the request's arena. */
-static struct kafka_bytes take_bytes(struct kafka_request *r, struct bytes *encoded)
+static struct kafka_bytes take_bytes(struct request *r, struct bytes *encoded)
 {
     struct kafka_bytes copied = copy_bytes(r, (struct classic_bytes){encoded->data, encoded->size});
     bytes_close(encoded);
@@ -31,7 +31,7 @@ static struct kafka_bytes take_bytes(struct kafka_request *r, struct bytes *enco
 }
 
 /* The consumer protocol has no patterns: only the topics that the member names are listed. */
-static struct kafka_bytes encode_subscription(struct kafka_request *r, const struct group_member_view *member)
+static struct kafka_bytes encode_subscription(struct request *r, const struct group_member_view *member)
 {
     struct bytes encoded;
     bytes_init(&encoded);
@@ -39,7 +39,7 @@ static struct kafka_bytes encode_subscription(struct kafka_request *r, const str
     return take_bytes(r, &encoded);
 }
 
-static struct kafka_bytes encode_assignment(struct kafka_request *r, const struct partition_set *assigned)
+static struct kafka_bytes encode_assignment(struct request *r, const struct partition_set *assigned)
 {
     const struct metadata *metadata = view_metadata(r->server->service);
     struct consumer_partition *partitions = memory_alloc((assigned->count + 1) * sizeof(*partitions));
@@ -74,7 +74,7 @@ static bool has_protocol(const struct group_summary *group)
     return group->kind != GROUP_KIND_CLASSIC || group->phase == GROUP_PHASE_STABLE;
 }
 
-static void encode_member(struct kafka_request *r, const struct group_summary *group,
+static void encode_member(struct request *r, const struct group_summary *group,
                           const struct group_member_view *from,
                           struct kafka_describe_groups_response_member *m)
 {
@@ -93,7 +93,7 @@ static void encode_member(struct kafka_request *r, const struct group_summary *g
 }
 
 /* The caller checks whether the arena has run out. */
-static void encode_group(struct kafka_request *r, const struct group_description *description,
+static void encode_group(struct request *r, const struct group_description *description,
                          struct kafka_describe_groups_response_group *g)
 {
     const struct group_summary *group = &description->summary;
@@ -109,7 +109,7 @@ static void on_described(struct group_req *base, int status)
 {
     struct describe_item *item = container_of(base, struct describe_item, req.base);
     struct group_batch *batch = base->data;
-    struct kafka_request *r = batch->request;
+    struct request *r = batch->request;
     const struct kafka_describe_groups_request *m = r->message;
     if (status == ERR_UNKNOWN_GROUP)
         item->result->group_state = kafka_string_of("Dead");
@@ -127,7 +127,7 @@ static void respond(struct group_batch *batch)
     kafka_respond(batch->request, &container_of(batch, struct describe_call, batch)->response);
 }
 
-void kafka_describe_groups(struct kafka_request *r)
+void kafka_describe_groups(struct request *r)
 {
     const struct kafka_describe_groups_request *m = r->message;
     struct describe_call *call = group_batch_create(r, sizeof(*call), (size_t)m->groups.count, respond);

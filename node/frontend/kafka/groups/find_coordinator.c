@@ -10,7 +10,7 @@ enum {
     OLDEST_WITH_BATCH = 4,
 };
 
-static void find(struct kafka_request *r, struct kafka_string key, int8_t key_type,
+static void find(struct request *r, struct kafka_string key, int8_t key_type,
                  struct kafka_find_coordinator_response_coordinator *c)
 {
     const char *group = kafka_request_text(r, key);
@@ -43,7 +43,7 @@ static void find(struct kafka_request *r, struct kafka_string key, int8_t key_ty
     c->port = address.port;
 }
 
-static void answer_one(struct kafka_request *r, const struct kafka_find_coordinator_request *m)
+static void answer_one(struct request *r, const struct kafka_find_coordinator_request *m)
 {
     struct kafka_find_coordinator_response_coordinator c =
         kafka_find_coordinator_response_coordinator_default;
@@ -57,7 +57,7 @@ static void answer_one(struct kafka_request *r, const struct kafka_find_coordina
     kafka_respond(r, &response);
 }
 
-static void answer_all(struct kafka_request *r, const struct kafka_find_coordinator_request *m)
+static void answer_all(struct request *r, const struct kafka_find_coordinator_request *m)
 {
     struct kafka_find_coordinator_response response = kafka_find_coordinator_response_default;
     response.coordinators.items =
@@ -72,7 +72,7 @@ static void answer_all(struct kafka_request *r, const struct kafka_find_coordina
     kafka_respond(r, &response);
 }
 
-static void answer(struct kafka_request *r)
+static void answer(struct request *r)
 {
     if (r->version < OLDEST_WITH_BATCH)
         answer_one(r, r->message);
@@ -82,18 +82,18 @@ static void answer(struct kafka_request *r)
 
 static void on_coordinators_known(struct discovery *discovery)
 {
-    struct kafka_request *r = discovery->data;
+    struct request *r = discovery->data;
     r->cancel = NULL;
     answer(r);
 }
 
-static void cancel_discovery(struct kafka_request *r)
+static void cancel_discovery(struct request *r)
 {
     discovery_stop(r->state);
     answer(r);
 }
 
-void kafka_find_coordinator(struct kafka_request *r)
+void kafka_find_coordinator(struct request *r)
 {
     const struct kafka_find_coordinator_request *m = r->message;
     bool is_batch = r->version >= OLDEST_WITH_BATCH;
@@ -109,7 +109,7 @@ void kafka_find_coordinator(struct kafka_request *r)
     for (size_t i = 0; i < count; i++)
         groups[i] = kafka_request_text(r, keys[i]);
 
-    struct discovery *discovery = kafka_request_state(r, sizeof(*discovery));
+    struct discovery *discovery = request_state(r, sizeof(*discovery));
     discovery->data = r;
     r->cancel = cancel_discovery;
     discovery_await_coordinators(request_session(r), discovery, groups, count, on_coordinators_known);

@@ -26,14 +26,14 @@ int16_t kafka_group_error(const struct group_req *req, int status)
 
 /* ---- requests about one group ---- */
 
-static void cancel_call(struct kafka_request *r)
+static void cancel_call(struct request *r)
 {
     group_req_cancel(r->state);
 }
 
-void *kafka_group_call(struct kafka_request *r, size_t size, struct kafka_string group_id)
+void *kafka_group_call(struct request *r, size_t size, struct kafka_string group_id)
 {
-    struct group_req *req = kafka_request_state(r, size);
+    struct group_req *req = request_state(r, size);
     req->data = r;
     req->group = kafka_request_text(r, group_id);
     r->cancel = cancel_call;
@@ -42,17 +42,17 @@ void *kafka_group_call(struct kafka_request *r, size_t size, struct kafka_string
 
 /* ---- requests about several groups ---- */
 
-static void cancel_batch(struct kafka_request *r)
+static void cancel_batch(struct request *r)
 {
     struct group_batch *batch = r->state;
     for (size_t i = 0; i < batch->count; i++)
         group_req_cancel(batch->calls[i]);
 }
 
-void *group_batch_create(struct kafka_request *r, size_t size, size_t capacity,
+void *group_batch_create(struct request *r, size_t size, size_t capacity,
                          void (*respond)(struct group_batch *batch))
 {
-    struct group_batch *batch = kafka_request_state(r, size);
+    struct group_batch *batch = request_state(r, size);
     batch->request = r;
     batch->calls = arena_alloc(&r->arena, capacity * sizeof(batch->calls[0]));
     batch->full = batch->calls == NULL;
@@ -69,7 +69,7 @@ void *group_batch_add(struct group_batch *batch, size_t size, struct kafka_strin
     if (req == NULL)
         return NULL;
     memset(req, 0, size);
-    kafka_request_hold(batch->request, size);
+    request_hold(batch->request, size);
     req->data = batch;
     req->group = kafka_request_text(batch->request, group_id);
     batch->calls[batch->count++] = req;
@@ -89,7 +89,7 @@ void group_batch_release(struct group_batch *batch)
 
 /* ---- decoding and encoding ---- */
 
-struct classic_member_ref kafka_member_ref(struct kafka_request *r, struct kafka_string member_id,
+struct classic_member_ref kafka_member_ref(struct request *r, struct kafka_string member_id,
                                            struct kafka_string instance_id, int32_t generation)
 {
     struct classic_member_ref ref = {.member_id = kafka_request_text(r, member_id), .generation = generation};

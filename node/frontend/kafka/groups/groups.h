@@ -12,13 +12,13 @@ int16_t kafka_group_error(const struct group_req *req, int status);
 
 /* Allocates the request's state: `size` bytes that begin with a struct group_req, whose `data` is the
  * request. The call is canceled if the connection closes. */
-void *kafka_group_call(struct kafka_request *r, size_t size, struct kafka_string group_id);
+void *kafka_group_call(struct request *r, size_t size, struct kafka_string group_id);
 
 /* ---- requests about several groups ---- */
 
 /* The beginning of the request's state. */
 struct group_batch {
-    struct kafka_request *request;
+    struct request *request;
     bool full; /* the arena's limit was reached: the request is rejected instead of calling `respond` */
 
     /* Private. */
@@ -29,7 +29,7 @@ struct group_batch {
 };
 
 /* Allocates the request's state of `size` bytes, for up to `capacity` calls. The caller holds a reference. */
-void *group_batch_create(struct kafka_request *r, size_t size, size_t capacity,
+void *group_batch_create(struct request *r, size_t size, size_t capacity,
                          void (*respond)(struct group_batch *batch));
 /* Returns `size` zeroed bytes that begin with a struct group_req, whose `data` is the batch. The call holds a
  * reference. Returns NULL if the batch is full. */
@@ -40,7 +40,7 @@ void group_batch_release(struct group_batch *batch);
 /* ---- decoding and encoding ---- */
 
 /* The result's `member_id` is NULL if one of the ids contains a zero byte, or the arena is full. */
-struct classic_member_ref kafka_member_ref(struct kafka_request *r, struct kafka_string member_id,
+struct classic_member_ref kafka_member_ref(struct request *r, struct kafka_string member_id,
                                            struct kafka_string instance_id, int32_t generation);
 
 /* Kafka's tools see every group as a classic one. These return its state, such as "Stable", and its type. */

@@ -18,7 +18,7 @@ static void respond(struct group_req *base, int status)
     kafka_respond(base->data, &response);
 }
 
-void kafka_heartbeat(struct kafka_request *r)
+void kafka_heartbeat(struct request *r)
 {
     const struct kafka_heartbeat_request *m = r->message;
     struct heartbeat_call *call = kafka_group_call(r, sizeof(*call), m->group_id);

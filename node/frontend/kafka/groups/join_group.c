@@ -11,7 +11,7 @@ static struct kafka_bytes bytes_of(struct classic_bytes b)
     return (struct kafka_bytes){b.data, (int32_t)b.size};
 }
 
-static bool fill_members(struct kafka_request *r, const struct classic_joined *answer,
+static bool fill_members(struct request *r, const struct classic_joined *answer,
                          struct kafka_join_group_response *response)
 {
     response->members.items = KAFKA_NEW(&r->arena, join_group_response_member, answer->member_count);
@@ -27,7 +27,7 @@ static bool fill_members(struct kafka_request *r, const struct classic_joined *a
     return true;
 }
 
-static void respond(struct kafka_request *r, const struct classic_joined *answer)
+static void respond(struct request *r, const struct classic_joined *answer)
 {
     struct kafka_join_group_response response = kafka_join_group_response_default;
     response.error_code = answer->error;
@@ -44,7 +44,7 @@ static void respond(struct kafka_request *r, const struct classic_joined *answer
         kafka_refuse_too_large(r);
 }
 
-static void respond_error(struct kafka_request *r, int16_t error)
+static void respond_error(struct request *r, int16_t error)
 {
     const struct kafka_join_group_request *m = r->message;
     struct kafka_join_group_response response = kafka_join_group_response_default;
@@ -55,7 +55,7 @@ static void respond_error(struct kafka_request *r, int16_t error)
     kafka_respond(r, &response);
 }
 
-static bool take_protocols(struct kafka_request *r, const struct kafka_join_group_request *m,
+static bool take_protocols(struct request *r, const struct kafka_join_group_request *m,
                            struct classic_join *join)
 {
     size_t count = m->protocols.count > 0 ? (size_t)m->protocols.count : 0;
@@ -75,7 +75,7 @@ static bool take_protocols(struct kafka_request *r, const struct kafka_join_grou
 }
 
 /* The client id is only a label, so a zero byte ends it instead of failing the request. */
-static const char *client_id_of(struct kafka_request *r)
+static const char *client_id_of(struct request *r)
 {
     /* The session holds a truncated copy, so the complete id is read from the header again. */
     struct kafka_request_header header;
@@ -86,7 +86,7 @@ static const char *client_id_of(struct kafka_request *r)
     return kafka_string_is_empty(id) ? "" : arena_strndup(&r->arena, id.data, (size_t)id.size);
 }
 
-static bool take(struct kafka_request *r, const struct kafka_join_group_request *m, struct classic_join *join)
+static bool take(struct request *r, const struct kafka_join_group_request *m, struct classic_join *join)
 {
     struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
     if (member.member_id == NULL || !take_protocols(r, m, join))
@@ -110,7 +110,7 @@ static void on_joined(struct group_req *base, int status)
         respond(base->data, container_of(base, struct classic_join_req, base)->result);
 }
 
-void kafka_join_group(struct kafka_request *r)
+void kafka_join_group(struct request *r)
 {
     const struct kafka_join_group_request *m = r->message;
     struct classic_join_req *req = kafka_group_call(r, sizeof(*req), m->group_id);

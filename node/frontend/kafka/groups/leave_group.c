@@ -5,7 +5,7 @@
 
 enum { OLDEST_WITH_MEMBERS = 3 };
 
-static bool encode_members(struct kafka_request *r, const struct classic_members_req *req,
+static bool encode_members(struct request *r, const struct classic_members_req *req,
                            struct kafka_leave_group_response *response)
 {
     const struct kafka_leave_group_request *m = r->message;
@@ -24,7 +24,7 @@ static bool encode_members(struct kafka_request *r, const struct classic_members
 static void respond(struct group_req *base, int status)
 {
     const struct classic_members_req *req = container_of(base, struct classic_members_req, base);
-    struct kafka_request *r = base->data;
+    struct request *r = base->data;
     struct kafka_leave_group_response response = kafka_leave_group_response_default;
     if (status != 0) {
         response.error_code = kafka_group_error(base, status);
@@ -37,7 +37,7 @@ static void respond(struct group_req *base, int status)
     kafka_respond(r, &response);
 }
 
-void kafka_leave_group(struct kafka_request *r)
+void kafka_leave_group(struct request *r)
 {
     const struct kafka_leave_group_request *m = r->message;
     bool is_single = r->version < OLDEST_WITH_MEMBERS;

@@ -7,7 +7,7 @@
 static const char group_type[] = "classic"; /* of all of them */
 
 struct listing {
-    struct kafka_request *request;
+    struct request *request;
     bool wants[GROUP_PHASE_STABLE + 1];              /* by phase */
     struct kafka_list_groups_response_group *groups; /* in the arena */
     size_t count, capacity;
@@ -51,7 +51,7 @@ static void add_group(void *data, const struct group_summary *group)
     g->group_type = kafka_string_of(group_type);
 }
 
-void kafka_list_groups(struct kafka_request *r)
+void kafka_list_groups(struct request *r)
 {
     const struct kafka_list_groups_request *m = r->message;
     struct kafka_list_groups_response response = kafka_list_groups_response_default;

@@ -10,7 +10,7 @@
 
 struct commit_call {
     struct group_commit_req req;
-    struct kafka_request *request;
+    struct request *request;
     struct classic_member_ref member;
     struct offset_results results;
     struct offset_commit *commits; /* in the arena */
@@ -71,7 +71,7 @@ static int16_t unknown_partition(const struct server *s)
 static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
                        const struct kafka_offset_commit_request_partition *asked)
 {
-    struct kafka_request *r = call->request;
+    struct request *r = call->request;
     if (topic == NULL || asked->partition_index < 0 ||
         (uint32_t)asked->partition_index >= topic->partition_count)
         return unknown_partition(r->server);
@@ -100,7 +100,7 @@ static void collect_all(struct commit_call *call, const struct kafka_offset_comm
     }
 }
 
-void kafka_offset_commit(struct kafka_request *r)
+void kafka_offset_commit(struct request *r)
 {
     const struct kafka_offset_commit_request *m = r->message;
     struct commit_call *call = kafka_group_call(r, sizeof(*call), m->group_id);

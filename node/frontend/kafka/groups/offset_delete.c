@@ -8,7 +8,7 @@
 
 struct delete_call {
     struct group_delete_req req;
-    struct kafka_request *request;
+    struct request *request;
     struct offset_results results;
     bool is_uncertain; /* a partition is unknown here, but may exist */
 };
@@ -83,7 +83,7 @@ static void respond(struct group_req *base, int status)
     kafka_respond(call->request, &response);
 }
 
-void kafka_offset_delete(struct kafka_request *r)
+void kafka_offset_delete(struct request *r)
 {
     const struct kafka_offset_delete_request *m = r->message;
     struct delete_call *call = kafka_group_call(r, sizeof(*call), m->group_id);

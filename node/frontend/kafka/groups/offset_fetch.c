@@ -10,7 +10,7 @@ enum { OLDEST_WITH_GROUPS = 8, OLDEST_WITH_ERROR = 2 };
 
 struct fetch_group {
     struct group_read_req req;
-    struct kafka_request *request;
+    struct request *request;
     const struct kafka_offset_fetch_request_group *asked;
     struct kafka_offset_fetch_response_group *answer;
 
@@ -219,7 +219,7 @@ static void on_fetched(struct group_req *base, int status)
     group_batch_release(batch);
 }
 
-void kafka_offset_fetch(struct kafka_request *r)
+void kafka_offset_fetch(struct request *r)
 {
     const struct kafka_offset_fetch_request *m = r->message;
     bool is_single = r->version < OLDEST_WITH_GROUPS;

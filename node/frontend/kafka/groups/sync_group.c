@@ -3,7 +3,7 @@
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 
-static void respond(struct kafka_request *r, const struct classic_synced *answer)
+static void respond(struct request *r, const struct classic_synced *answer)
 {
     struct kafka_sync_group_response response = kafka_sync_group_response_default;
     response.error_code = answer->error;
@@ -13,14 +13,14 @@ static void respond(struct kafka_request *r, const struct classic_synced *answer
     kafka_respond(r, &response);
 }
 
-static void respond_error(struct kafka_request *r, int16_t error)
+static void respond_error(struct request *r, int16_t error)
 {
     struct kafka_sync_group_response response = kafka_sync_group_response_default;
     response.error_code = error;
     kafka_respond(r, &response);
 }
 
-static bool take_assignments(struct kafka_request *r, const struct kafka_sync_group_request *m,
+static bool take_assignments(struct request *r, const struct kafka_sync_group_request *m,
                              struct classic_sync *sync)
 {
     size_t count = m->assignments.count > 0 ? (size_t)m->assignments.count : 0;
@@ -40,12 +40,12 @@ static bool take_assignments(struct kafka_request *r, const struct kafka_sync_gr
 }
 
 /* NULL stays NULL: not said. */
-static const char *optional_text(struct kafka_request *r, struct kafka_string text)
+static const char *optional_text(struct request *r, struct kafka_string text)
 {
     return kafka_string_is_null(text) ? NULL : kafka_request_text(r, text);
 }
 
-static bool take(struct kafka_request *r, const struct kafka_sync_group_request *m, struct classic_sync *sync)
+static bool take(struct request *r, const struct kafka_sync_group_request *m, struct classic_sync *sync)
 {
     struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
     if (member.member_id == NULL || !take_assignments(r, m, sync))
@@ -66,7 +66,7 @@ static void on_synced(struct group_req *base, int status)
         respond(base->data, container_of(base, struct classic_sync_req, base)->result);
 }
 
-void kafka_sync_group(struct kafka_request *r)
+void kafka_sync_group(struct request *r)
 {
     const struct kafka_sync_group_request *m = r->message;
     struct classic_sync_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
