@@ -34,6 +34,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     configure_listeners(c);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
+    if (c->node_id == 1) /* at the default limits, the throttle would never delay the little data of a run */
+        c->throttle_min_bytes_per_s = c->throttle_max_bytes_per_s = CONFIG_THROTTLE_LOWEST;
     c->offsets_partitions = 1;
     c->heartbeat_ms = options->heartbeat_ms;
     c->election_timeout_ms = options->election_timeout_ms;
