@@ -1,5 +1,6 @@
-/* Orders to single nodes. */
+/* Draining and controlling nodes, and upgrading the cluster. */
 #include "client/api/client.h"
+#include <stdio.h>
 
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size)
@@ -22,6 +23,50 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
         *still_leads = answer->still_leads;
     arena_close(&arena);
     return rc;
+}
+
+/* The node that received the request predates feature levels, so the client has to list the obstacles. */
+static int explain_old_nodes(struct flotilla_client *client, int timeout_ms, char *error, size_t error_size)
+{
+    const struct flotilla_cluster_info *info;
+    char nodes[256] = "";
+    size_t used = 0;
+    int rc = flotilla_cluster_status(client, timeout_ms, &info, error, error_size);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < info->node_count && used < sizeof(nodes); i++) {
+        const struct flotilla_node_info *node = info->nodes[i];
+        if (!node->alive || node->max_feature_level == 1)
+            used += (size_t)snprintf(nodes + used, sizeof(nodes) - used, "%s node %u is %s",
+                                     used > 0 ? "," : ":", node->id, node->alive ? "too old" : "down");
+    }
+    flotilla_result_free(info);
+    return client_error(error, error_size, ERR_UPGRADE_BLOCKED,
+                        "feature level 2 needs every node up and on the new version%s", nodes);
+}
+
+int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
+                             uint32_t *previous_level, uint32_t *level, char *error, size_t error_size)
+{
+    Flotilla__UpgradeClusterRequest m = FLOTILLA__UPGRADE_CLUSTER_REQUEST__INIT;
+    Flotilla__UpgradeClusterResponse *response = NULL;
+    struct client_request request = {
+        .call = {.type = FRAME_UPGRADE_CLUSTER, .timeout_ns = client_timeout_ns(timeout_ms)},
+        .message = &m.base,
+    };
+    struct arena arena;
+
+    m.dry_run = dry_run != 0;
+    m.timeout_ms = timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
+    arena_init(&arena, 1024 * 1024);
+    int rc = client_request_run(client, &request, &arena, &flotilla__upgrade_cluster_response__descriptor,
+                                &response, NULL, error, error_size);
+    if (rc == 0 && previous_level != NULL)
+        *previous_level = response->previous_feature_level;
+    if (rc == 0 && level != NULL)
+        *level = response->feature_level;
+    arena_close(&arena);
+    return rc == ERR_UNSUPPORTED ? explain_old_nodes(client, timeout_ms, error, error_size) : rc;
 }
 
 int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,

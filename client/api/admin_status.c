@@ -164,18 +164,35 @@ static void fill_listeners(struct survey *s, struct flotilla_node_info *node, co
     node->listener_count = m->n_listeners;
 }
 
+/* Nodes that predate feature levels send no level. They run at level 1 and support no other. */
+static void fill_feature_levels(struct survey *s, struct flotilla_node_info *node)
+{
+    for (size_t i = 0; i < s->report_count; i++) {
+        const Flotilla__ClusterStatusResponse *m = s->reports[i].response;
+        const Flotilla__NodeStatus *view = view_of(m, node->id);
+        if (m->feature_level > s->info->feature_level)
+            s->info->feature_level = m->feature_level;
+        if (view != NULL && s->reports[i].node_id == node->id)
+            node->max_feature_level = view->max_feature_level != 0 ? view->max_feature_level : 1;
+        else if (view != NULL && node->max_feature_level == 0)
+            node->max_feature_level = view->max_feature_level;
+    }
+}
+
 static void fill_overview(struct survey *s)
 {
     const Flotilla__ClusterStatusResponse *m = best_report(s);
     struct flotilla_cluster_info *info = s->info;
     struct flotilla_node_info **nodes = client_result_alloc(info, (m->n_nodes + 1) * sizeof(*nodes));
 
+    info->feature_level = 1;
     for (size_t i = 0; i < m->n_nodes; i++) {
         nodes[i] = client_result_alloc(info, sizeof(**nodes));
         node_fill(nodes[i], m->nodes[i]);
         const Flotilla__ClusterStatusResponse *own = report_of(s, nodes[i]->id);
         const Flotilla__NodeStatus *own_view = view_of(own, nodes[i]->id);
         fill_listeners(s, nodes[i], own_view != NULL ? own_view : m->nodes[i]);
+        fill_feature_levels(s, nodes[i]);
         nodes[i]->answered = own != NULL;
         nodes[i]->uptime_ms = own_view != NULL ? own_view->uptime_ms : 0;
         info->under_replicated += own != NULL && nodes[i]->alive ? own->under_replicated : 0;
@@ -285,6 +302,28 @@ static void check_listeners(struct survey *s, const struct flotilla_node_info *n
     }
 }
 
+static void check_feature_level(struct survey *s)
+{
+    const struct flotilla_cluster_info *info = s->info;
+    size_t newer = 0;
+    for (size_t i = 0; i < info->node_count; i++)
+        newer += info->nodes[i]->max_feature_level > info->feature_level;
+    if (newer == 0 || info->metadata_missing)
+        return;
+    char *message = client_result_alloc(s->info, MESSAGE_SIZE);
+    snprintf(message, MESSAGE_SIZE,
+             "the cluster runs at feature level %u, and %zu of %zu nodes support a higher one",
+             info->feature_level, newer, info->node_count);
+    add(s,
+        (struct flotilla_problem){
+            .code = "upgrade_pending",
+            .message = message,
+            .advice = newer == info->node_count
+                          ? "When you no longer need to roll back, run flotilla cluster upgrade."
+                          : "Install the new version on the other nodes, then run flotilla cluster upgrade.",
+            .warning = true});
+}
+
 static void find_problems(struct survey *s)
 {
     struct flotilla_cluster_info *info = s->info;
@@ -311,6 +350,7 @@ static void find_problems(struct survey *s)
     if (info->under_replicated > 0)
         derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",
                "partitions with a replica that is not in sync: %u", info->under_replicated);
+    check_feature_level(s);
 }
 
 int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,

@@ -575,6 +575,7 @@ struct flotilla_node_info {
     int answered;
     const struct flotilla_listener_info *const *listeners; /* none if the node has not reported them */
     size_t listener_count;
+    uint32_t max_feature_level; /* The highest that the node supports; 0 if unknown. */
 };
 struct flotilla_problem {
     uint32_t node_id;    /* 0 for a problem of the whole cluster. */
@@ -598,6 +599,7 @@ struct flotilla_cluster_info {
     /* Problems of nodes come first, by node id, then those of the cluster. */
     const struct flotilla_problem *const *problems;
     size_t problem_count;
+    uint32_t feature_level; /* See flotilla_cluster_upgrade. */
 };
 struct flotilla_group_offset {
     const char *topic; /* Empty if the topic no longer exists. */
@@ -636,6 +638,13 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
  * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size);
+/* Raises the cluster's feature level to the highest that all nodes support, which enables the features of
+ * their version. Afterwards no node can return to a version below that level. If `dry_run` is nonzero, only
+ * reports the outcome. `previous_level` and `level` (each may be NULL) receive the levels before and after;
+ * they are equal if there was nothing to do. Returns FLOTILLA_ERR_UPGRADE_BLOCKED, and names the nodes in
+ * `error`, if some are down or too old. The call is safe to repeat. */
+int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
+                             uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
 /* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and
  * `*max` replace the limits until the node restarts. On success, both receive the limits in effect, and
  * `rate` (may be NULL) receives the current limit between them. */

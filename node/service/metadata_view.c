@@ -123,6 +123,16 @@ bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_n
     return cluster_node_down_for(s->cluster, node_id, for_ns);
 }
 
+uint32_t view_max_feature_level(const struct service *s, uint32_t node_id)
+{
+    const struct metadata *m = view_metadata(s);
+    const struct node_meta *node = metadata_node(m, node_id);
+    uint32_t level = cluster_node_max_feature_level(s->cluster, node_id);
+    if (level == 0 && node != NULL && metadata_feature_level(m) >= FEATURE_NODE_LEVEL_RANGES)
+        return node->feature_levels.max;
+    return level;
+}
+
 size_t view_max_nodes(const struct service *s)
 {
     return metadata_node_count(view_metadata(s)) + s->config->peer_count;

@@ -81,6 +81,9 @@ bool view_node_is_alive(const struct service *s, uint32_t node_id);
 /* Returns true if the node is known to have been down for at least `for_ns`. Unreachable from here is not
  * enough: the controller must have lost it too. */
 bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns);
+/* Returns the highest feature level that the node supports; for one that is down, as of its last
+ * registration. Returns 0 if that is unknown. */
+uint32_t view_max_feature_level(const struct service *s, uint32_t node_id);
 
 struct node_view {
     uint32_t id;

@@ -54,6 +54,8 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
                              (json_int_t)n->uptime_ms));
         json_object_set_new(json_array_get(nodes, i), "listeners", listeners_json(n));
+        json_object_set_new(json_array_get(nodes, i), "max_feature_level",
+                            n->max_feature_level != 0 ? json_integer(n->max_feature_level) : json_null());
     }
     json_t *root = json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "cluster_id", info->cluster_id,
                              "controller", (json_int_t)info->controller_id, "topics",
@@ -61,6 +63,7 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              "leaderless", count_json(info, info->leaderless), "under_replicated",
                              count_json(info, info->under_replicated), "nodes", nodes, "healthy",
                              info->healthy, "problems", problems_json(info));
+    json_object_set_new(root, "feature_level", count_json(info, info->feature_level));
     cli_print_json(root);
 }
 
@@ -140,6 +143,7 @@ static void print_summary(const struct flotilla_cluster_info *info)
         printf(", topics not known yet\n\n");
         return;
     }
+    printf(", feature level %" PRIu32, info->feature_level);
     printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
            info->partitions, info->partitions == 1 ? "" : "s");
     printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s\n\n",
@@ -256,6 +260,40 @@ static int drain(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
+static int upgrade(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    bool dry_run = false;
+    struct cli_option options[] = {
+        {"dry-run", 'n', CLI_FLAG, &dry_run, NULL,
+         "check the nodes and show the new level, but change nothing", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    uint32_t previous = 0, level = 0;
+    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
+    if (rc < 0) {
+        rc = cli_end(self, &s,
+                     flotilla_cluster_upgrade(s.client, dry_run, (int)s.target.timeout_ms, &previous, &level,
+                                              CLI_ERROR(s)));
+    }
+    if (rc >= 0) {
+        return rc;
+    }
+    if (s.target.json) {
+        cli_print_json(json_pack("{s:I, s:I, s:b}", "previous_feature_level", (json_int_t)previous,
+                                 "feature_level", (json_int_t)level, "dry_run", dry_run));
+    } else if (level == previous) {
+        printf("the cluster is already at feature level %" PRIu32 ", the highest that its nodes support\n",
+               level);
+    } else if (dry_run) {
+        printf("the feature level would rise from %" PRIu32 " to %" PRIu32 "; nothing was changed\n",
+               previous, level);
+    } else {
+        printf("raised the feature level from %" PRIu32 " to %" PRIu32 "\n", previous, level);
+    }
+    return CLI_OK;
+}
+
 static int log_level(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -358,6 +396,10 @@ const struct cli_command cmd_cluster_status = {
 const struct cli_command cmd_cluster_drain = {
     "cluster drain", "NODE", "Move all leadership away from a node, before maintenance",
     "  flotilla cluster drain 2\n  flotilla cluster drain 2 --undo", drain};
+const struct cli_command cmd_cluster_upgrade = {
+    "cluster upgrade", "",
+    "Enable the features of a new version once all nodes run it; prevents rolling back",
+    "  flotilla cluster upgrade --dry-run\n  flotilla cluster upgrade", upgrade};
 const struct cli_command cmd_cluster_log_level = {
     "cluster log-level", "NODE LEVEL",
     "Set how much a node logs, until it is restarted; from that node's machine",

@@ -19,6 +19,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_group_delete,
     &cmd_cluster_status,
     &cmd_cluster_drain,
+    &cmd_cluster_upgrade,
     &cmd_cluster_log_level,
     &cmd_cluster_throttle,
     &cmd_local_start,

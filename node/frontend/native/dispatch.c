@@ -35,6 +35,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_LIST_GROUPS] = {&flotilla__list_groups_request__descriptor, native_list_groups},
     [FRAME_DESCRIBE_GROUP] = {&flotilla__describe_group_request__descriptor, native_describe_group},
     [FRAME_DELETE_GROUP] = {&flotilla__delete_group_request__descriptor, native_delete_group},
+    [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
 };
 
 static const struct handler *find_handler(uint16_t type)

@@ -28,6 +28,7 @@ void native_describe_topic(struct request *r, const ProtobufCMessage *message);
 void native_commit_offsets(struct request *r, const ProtobufCMessage *message);
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
 void native_cluster_status(struct request *r, const ProtobufCMessage *message);
+void native_upgrade_cluster(struct request *r, const ProtobufCMessage *message);
 void native_drain_node(struct request *r, const ProtobufCMessage *message);
 void native_throttle(struct request *r, const ProtobufCMessage *message);
 void native_node_control(struct request *r, const ProtobufCMessage *message);

@@ -50,6 +50,7 @@ static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *respo
         nodes[i].node = all.infos[i];
         if (!fill_listeners(r, &nodes[i]))
             return false;
+        nodes[i].max_feature_level = view_max_feature_level(s, node->id);
         nodes[i].leads = node->leaders;
         nodes[i].replicas = node->replicas;
         nodes[i].preferred = node->preferred_leaders;
@@ -102,6 +103,7 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
     response.metadata_missing = !view_is_loaded(s);
     response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
     response.controller_id = view_controller(s);
+    response.feature_level = metadata_feature_level(view_metadata(s));
     response.answered_by = s->config->node_id;
     request_respond(r, &response.base);
 }

@@ -36,6 +36,8 @@ static void on_done(struct cluster_op *op)
 {
     struct admin_req *req = op->data;
     req->remaining_leaderships = op->still_leads;
+    req->previous_feature_level = op->previous_feature_level;
+    req->feature_level = op->feature_level;
     free(req->scratch);
     req->cb(req, op->status);
 }
@@ -169,6 +171,15 @@ void admin_drain_node(const struct session *session, struct admin_req *req, uint
     struct service *s = begin(session, req, cb);
     uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
     cluster_drain_node(s->cluster, &req->op, node_id, drain, timeout_ms, on_done);
+}
+
+void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb)
+{
+    struct service *s = begin(session, req, cb);
+    if (view_is_loaded(s))
+        cluster_upgrade(s->cluster, &req->op, admin_timeout_ms(req->timeout_ms), on_done);
+    else
+        finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "this node has not loaded the cluster metadata yet");
 }
 
 static int apply_control(struct service *s, const struct node_control *control, const char **message)

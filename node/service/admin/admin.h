@@ -18,7 +18,7 @@ struct admin_req {
     /* Set by the caller. */
     void *data;
     uint64_t timeout_ms; /* see admin_timeout_ms */
-    bool validate_only;  /* create and alter: report the outcome, but change nothing */
+    bool validate_only;  /* create, alter and upgrade: report the outcome, but change nothing */
 
     /* Results. */
     const char *message; /* why the call failed, or a remark on success; may be empty. Points into `op`. */
@@ -27,6 +27,8 @@ struct admin_req {
     uint32_t partitions;             /* create */
     uint32_t replicas;               /* create */
     uint32_t remaining_leaderships;  /* drain */
+    uint32_t previous_feature_level; /* upgrade */
+    uint32_t feature_level;          /* upgrade */
 
     /* Private. */
     admin_cb cb;
@@ -80,6 +82,9 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
  * upper limit. */
 void admin_drain_node(const struct session *session, struct admin_req *req, uint32_t node_id, bool drain,
                       admin_cb cb);
+
+/* Raises the cluster's feature level: see cluster_upgrade. */
+void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);
 
 /* Settings of the local node that can change at run time. */
 struct node_control {
