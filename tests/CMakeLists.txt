@@ -165,6 +165,12 @@ if(RDKAFKA_FOUND)
   set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture 1)
   set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+  add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c)
+  target_link_libraries(rolling_upgrade PRIVATE scene torture_checkers)
+  add_dependencies(rolling_upgrade flotillad flotilla torture_librdkafka)
+  set_target_properties(rolling_upgrade PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/rolling_upgrade.sh ${CMAKE_BINARY_DIR})
+  set_tests_properties(cluster/rolling_upgrade PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
   add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
   set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
@@ -246,6 +252,7 @@ set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_S
 
 # Rules that the compiler cannot check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
+add_test(NAME style/feature_levels COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_feature_levels.py)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)
 add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
 

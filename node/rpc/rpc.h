@@ -150,7 +150,7 @@ void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler
 enum rpc_request_type {
     RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerAnswer */
     RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
-    RPC_REQUEST_PREPARE_LEVEL = 3, /* PrepareLevelRequest, none */
+    RPC_REQUEST_PREPARE_LEVEL = 3, /* any level: PrepareLevelRequest, none */
     RPC_REQUEST_TYPE_END
 };
 

@@ -364,7 +364,9 @@ void scene_start_node(struct scene *s, unsigned node)
     char option[64];
     snprintf(option, sizeof(option), "--net=%s", network != NULL ? network : "");
     const char *const wrapper[] = {network != NULL ? "nsenter" : NULL, option, NULL};
-    if (!local_start_node_under(&s->cluster, node, wrapper)) {
+    const char *program = s->programs[node - 1];
+    const char *const replace_program[] = {"sh", "-c", "shift; exec \"$0\" \"$@\"", program, NULL};
+    if (!local_start_node_under(&s->cluster, node, program != NULL ? replace_program : wrapper)) {
         fail_msg("%s", s->cluster.error);
     }
 }

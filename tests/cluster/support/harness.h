@@ -19,6 +19,8 @@ struct scene {
     bool judged;
     /* For each node the network namespace that it runs in, as a path; NULL: ours. */
     const char *networks[LOCAL_NODES_MAX];
+    /* For each node the flotillad that it runs; NULL: the one of this build. Not together with `networks`. */
+    const char *programs[LOCAL_NODES_MAX];
 };
 
 struct scene_options {

@@ -1,0 +1,39 @@
+#!/bin/bash
+# rolling_upgrade.sh BUILD_DIRECTORY: runs the rolling upgrade test (rolling_upgrade.c) from the last commit of feature level 1.
+#
+# The old binaries are built from the git history, once, into build/old-COMMIT. If OLD_BINARIES names a directory
+# with that commit's flotillad and flotilla, they are used instead. Without either, the test is skipped.
+set -euo pipefail
+
+readonly COMMIT=0c35afb
+build=$(cd "$1" && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
+old=${OLD_BINARIES:-$root/build/old-$COMMIT}
+
+# That commit looks for libraft with pkg-config and treats warnings as errors. Give it this build's libraft instead, and
+# let newer compilers warn.
+build_old_version() {
+    local source=$old/source prefix
+    prefix=$(sed -n 's/^FLOTILLA_LIBRAFT_PREFIX:[A-Z]*=//p' "$build/CMakeCache.txt")
+    rm -rf "$old" && mkdir -p "$source" &&
+        git -C "$root" archive $COMMIT | tar -x -C "$source" &&
+        sed -i -e 's/ -Werror//' -e 's/PkgConfig::RAFT/libraft/' \
+            -e "s|^pkg_check_modules(RAFT .*|include(\"$root/packaging/libraft.cmake\")|" "$source/CMakeLists.txt" &&
+        cmake -S "$source" -B "$source/build" -G Ninja -DCMAKE_BUILD_TYPE=Unoptimized -DFLOTILLA_LIBRAFT_PREFIX="$prefix" &&
+        ninja -C "$source/build" flotillad flotilla &&
+        mv "$source/build/flotilla" "$source/build/flotillad" "$old" &&
+        rm -rf "$source"
+}
+
+if [ -z "${OLD_BINARIES:-}" ] && [ ! -x "$old/flotillad" ]; then
+    if ! git -C "$root" cat-file -e "$COMMIT^{commit}" 2>/dev/null; then
+        echo "skipped: the git history lacks commit $COMMIT; fetch it (git fetch --unshallow) or set OLD_BINARIES"
+        exit 77
+    fi
+    echo "building commit $COMMIT in $old"
+    if ! output=$(build_old_version 2>&1); then
+        tail -40 <<<"$output"
+        exit 1
+    fi
+fi
+exec "$build/rolling_upgrade" "$old"
