@@ -1,4 +1,5 @@
-/* Draining and controlling nodes, and upgrading the cluster. */
+/* Implements the administration calls that drain, throttle and control nodes, and that upgrade the cluster.
+ */
 #include "client/api/client.h"
 #include <stdio.h>
 
@@ -6,7 +7,7 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
                            uint32_t *still_leads, char *error, size_t error_size)
 {
     Flotilla__DrainNodeRequest m = FLOTILLA__DRAIN_NODE_REQUEST__INIT;
-    Flotilla__DrainNodeResponse *answer = NULL;
+    Flotilla__DrainNodeResponse *response = NULL;
     struct client_request request = {
         .call = {.type = FRAME_DRAIN_NODE, .timeout_ns = client_timeout_ns(timeout_ms)},
         .message = &m.base,
@@ -17,10 +18,10 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
     m.drain = drain != 0;
     m.timeout_ms = timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
     arena_init(&arena, 1024 * 1024);
-    int rc = client_request_run(client, &request, &arena, &flotilla__drain_node_response__descriptor, &answer,
-                                NULL, error, error_size);
+    int rc = client_request_run(client, &request, &arena, &flotilla__drain_node_response__descriptor,
+                                &response, NULL, error, error_size);
     if (rc == 0 && still_leads != NULL)
-        *still_leads = answer->still_leads;
+        *still_leads = response->still_leads;
     arena_close(&arena);
     return rc;
 }

@@ -1,17 +1,17 @@
-/* Administration of groups: their offsets and members. */
+/* Implements the administration calls for consumer groups: their offsets, members and deletion. */
 #include "client/api/client.h"
 
-enum { MAX_GROUP_SIZE = 249, NODE_TIMEOUT_MS = 2000, LIST_PAUSE_MS = 100 };
+enum { MAX_GROUP_SIZE = 249, NODE_TIMEOUT_MS = 2000, LIST_RETRY_MS = 100 };
 
 static int check_group(const char *group, char *error, size_t error_size)
 {
     if (group == NULL || group[0] == '\0' || strlen(group) > MAX_GROUP_SIZE)
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "a group's name has 1 to 249 characters");
+                            "a group name must have 1 to 249 characters");
     return 0;
 }
 
-/* Names the group in the message of a failure. */
+/* Prefixes the error message with the group's name. Returns `rc`. */
 static int group_result(const char *group, int rc, char *error, size_t error_size)
 {
     char why[2 * CORE_MESSAGE_SIZE];
@@ -48,7 +48,7 @@ static int compare_offsets(const void *a, const void *b)
     return order != 0 ? order : (left->partition > right->partition) - (left->partition < right->partition);
 }
 
-/* In memory of `result`. */
+/* Converts the offsets of a response to a sorted array, which is allocated in `result`. */
 static const struct flotilla_group_offset **offsets_fill(void *result, Flotilla__CommitOffset *const *from,
                                                          size_t count, const struct flotilla_topics *topics)
 {
@@ -68,9 +68,9 @@ static const struct flotilla_group_offset **offsets_fill(void *result, Flotilla_
     return offsets;
 }
 
-static int offsets_ask(struct flotilla_client *client, const char *group, const char *topic, int timeout_ms,
-                       struct flotilla_offsets *list, Flotilla__FetchOffsetsResponse **answer, char *error,
-                       size_t error_size)
+static int offsets_request(struct flotilla_client *client, const char *group, const char *topic,
+                           int timeout_ms, struct flotilla_offsets *list,
+                           Flotilla__FetchOffsetsResponse **response, char *error, size_t error_size)
 {
     Flotilla__FetchOffsetsRequest m = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     struct client_request request = {
@@ -85,14 +85,15 @@ static int offsets_ask(struct flotilla_client *client, const char *group, const 
 
     m.group = (char *)group;
     return client_request_run(client, &request, client_result_arena(list),
-                              &flotilla__fetch_offsets_response__descriptor, answer, NULL, error, error_size);
+                              &flotilla__fetch_offsets_response__descriptor, response, NULL, error,
+                              error_size);
 }
 
 int flotilla_group_offsets(struct flotilla_client *client, const char *group, const char *topic,
                            int timeout_ms, const struct flotilla_offsets **out, char *error,
                            size_t error_size)
 {
-    Flotilla__FetchOffsetsResponse *answer = NULL;
+    Flotilla__FetchOffsetsResponse *response = NULL;
     const struct flotilla_topics *topics = NULL;
     int rc = check_group(group, error, error_size);
 
@@ -104,12 +105,13 @@ int flotilla_group_offsets(struct flotilla_client *client, const char *group, co
     struct flotilla_offsets *list = client_result_create(sizeof(*list));
     if (list == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    rc = offsets_ask(client, group, topic, timeout_ms, list, &answer, error, error_size);
+    rc = offsets_request(client, group, topic, timeout_ms, list, &response, error, error_size);
     if (rc == 0)
-        rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size); /* names for the ids */
+        /* The topic list maps the response's topic ids to names. */
+        rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size);
     if (rc == 0) {
-        list->offsets = offsets_fill(list, answer->offsets, answer->n_offsets, topics);
-        list->count = answer->n_offsets;
+        list->offsets = offsets_fill(list, response->offsets, response->n_offsets, topics);
+        list->count = response->n_offsets;
         *out = list;
     } else {
         flotilla_result_free(list);
@@ -118,7 +120,7 @@ int flotilla_group_offsets(struct flotilla_client *client, const char *group, co
     return rc;
 }
 
-/* ---- committing for a group ---- */
+/* ---- committing offsets ---- */
 
 static const struct flotilla_topic_info *topic_of(const struct flotilla_topics *topics, const char *name)
 {
@@ -179,7 +181,8 @@ int flotilla_group_commit_all(struct flotilla_client *client, const char *group,
     int rc = check_group(group, error, error_size);
 
     if (rc == 0)
-        rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size); /* ids for the names */
+        /* The topic list maps the caller's topic names to ids. */
+        rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size);
     if (rc != 0)
         return rc;
     Flotilla__CommitOffset *entries = core_alloc((count + 1) * sizeof(*entries));
@@ -203,7 +206,7 @@ int flotilla_group_commit(struct flotilla_client *client, const char *group, con
                    : flotilla_group_commit_all(client, group, &offsets, 1, timeout_ms, error, error_size);
 }
 
-/* ---- what there is ---- */
+/* ---- listing and describing groups ---- */
 
 static void info_fill(struct flotilla_group_info *info, const Flotilla__GroupInfo *from)
 {
@@ -215,7 +218,8 @@ static void info_fill(struct flotilla_group_info *info, const Flotilla__GroupInf
     info->members = from->members;
 }
 
-/* While a coordinator moves, two nodes may tell of its groups: the later epoch counts. */
+/* Adds a group to the list. While a coordinator moves, two nodes may report the same group; the entry with
+ * the higher epoch wins. */
 static void groups_add(struct flotilla_groups *list, struct flotilla_group_info **groups,
                        const Flotilla__GroupInfo *from)
 {
@@ -236,9 +240,9 @@ static int compare_groups(const void *a, const void *b)
                   (*(const struct flotilla_group_info *const *)b)->group);
 }
 
-static int groups_ask(struct flotilla_client *client, uint32_t node_id, int timeout_ms,
-                      struct flotilla_groups *list, Flotilla__ListGroupsResponse **answer, char *error,
-                      size_t error_size)
+static int groups_request(struct flotilla_client *client, uint32_t node_id, int timeout_ms,
+                          struct flotilla_groups *list, Flotilla__ListGroupsResponse **response, char *error,
+                          size_t error_size)
 {
     int limit_ms = timeout_ms >= 0 && timeout_ms < NODE_TIMEOUT_MS ? timeout_ms : NODE_TIMEOUT_MS;
     Flotilla__ListGroupsRequest m = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
@@ -251,10 +255,10 @@ static int groups_ask(struct flotilla_client *client, uint32_t node_id, int time
     };
 
     return client_request_run(client, &request, client_result_arena(list),
-                              &flotilla__list_groups_response__descriptor, answer, NULL, error, error_size);
+                              &flotilla__list_groups_response__descriptor, response, NULL, error, error_size);
 }
 
-static bool is_led_before(const struct flotilla_topic_info *topic, size_t partition)
+static bool leader_seen_earlier(const struct flotilla_topic_info *topic, size_t partition)
 {
     for (size_t i = 0; i < partition; i++)
         if (topic->partitions[i]->leader_id == topic->partitions[partition]->leader_id)
@@ -271,33 +275,35 @@ static int check_leaders(const struct flotilla_topic_info *offsets, char *error,
     if (leaderless == 0)
         return 0;
     return client_error(error, error_size, ERR_LEADER_NOT_AVAILABLE,
-                        "%zu of %zu partitions of %s have no leader, and only leaders know the groups",
+                        "%zu of %zu partitions of %s have no leader, so the group list would be incomplete",
                         leaderless, offsets->partition_count, offsets->name);
 }
 
-/* An answer of each leader of the offsets' partitions is all there is: one that is missing is an error. */
-static int groups_ask_leaders(struct flotilla_client *client, const struct flotilla_topic_info *offsets,
-                              int timeout_ms, struct flotilla_groups *list, char *error, size_t error_size)
+/* Collects the groups from the leader of every partition of the offsets topic. Returns an error if any leader
+ * fails to respond, because the list would be incomplete. */
+static int groups_query_leaders(struct flotilla_client *client, const struct flotilla_topic_info *offsets,
+                                int timeout_ms, struct flotilla_groups *list, char *error, size_t error_size)
 {
-    Flotilla__ListGroupsResponse **answers = core_alloc((offsets->partition_count + 1) * sizeof(*answers));
-    size_t total = 0, answered = 0;
+    Flotilla__ListGroupsResponse **responses =
+        core_alloc((offsets->partition_count + 1) * sizeof(*responses));
+    size_t total = 0, response_count = 0;
     int rc = check_leaders(offsets, error, error_size);
 
     for (size_t i = 0; i < offsets->partition_count && rc == 0; i++) {
-        if (is_led_before(offsets, i))
+        if (leader_seen_earlier(offsets, i))
             continue;
-        rc = groups_ask(client, offsets->partitions[i]->leader_id, timeout_ms, list, &answers[answered],
-                        error, error_size);
+        rc = groups_request(client, offsets->partitions[i]->leader_id, timeout_ms, list,
+                            &responses[response_count], error, error_size);
         if (rc == 0)
-            total += answers[answered++]->n_groups;
+            total += responses[response_count++]->n_groups;
     }
     struct flotilla_group_info **groups = client_result_alloc(list, (total + 1) * sizeof(*groups));
-    for (size_t i = 0; i < answered; i++)
-        for (size_t j = 0; j < answers[i]->n_groups; j++)
-            groups_add(list, groups, answers[i]->groups[j]);
+    for (size_t i = 0; i < response_count; i++)
+        for (size_t j = 0; j < responses[i]->n_groups; j++)
+            groups_add(list, groups, responses[i]->groups[j]);
     qsort(groups, list->count, sizeof(*groups), compare_groups);
     list->groups = (const struct flotilla_group_info *const *)groups;
-    free(answers);
+    free(responses);
     return rc;
 }
 
@@ -313,7 +319,7 @@ static int groups_try(struct flotilla_client *client, int timeout_ms, const stru
     if (list == NULL)
         rc = client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     else
-        rc = groups_ask_leaders(client, offsets, timeout_ms, list, error, error_size);
+        rc = groups_query_leaders(client, offsets, timeout_ms, list, error, error_size);
     flotilla_result_free(offsets);
     if (rc == 0)
         *out = list;
@@ -322,7 +328,8 @@ static int groups_try(struct flotilla_client *client, int timeout_ms, const stru
     return rc;
 }
 
-/* A leader may be about to change, and a new cluster to make the offsets' topic. */
+/* Returns true if the error may be transient: a leader may be changing, or a new cluster may not have created
+ * the offsets topic yet. */
 static bool groups_may_retry(int rc)
 {
     return rc == ERR_LEADER_NOT_AVAILABLE || rc == ERR_TIMED_OUT || rc == ERR_UNKNOWN_TOPIC;
@@ -331,13 +338,13 @@ static bool groups_may_retry(int rc)
 int flotilla_group_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **out,
                         char *error, size_t error_size)
 {
-    const struct timespec pause = {.tv_nsec = LIST_PAUSE_MS * 1000000};
+    const struct timespec pause = {.tv_nsec = LIST_RETRY_MS * 1000000};
     uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
     int rc;
 
     *out = NULL;
     while ((rc = groups_try(client, timeout_ms, out, error, error_size)) != 0 && groups_may_retry(rc) &&
-           client_now_ns() + client_timeout_ns(2 * LIST_PAUSE_MS) < deadline_ns) {
+           client_now_ns() + client_timeout_ns(2 * LIST_RETRY_MS) < deadline_ns) {
         nanosleep(&pause, NULL);
         timeout_ms = (int)((deadline_ns - client_now_ns()) / 1000000);
     }
@@ -390,12 +397,12 @@ static const struct flotilla_group_member *member_fill(void *result, const Floti
 static void description_fill(struct flotilla_group_description *d, const Flotilla__DescribeGroupResponse *m,
                              const struct flotilla_topics *topics)
 {
-    static const Flotilla__GroupInfo nothing = FLOTILLA__GROUP_INFO__INIT;
+    static const Flotilla__GroupInfo empty_info = FLOTILLA__GROUP_INFO__INIT;
     struct flotilla_group_info *info = client_result_alloc(d, sizeof(*info));
     const struct flotilla_group_member **members =
         client_result_alloc(d, (m->n_members + 1) * sizeof(*members));
 
-    info_fill(info, m->info != NULL ? m->info : &nothing);
+    info_fill(info, m->info != NULL ? m->info : &empty_info);
     for (size_t i = 0; i < m->n_members; i++)
         members[i] = member_fill(d, m->members[i], topics);
     d->info = info;
@@ -409,7 +416,7 @@ int flotilla_group_describe(struct flotilla_client *client, const char *group, i
                             const struct flotilla_group_description **out, char *error, size_t error_size)
 {
     Flotilla__DescribeGroupRequest m = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    Flotilla__DescribeGroupResponse *answer = NULL;
+    Flotilla__DescribeGroupResponse *response = NULL;
     struct client_request request = {
         .call = {.target = CORE_COORDINATOR,
                  .group = group,
@@ -428,12 +435,13 @@ int flotilla_group_describe(struct flotilla_client *client, const char *group, i
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     m.group = (char *)(uintptr_t)group;
     rc = client_request_run(client, &request, client_result_arena(d),
-                            &flotilla__describe_group_response__descriptor, &answer, NULL, error, error_size);
+                            &flotilla__describe_group_response__descriptor, &response, NULL, error,
+                            error_size);
     rc = group_result(group, rc, error, error_size);
     if (rc == 0)
         rc = flotilla_topic_list(client, timeout_ms, &topics, error, error_size);
     if (rc == 0) {
-        description_fill(d, answer, topics);
+        description_fill(d, response, topics);
         *out = d;
     } else {
         flotilla_result_free(d);
@@ -442,9 +450,9 @@ int flotilla_group_describe(struct flotilla_client *client, const char *group, i
     return rc;
 }
 
-/* ---- deleting ---- */
+/* ---- deleting groups and removing members ---- */
 
-/* All partitions of a topic, in memory that the caller frees. */
+/* Returns a list of all partitions of a topic. The caller frees it. */
 static Flotilla__GroupPartitions *partitions_of(const struct flotilla_topic_info *topic)
 {
     Flotilla__GroupPartitions *list =
@@ -483,7 +491,7 @@ int flotilla_group_remove(struct flotilla_client *client, const char *group, con
     rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
     if (rc != ERR_UNKNOWN_MEMBER)
         return group_result(group, rc, error, error_size);
-    /* An attempt whose answer was lost has removed it. */
+    /* If the response to an earlier attempt was lost, that attempt may have removed the member. */
     return maybe_applied ? client_error(error, error_size, 0, "%s", "")
                          : client_error(error, error_size, rc,
                                         "group %s has no member with the instance id %s", group, instance_id);
@@ -506,7 +514,7 @@ static int delete_run(struct flotilla_client *client, const char *group, Flotill
     m.offsets = &only;
     m.n_offsets = only != NULL;
     int rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
-    /* An attempt whose answer was lost has deleted it. */
+    /* If the response to an earlier attempt was lost, that attempt may have deleted the group. */
     if (rc == ERR_UNKNOWN_GROUP && maybe_applied)
         return client_error(error, error_size, 0, "%s", "");
     return group_result(group, rc, error, error_size);

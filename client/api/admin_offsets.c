@@ -1,4 +1,4 @@
-/* Offsets of partitions. */
+/* Implements flotilla_offset_list, which finds a partition's offset by timestamp. */
 #include "client/api/client.h"
 
 int flotilla_offset_list(struct flotilla_client *client, const char *topic, int32_t partition,
@@ -6,7 +6,7 @@ int flotilla_offset_list(struct flotilla_client *client, const char *topic, int3
                          size_t error_size)
 {
     Flotilla__ListOffsetRequest m = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
-    Flotilla__ListOffsetResponse *answer = NULL;
+    Flotilla__ListOffsetResponse *response = NULL;
     struct client_request request = {
         .call = {.target = CORE_LEADER,
                  .topic = topic,
@@ -28,10 +28,10 @@ int flotilla_offset_list(struct flotilla_client *client, const char *topic, int3
     m.partition = (uint32_t)partition;
     m.timestamp_ms = timestamp_ms;
     arena_init(&arena, 1024 * 1024);
-    rc = client_request_run(client, &request, &arena, &flotilla__list_offset_response__descriptor, &answer,
+    rc = client_request_run(client, &request, &arena, &flotilla__list_offset_response__descriptor, &response,
                             NULL, error, error_size);
     if (rc == 0)
-        *offset = answer->offset;
+        *offset = response->offset;
     arena_close(&arena);
     return rc;
 }

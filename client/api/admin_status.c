@@ -1,16 +1,17 @@
-/* The state of the cluster, merged from the reports of all nodes. Each node reports its own problems; those
- * that only show by comparing reports, such as a broken link, are derived here. */
+/* Implements flotilla_cluster_status, which merges the status reports of all nodes. Each node reports its own
+ * problems. Problems that appear only when reports are compared, such as a broken link, are derived here. */
 #include "client/api/client.h"
 #include <stdarg.h>
 
 enum {
     NODE_TIMEOUT_MS = 1000,
-    /* For a node that the first one does not reach: it is probably down, but the first one may be cut off. */
+    /* Shorter timeout for a node that the first responding node cannot reach. Such a node is probably down,
+     * but it is still queried because the first node may be the isolated one. */
     SUSPECT_TIMEOUT_MS = 200,
-    /* A node that has just started has no metadata yet; it, or the next one, soon will. */
+    /* How long to retry while the responding node has just started and has not loaded the metadata. */
     STARTING_MS = 1000,
-    STARTING_PAUSE_MS = 20,
-    NODE_PROBLEMS_MAX = 32, /* taken from one report */
+    STARTING_RETRY_MS = 20,
+    NODE_PROBLEMS_MAX = 32, /* Maximum number of problems taken from one node's report. */
     MESSAGE_SIZE = 400,
 };
 
@@ -20,16 +21,16 @@ struct report {
 };
 
 struct survey {
-    struct flotilla_cluster_info *info; /* owns all memory */
-    struct report *reports;             /* of the nodes that responded */
+    struct flotilla_cluster_info *info; /* The result, whose arena owns all memory of the survey. */
+    struct report *reports;             /* One report for each node that responded. */
     size_t report_count;
     struct flotilla_problem **problems;
     size_t problem_capacity;
 };
 
-static int status_ask(struct flotilla_client *client, enum core_target target, uint32_t node_id,
-                      uint64_t timeout_ns, void *result, Flotilla__ClusterStatusResponse **answer,
-                      char *error, size_t error_size)
+static int status_request(struct flotilla_client *client, enum core_target target, uint32_t node_id,
+                          uint64_t timeout_ns, void *result, Flotilla__ClusterStatusResponse **response,
+                          char *error, size_t error_size)
 {
     Flotilla__ClusterStatusRequest m = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
     struct client_request request = {
@@ -41,7 +42,7 @@ static int status_ask(struct flotilla_client *client, enum core_target target, u
     };
 
     return client_request_run(client, &request, client_result_arena(result),
-                              &flotilla__cluster_status_response__descriptor, answer, NULL, error,
+                              &flotilla__cluster_status_response__descriptor, response, NULL, error,
                               error_size);
 }
 
@@ -83,7 +84,7 @@ static const Flotilla__ClusterStatusResponse *report_of(const struct survey *s, 
     return NULL;
 }
 
-/* Returns what the reporting node knows of `node_id`, or NULL. */
+/* Returns the status of `node_id` as the reporting node sees it, or NULL if the report omits that node. */
 static const Flotilla__NodeStatus *view_of(const Flotilla__ClusterStatusResponse *m, uint32_t node_id)
 {
     for (size_t i = 0; m != NULL && i < m->n_nodes; i++)
@@ -100,21 +101,21 @@ static bool reaches(const Flotilla__ClusterStatusResponse *m, uint32_t node_id)
 
 /* ---- collecting reports ---- */
 
-static int ask_any(struct flotilla_client *client, uint64_t deadline_ns, void *result,
-                   Flotilla__ClusterStatusResponse **response, char *error, size_t error_size)
+static int query_any_node(struct flotilla_client *client, uint64_t deadline_ns, void *result,
+                          Flotilla__ClusterStatusResponse **response, char *error, size_t error_size)
 {
     uint64_t now = client_now_ns(), until = now + client_timeout_ns(STARTING_MS);
     int rc;
 
-    while ((rc = status_ask(client, CORE_ANY, 0, deadline_ns - now, result, response, error, error_size)) ==
-               0 &&
+    while ((rc = status_request(client, CORE_ANY, 0, deadline_ns - now, result, response, error,
+                                error_size)) == 0 &&
            (*response)->metadata_missing && (now = client_now_ns()) < until && now < deadline_ns)
-        nanosleep(&(struct timespec){.tv_nsec = STARTING_PAUSE_MS * 1000000}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = STARTING_RETRY_MS * 1000000}, NULL);
     return rc;
 }
 
-static void ask_others(struct flotilla_client *client, struct survey *s,
-                       const Flotilla__ClusterStatusResponse *first, uint64_t deadline_ns)
+static void query_other_nodes(struct flotilla_client *client, struct survey *s,
+                              const Flotilla__ClusterStatusResponse *first, uint64_t deadline_ns)
 {
     s->reports = client_result_alloc(s->info, (first->n_nodes + 1) * sizeof(*s->reports));
     s->reports[s->report_count++] = (struct report){first->answered_by, first};
@@ -127,19 +128,20 @@ static void ask_others(struct flotilla_client *client, struct survey *s,
         uint64_t limit = client_timeout_ns(node->alive ? NODE_TIMEOUT_MS : SUSPECT_TIMEOUT_MS);
         if (deadline_ns - now < limit)
             limit = deadline_ns - now;
-        if (status_ask(client, CORE_NODE, node->id, limit, s->info, &m, NULL, 0) == 0)
+        if (status_request(client, CORE_NODE, node->id, limit, s->info, &m, NULL, 0) == 0)
             s->reports[s->report_count++] = (struct report){node->id, m};
     }
 }
 
-/* ---- the overview ---- */
+/* ---- cluster overview ---- */
 
 static int rank(const Flotilla__ClusterStatusResponse *m)
 {
     return m->metadata_missing ? 0 : m->controller_id == 0 ? 1 : 2;
 }
 
-/* Prefers a node on the majority's side of a network partition. */
+/* Returns the report to use for the overview. A node that knows a controller is preferred, because it is on
+ * the majority side of any network partition. */
 static const Flotilla__ClusterStatusResponse *best_report(const struct survey *s)
 {
     const Flotilla__ClusterStatusResponse *best = s->reports[0].response;
@@ -210,7 +212,7 @@ static void fill_overview(struct survey *s)
 
 /* ---- problems ---- */
 
-static void add(struct survey *s, struct flotilla_problem problem)
+static void problem_add(struct survey *s, struct flotilla_problem problem)
 {
     if (!problem.warning)
         s->info->healthy = false;
@@ -221,8 +223,9 @@ static void add(struct survey *s, struct flotilla_problem problem)
     s->problems[s->info->problem_count++] = copy;
 }
 
-__attribute__((format(printf, 5, 6))) static void derive(struct survey *s, uint32_t node_id, const char *code,
-                                                         const char *advice, const char *format, ...)
+__attribute__((format(printf, 5, 6))) static void problem_derive(struct survey *s, uint32_t node_id,
+                                                                 const char *code, const char *advice,
+                                                                 const char *format, ...)
 {
     char message[MESSAGE_SIZE];
     va_list arguments;
@@ -230,48 +233,54 @@ __attribute__((format(printf, 5, 6))) static void derive(struct survey *s, uint3
     vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
     char *copy = memcpy(client_result_alloc(s->info, strlen(message) + 1), message, strlen(message));
-    add(s, (struct flotilla_problem){.node_id = node_id, .code = code, .message = copy, .advice = advice});
+    problem_add(
+        s, (struct flotilla_problem){.node_id = node_id, .code = code, .message = copy, .advice = advice});
 }
 
-static void check_silent_node(struct survey *s, const struct flotilla_node_info *node)
+static void check_unresponsive_node(struct survey *s, const struct flotilla_node_info *node)
 {
     bool is_ipv6 = strchr(node->host, ':') != NULL;
     if (node->alive && node->port == 0 && node->listener_count > 0)
-        derive(s, node->id, "no_response",
-               "Pass the address of a listener that all nodes have with --bootstrap.",
-               "up, but has no listener with the name of the one in use, so its state is unknown");
+        problem_derive(s, node->id, "no_response",
+                       "Pass the address of a listener that all nodes have with --bootstrap.",
+                       "up, but has no listener with the name of the one in use, so its state is unknown");
     else if (node->alive && node->port == 0)
-        derive(s, node->id, "no_response", "Ask that node itself: pass its address with --bootstrap.",
-               "up, but its client address is not registered yet, so its state is unknown");
+        problem_derive(s, node->id, "no_response",
+                       "Query that node directly: pass its address with --bootstrap.",
+                       "up, but its client address is not registered yet, so its state is unknown");
     else if (node->alive)
-        derive(s, node->id, "no_response",
-               "If this lasts, open the port to clients, or correct the node's advertise-host or listeners.",
-               "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "",
-               node->host, is_ipv6 ? "]" : "", node->port);
+        problem_derive(
+            s, node->id, "no_response",
+            "If this persists, open the port to clients, or correct the node's advertise-host or listeners.",
+            "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "", node->host,
+            is_ipv6 ? "]" : "", node->port);
     else
-        derive(s, node->id, "node_down",
-               "Start the node, or repair the network to it. If it has exited, the end of its log says why.",
-               "down or unreachable");
+        problem_derive(s, node->id, "node_down",
+                       "Start the node, or repair the network to it. If it has exited, the end of its log "
+                       "has the reason.",
+                       "down or unreachable");
 }
 
 static void check_node(struct survey *s, const struct flotilla_node_info *node, bool has_majority)
 {
     const Flotilla__ClusterStatusResponse *m = report_of(s, node->id);
     if (m == NULL) {
-        check_silent_node(s, node);
+        check_unresponsive_node(s, node);
         return;
     }
     for (size_t i = 0; i < m->n_problems && i < NODE_PROBLEMS_MAX; i++) {
         const Flotilla__NodeProblem *p = m->problems[i];
-        if (has_majority || strcmp(p->code, "no_majority") != 0) /* reported once, for the cluster */
-            add(s, (struct flotilla_problem){node->id, p->code, p->message, p->advice, p->warning});
+        /* A missing majority is reported once for the cluster instead of once per node. */
+        if (has_majority || strcmp(p->code, "no_majority") != 0)
+            problem_add(s, (struct flotilla_problem){node->id, p->code, p->message, p->advice, p->warning});
     }
     for (size_t i = 0; i < s->info->node_count; i++) {
         const struct flotilla_node_info *peer = s->info->nodes[i];
         if ((peer->alive || peer->answered) && !reaches(m, peer->id))
-            derive(s, node->id, "link_down",
-                   "Check the network and the peer port between the two; this node's log has the reason.",
-                   "cannot reach node %u", peer->id);
+            problem_derive(
+                s, node->id, "link_down",
+                "Check the network and the peer port between the two; this node's log has the reason.",
+                "cannot reach node %u", peer->id);
     }
 }
 
@@ -294,9 +303,10 @@ static void check_listeners(struct survey *s, const struct flotilla_node_info *n
             const struct flotilla_listener_info *l = other->listeners[k];
             if (strcmp(l->protocol, "http") == 0 || has_listener(node, l))
                 continue;
-            derive(s, node->id, "listener_missing", "Give all nodes the same listener names and protocols.",
-                   "has no %s listener \"%s\", so clients of that listener on node %u cannot reach it",
-                   l->protocol, l->name, other->id);
+            problem_derive(
+                s, node->id, "listener_missing", "Give all nodes the same listener names and protocols.",
+                "has no %s listener \"%s\", so clients of that listener on node %u cannot reach it",
+                l->protocol, l->name, other->id);
             return;
         }
     }
@@ -314,7 +324,8 @@ static void check_feature_level(struct survey *s)
     snprintf(message, MESSAGE_SIZE,
              "the cluster runs at feature level %u, and %zu of %zu nodes support a higher one",
              info->feature_level, newer, info->node_count);
-    add(s,
+    problem_add(
+        s,
         (struct flotilla_problem){
             .code = "upgrade_pending",
             .message = message,
@@ -341,15 +352,16 @@ static void find_problems(struct survey *s)
         check_listeners(s, info->nodes[i]);
     }
     if (!has_majority)
-        derive(s, 0, "no_majority", "Bring more nodes back. No acknowledged record is lost by waiting.",
-               "no majority: only %zu of %zu nodes are connected", alive, info->node_count);
+        problem_derive(s, 0, "no_majority",
+                       "Bring more nodes back. No acknowledged record is lost by waiting.",
+                       "no majority: only %zu of %zu nodes are connected", alive, info->node_count);
     if (info->leaderless > 0)
-        derive(s, 0, "leaderless",
-               "A partition needs a majority of its replicas: see flotilla topic describe.",
-               "partitions that accept no records because they have no leader: %u", info->leaderless);
+        problem_derive(s, 0, "leaderless",
+                       "A partition needs a majority of its replicas: see flotilla topic describe.",
+                       "partitions that accept no records because they have no leader: %u", info->leaderless);
     if (info->under_replicated > 0)
-        derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",
-               "partitions with a replica that is not in sync: %u", info->under_replicated);
+        problem_derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",
+                       "partitions with a replica that is not in sync: %u", info->under_replicated);
     check_feature_level(s);
 }
 
@@ -363,12 +375,12 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
     *out = NULL;
     if (s.info == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    int rc = ask_any(client, deadline_ns, s.info, &first, error, error_size);
+    int rc = query_any_node(client, deadline_ns, s.info, &first, error, error_size);
     if (rc != 0) {
         flotilla_result_free(s.info);
         return rc;
     }
-    ask_others(client, &s, first, deadline_ns);
+    query_other_nodes(client, &s, first, deadline_ns);
     fill_overview(&s);
     find_problems(&s);
     *out = s.info;

@@ -1,16 +1,16 @@
-/* Administration of topics. */
+/* Implements the administration calls for topics: create, alter, delete, list and describe. */
 #include "client/api/client.h"
 
-/* A leader that does not answer at once leaves its offsets unknown. */
+/* If a leader does not respond within this time, flotilla_topic_describe reports its offsets as unknown. */
 enum { NODE_TIMEOUT_MS = 1000 };
 
 static uint32_t server_timeout_ms(int timeout_ms)
 {
-    /* Leaves the answer time to travel. */
+    /* The node gets 90% of the timeout, so its response can arrive before the client's deadline. */
     return timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
 }
 
-/* Name, value, name, value, ... as messages, in memory that the caller frees. */
+/* Converts `count` name and value pairs to ConfigEntry messages. Returns one block that the caller frees. */
 static Flotilla__ConfigEntry **config_pack(const char *const *config, size_t count)
 {
     Flotilla__ConfigEntry **pointers = core_alloc((count + 1) * (sizeof(*pointers) + sizeof(**pointers)));
@@ -47,7 +47,7 @@ int flotilla_topic_create(struct flotilla_client *client, const char *topic, uin
     m.n_config = config_count;
     rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
     free(m.config);
-    /* An attempt whose answer was lost has made it. */
+    /* If the response to an earlier attempt was lost, that attempt may have created the topic. */
     return rc == ERR_TOPIC_EXISTS && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
 }
 
@@ -95,7 +95,7 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
     return rc == ERR_UNKNOWN_TOPIC && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
 }
 
-/* ---- list ---- */
+/* ---- listing topics ---- */
 
 static void copy_id(uint8_t id[16], const ProtobufCBinaryData *from)
 {
@@ -155,7 +155,7 @@ int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const st
                         char *error, size_t error_size)
 {
     Flotilla__MetadataRequest m = FLOTILLA__METADATA_REQUEST__INIT;
-    Flotilla__MetadataResponse *answer = NULL;
+    Flotilla__MetadataResponse *response = NULL;
     struct client_request request = {
         .call = {.type = FRAME_METADATA, .timeout_ns = client_timeout_ns(timeout_ms)},
         .message = &m.base,
@@ -167,21 +167,21 @@ int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const st
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     m.all_topics = true;
     int rc = client_request_run(client, &request, client_result_arena(list),
-                                &flotilla__metadata_response__descriptor, &answer, NULL, error, error_size);
+                                &flotilla__metadata_response__descriptor, &response, NULL, error, error_size);
     if (rc != 0) {
         flotilla_result_free(list);
         return rc;
     }
-    list_fill(list, answer);
+    list_fill(list, response);
     *out = list;
     return 0;
 }
 
-/* ---- describe ---- */
+/* ---- describing a topic ---- */
 
-static int describe_ask(struct flotilla_client *client, const char *topic, enum core_target target,
-                        uint32_t node_id, uint64_t deadline_ns, void *result,
-                        Flotilla__DescribeTopicResponse **answer, char *error, size_t error_size)
+static int describe_request(struct flotilla_client *client, const char *topic, enum core_target target,
+                            uint32_t node_id, uint64_t deadline_ns, void *result,
+                            Flotilla__DescribeTopicResponse **response, char *error, size_t error_size)
 {
     Flotilla__DescribeTopicRequest m = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
     uint64_t now = client_now_ns();
@@ -195,7 +195,7 @@ static int describe_ask(struct flotilla_client *client, const char *topic, enum 
 
     m.name = (char *)topic;
     return client_request_run(client, &request, client_result_arena(result),
-                              &flotilla__describe_topic_response__descriptor, answer, NULL, error,
+                              &flotilla__describe_topic_response__descriptor, response, NULL, error,
                               error_size);
 }
 
@@ -239,7 +239,7 @@ static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info
     return partitions;
 }
 
-static bool is_asked_before(struct flotilla_partition_info *const *partitions, size_t at)
+static bool leader_seen_earlier(struct flotilla_partition_info *const *partitions, size_t at)
 {
     for (size_t i = 0; i < at; i++)
         if (partitions[i]->leader_id == partitions[at]->leader_id)
@@ -247,10 +247,10 @@ static bool is_asked_before(struct flotilla_partition_info *const *partitions, s
     return false;
 }
 
-/* Only a leader knows its partition's offsets: each is asked for its own. One that does not answer leaves -1.
- */
-static void describe_ask_leaders(struct flotilla_client *client, struct flotilla_topic_info *topic,
-                                 struct flotilla_partition_info **partitions, uint64_t deadline_ns)
+/* Queries each leader for the offsets of its partitions, which only the leader knows. The offsets stay -1 if
+ * a leader does not respond. */
+static void describe_query_leaders(struct flotilla_client *client, struct flotilla_topic_info *topic,
+                                   struct flotilla_partition_info **partitions, uint64_t deadline_ns)
 {
     for (size_t i = 0; i < topic->partition_count; i++) {
         Flotilla__DescribeTopicResponse *m = NULL;
@@ -258,8 +258,8 @@ static void describe_ask_leaders(struct flotilla_client *client, struct flotilla
         uint64_t limit_ns = client_now_ns() + client_timeout_ns(NODE_TIMEOUT_MS);
         if (deadline_ns < limit_ns)
             limit_ns = deadline_ns;
-        if (leader == 0 || is_asked_before(partitions, i) ||
-            describe_ask(client, topic->name, CORE_NODE, leader, limit_ns, topic, &m, NULL, 0) != 0)
+        if (leader == 0 || leader_seen_earlier(partitions, i) ||
+            describe_request(client, topic->name, CORE_NODE, leader, limit_ns, topic, &m, NULL, 0) != 0)
             continue;
         for (size_t j = 0; j < m->n_partitions && j < topic->partition_count; j++)
             if (m->partitions[j]->leader_id == leader && m->partitions[j]->log_start_offset >= 0 &&
@@ -272,7 +272,7 @@ int flotilla_topic_describe(struct flotilla_client *client, const char *topic, i
                             const struct flotilla_topic_info **out, char *error, size_t error_size)
 {
     uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
-    Flotilla__DescribeTopicResponse *answer = NULL;
+    Flotilla__DescribeTopicResponse *response = NULL;
     int rc = client_check_topic(topic, error, error_size);
 
     *out = NULL;
@@ -281,13 +281,13 @@ int flotilla_topic_describe(struct flotilla_client *client, const char *topic, i
     struct flotilla_topic_info *info = client_result_create(sizeof(*info));
     if (info == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    rc = describe_ask(client, topic, CORE_ANY, 0, deadline_ns, info, &answer, error, error_size);
+    rc = describe_request(client, topic, CORE_ANY, 0, deadline_ns, info, &response, error, error_size);
     if (rc != 0) {
         flotilla_result_free(info);
         return rc;
     }
-    struct flotilla_partition_info **partitions = describe_fill(info, answer);
-    describe_ask_leaders(client, info, partitions, deadline_ns);
+    struct flotilla_partition_info **partitions = describe_fill(info, response);
+    describe_query_leaders(client, info, partitions, deadline_ns);
     *out = info;
     return 0;
 }

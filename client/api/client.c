@@ -1,3 +1,5 @@
+/* Implements the public client's lifecycle, and the waiters, results and blocking requests that the other API
+ * files use. */
 #include "client/api/client.h"
 #include <stdarg.h>
 #include <time.h>
@@ -27,9 +29,8 @@ int client_check_process(const struct flotilla_client *client, char *error, size
 {
     if (!driver_is_forked(client->driver))
         return 0;
-    return client_error(
-        error, error_size, ERR_UNSUPPORTED,
-        "this process was forked from the one that made the client: it needs a client of its own");
+    return client_error(error, error_size, ERR_UNSUPPORTED,
+                        "a forked process cannot use its parent's client: create a new client");
 }
 
 uint64_t client_timeout_ns(int timeout_ms)
@@ -45,9 +46,10 @@ uint64_t client_now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* ---- the bootstrap list ---- */
+/* ---- bootstrap list ---- */
 
-/* "host", "host:port" or "[v6]:port". Cuts `entry` in place; returns false when it is none of them. */
+/* Parses "host", "host:port" or "[v6]:port", modifying `entry` in place. Returns false for any other
+ * format. */
 static bool parse_address(char *entry, char **host, uint16_t *port)
 {
     char *colon = strrchr(entry, ':');
@@ -68,7 +70,8 @@ static bool parse_address(char *entry, char **host, uint16_t *port)
             return false;
         *port = (uint16_t)number;
     }
-    return (*host)[0] != '\0' && strchr(*host, '/') == NULL; /* no URL */
+    /* A slash indicates a URL, which is rejected. */
+    return (*host)[0] != '\0' && strchr(*host, '/') == NULL;
 }
 
 static int add_bootstrap_list(struct driver *driver, const char *list, char *error, size_t error_size)
@@ -95,7 +98,7 @@ static int add_bootstrap_list(struct driver *driver, const char *list, char *err
     return rc;
 }
 
-/* ---- the client ---- */
+/* ---- client lifecycle ---- */
 
 int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
                            const struct flotilla_options *options, char *error, size_t error_size)
@@ -152,7 +155,7 @@ int flotilla_client_statistics(struct flotilla_client *client, const struct flot
     return 0;
 }
 
-/* ---- waiting ---- */
+/* ---- waiters ---- */
 
 void client_waiter_init(struct client_waiter *w)
 {
@@ -186,7 +189,8 @@ bool client_waiter_is_done(struct client_waiter *w)
     return done;
 }
 
-/* Every request ends by its own deadline, on the background thread. */
+/* Waits for the result and returns its status. No timeout is needed here, because the background thread
+ * completes every request by its deadline. */
 int client_waiter_wait(struct client_waiter *w, char *error, size_t error_size)
 {
     pthread_mutex_lock(&w->lock);
@@ -277,7 +281,7 @@ static void start_request(struct core *core, void *data)
 }
 
 int client_request_run(struct flotilla_client *client, const struct client_request *request,
-                       struct arena *arena, const ProtobufCMessageDescriptor *type, void *answer,
+                       struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size)
 {
     struct request_run run = {.request = request, .call = request->call};
@@ -287,7 +291,7 @@ int client_request_run(struct flotilla_client *client, const struct client_reque
         return forked;
     if (driver_is_own_thread(client->driver))
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "a callback must not wait for the cluster");
+                            "blocking calls are not allowed in a callback on the background thread");
     client_waiter_init(&run.waiter);
     run.call.pack = pack_request;
     run.call.cb = on_request_end;
@@ -300,9 +304,9 @@ int client_request_run(struct flotilla_client *client, const struct client_reque
         ProtobufCMessage *message = protobuf_c_message_unpack(type, arena_allocator(arena),
                                                               run.waiter.header_size, run.waiter.header);
         if (message == NULL)
-            rc = client_error(error, error_size, ERR_PROTOCOL, "malformed %s answer",
+            rc = client_error(error, error_size, ERR_PROTOCOL, "malformed %s response",
                               frame_type_name(request->call.type));
-        *(ProtobufCMessage **)answer = message;
+        *(ProtobufCMessage **)response = message;
     }
     client_waiter_close(&run.waiter);
     return rc;

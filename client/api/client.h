@@ -1,5 +1,8 @@
-/* Private to the public API's files: what a client owns, and how application threads wait for the background
- * thread. */
+/* The API layer implements flotilla.h on application threads. This header is private to client/api.
+ *
+ * A struct flotilla_client owns one driver, whose background thread runs the client core. Application threads
+ * never call the core directly: they submit work through the driver and block on a struct client_waiter. The
+ * background thread must never block on a waiter, because it would deadlock. */
 #ifndef CLIENT_API_CLIENT_H
 #define CLIENT_API_CLIENT_H
 
@@ -18,17 +21,17 @@ struct flotilla_client {
     struct client_settings settings;
 };
 
-/* Writes a message where the caller asked for one, and returns `status`. */
+/* Formats a message into `error` unless it is NULL. Returns `status`. */
 int client_error(char *error, size_t error_size, int status, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 int client_check_topic(const char *topic, char *error, size_t error_size);
-/* ERR_UNSUPPORTED in a forked process, where a client of its parent is of no use. */
+/* Returns ERR_UNSUPPORTED if the client was created by the parent of this forked process, otherwise 0. */
 int client_check_process(const struct flotilla_client *client, char *error, size_t error_size);
-/* Negative: as good as forever. */
+/* Converts a timeout to nanoseconds. A negative timeout becomes INT32_MAX ms, about 25 days. */
 uint64_t client_timeout_ns(int timeout_ms);
 uint64_t client_now_ns(void);
 
-/* One answer to wait for. */
+/* Lets an application thread wait for one result from the background thread. */
 struct client_waiter {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -36,7 +39,7 @@ struct client_waiter {
     bool maybe_applied;
     int status;
     char message[2 * CORE_MESSAGE_SIZE];
-    uint8_t *header; /* of the answer; owned */
+    uint8_t *header; /* The response's packed header, which the waiter owns. */
     size_t header_size;
 };
 void client_waiter_init(struct client_waiter *w);
@@ -45,25 +48,29 @@ bool client_waiter_is_done(struct client_waiter *w);
 void client_waiter_done(struct client_waiter *w, int status, const char *message);
 int client_waiter_wait(struct client_waiter *w, char *error, size_t error_size);
 
-/* A request with its answer in a result that the application frees: everything about it lives in one arena.
- */
+/* A result that the application frees with flotilla_result_free. All memory that it refers to, including the
+ * unpacked response, is in its arena. */
 struct client_result {
     struct arena arena;
-    max_align_t body[]; /* what the application sees begins here */
+    max_align_t body[]; /* The public struct. The application receives a pointer to this field. */
 };
-/* NULL without memory. The body is zeroed. */
+/* Creates a result and returns its zeroed body, or NULL if memory is exhausted. */
 void *client_result_create(size_t body_size);
 struct arena *client_result_arena(void *body);
-void *client_result_alloc(void *body, size_t size); /* zeroed; aborts when the arena is full */
+/* Returns zeroed memory from the result's arena. Aborts if the arena is full. */
+void *client_result_alloc(void *body, size_t size);
 
 struct client_request {
-    struct core_call_options call; /* pack, cb and data are set by client_request_run */
+    struct core_call_options call; /* client_request_run sets `pack`, `cb` and `data`. */
     const ProtobufCMessage *message;
-    ProtobufCBinaryData *topic_id; /* in `message`, to be filled with the id of call.topic; may be NULL */
+    /* The field of `message` that receives the id of call.topic, or NULL. */
+    ProtobufCBinaryData *topic_id;
 };
-/* Runs a request and waits. With a `type` the answer is unpacked into `arena` and stored. */
+/* Runs a request and waits for it. If `type` is not NULL, unpacks the response into `arena` and stores a
+ * pointer to it in `*response`. `maybe_applied` (may be NULL) is set if a failed attempt may have taken
+ * effect. Returns 0 or an error. */
 int client_request_run(struct flotilla_client *client, const struct client_request *request,
-                       struct arena *arena, const ProtobufCMessageDescriptor *type, void *answer,
+                       struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size);
 
 #endif

@@ -1,7 +1,7 @@
-/* The public consumer: subscriptions and polling. */
+/* Implements the public consumer's lifecycle, subscriptions and polling. */
 #include "client/api/consumer.h"
 
-enum { CLOSE_MS = 3000, COMMIT_FIRST_MS = 1000 };
+enum { CLOSE_TIMEOUT_MS = 3000, MIN_COMMIT_TIMEOUT_MS = 1000 };
 
 static void wake(void *data)
 {
@@ -29,7 +29,7 @@ static void stop(struct core *core, void *data)
     struct flotilla_consumer *consumer = data;
 
     (void)core;
-    driver_forget(consumer->client->driver, &consumer->source);
+    driver_cancel_wake(consumer->client->driver, &consumer->source);
     core_consumer_destroy(consumer->core);
 }
 
@@ -63,11 +63,11 @@ void flotilla_consumer_destroy(struct flotilla_consumer *consumer)
 {
     if (consumer == NULL || client_check_process(consumer->client, NULL, 0) != 0)
         return;
-    flotilla_batch_release(atomic_exchange(&consumer->waiting, NULL));
+    flotilla_batch_release(atomic_exchange(&consumer->uncommitted, NULL));
     if (atomic_load(&consumer->is_member))
-        consumer_leave(consumer, consumer->settings.instance_id[0] != '\0', CLOSE_MS, NULL, 0);
-    else if (client_settings_commit_by_themselves(&consumer->settings) && inbox_has_finished(consumer->inbox))
-        flotilla_consumer_commit(consumer, CLOSE_MS, NULL, 0);
+        consumer_leave(consumer, consumer->settings.instance_id[0] != '\0', CLOSE_TIMEOUT_MS, NULL, 0);
+    else if (client_settings_auto_commit(&consumer->settings) && inbox_has_finished(consumer->inbox))
+        flotilla_consumer_commit(consumer, CLOSE_TIMEOUT_MS, NULL, 0);
     driver_call(consumer->client->driver, stop, consumer);
     inbox_destroy(consumer->inbox);
     free(consumer);
@@ -114,19 +114,21 @@ static int check_start(const struct flotilla_consumer *consumer, const char *top
         return client_error(error, error_size, ERR_UNKNOWN_PARTITION, "%s has no partition %d", topic,
                             partition);
     if ((start_at == FLOTILLA_START_OFFSET || start_at == FLOTILLA_START_TIME) && value < 0)
-        return client_error(error, error_size, ERR_INVALID_ARGUMENT, "%s: a negative start", topic);
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "%s: the start offset or time must not be negative", topic);
     if (start_at == FLOTILLA_START_COMMITTED && consumer->settings.group[0] == '\0')
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "%s: to begin at the committed offset, set group", topic);
+                            "%s: to start at the committed offset, set the group option", topic);
     return 0;
 }
 
-static int check_alone(const struct flotilla_consumer *consumer, char *error, size_t error_size)
+static int check_not_member(const struct flotilla_consumer *consumer, char *error, size_t error_size)
 {
     if (!atomic_load(&consumer->is_member))
         return 0;
     return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                        "a member of a group reads what it is assigned: use flotilla_consumer_join, _seek");
+                        "a group member reads only assigned partitions: use flotilla_consumer_join or "
+                        "flotilla_consumer_seek");
 }
 
 int flotilla_consumer_subscribe(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
@@ -136,7 +138,7 @@ int flotilla_consumer_subscribe(struct flotilla_consumer *consumer, const char *
     int rc = check_start(consumer, topic, partition, start_at, value, error, error_size);
 
     if (rc == 0)
-        rc = check_alone(consumer, error, error_size);
+        rc = check_not_member(consumer, error, error_size);
     if (rc != 0)
         return rc;
     driver_call(consumer->client->driver, subscribe, &s);
@@ -163,7 +165,7 @@ int flotilla_consumer_seek(struct flotilla_consumer *consumer, const char *topic
     if (partition >= 0)
         driver_call(consumer->client->driver, seek, &s);
     if (!s.found)
-        return client_error(error, error_size, ERR_NOT_FOUND, "%s/%d is not being read here", topic,
+        return client_error(error, error_size, ERR_NOT_FOUND, "%s/%d is not read by this consumer", topic,
                             partition);
     return client_error(error, error_size, 0, "%s", "");
 }
@@ -176,7 +178,7 @@ int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char
     if (rc == 0)
         rc = client_check_topic(topic, NULL, 0);
     if (rc == 0)
-        rc = check_alone(consumer, NULL, 0);
+        rc = check_not_member(consumer, NULL, 0);
     if (rc == 0)
         driver_call(consumer->client->driver, unsubscribe, &s);
     return rc;
@@ -194,14 +196,15 @@ int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *top
 
 /* ---- polling ---- */
 
-/* Commits what is finished when it is time; returns how many ms until it is time again, -1: never. */
+/* Starts an automatic commit if one is due. Returns the time in ms until the next one, or -1 if automatic
+ * commits are off. */
 static int commit_when_due(struct flotilla_consumer *consumer)
 {
     unsigned long long now = client_now_ns();
     unsigned long long next = atomic_load(&consumer->next_commit_ns);
     unsigned long long interval = (unsigned long long)consumer->settings.commit_interval_ms * 1000000;
 
-    if (!client_settings_commit_by_themselves(&consumer->settings))
+    if (!client_settings_auto_commit(&consumer->settings))
         return -1;
     if (now < next)
         return (int)((next - now) / 1000000) + 1;
@@ -211,18 +214,18 @@ static int commit_when_due(struct flotilla_consumer *consumer)
     return (int)consumer->settings.commit_interval_ms;
 }
 
-static int left_ms(uint64_t end)
+static int remaining_ms(uint64_t end)
 {
     uint64_t now = client_now_ns();
 
     return now < end ? (int)((end - now + 999999) / 1000000) : 0;
 }
 
-/* The batch that could not be committed the last time. From where reading has begun anew, it comes once more.
- */
-static struct flotilla_batch *take_waiting(struct flotilla_consumer *consumer)
+/* Returns the batch whose at-most-once commit failed in an earlier poll, or NULL. The batch is dropped if its
+ * partition has been repositioned or lost since then. */
+static struct flotilla_batch *take_uncommitted(struct flotilla_consumer *consumer)
 {
-    struct flotilla_batch *batch = atomic_exchange(&consumer->waiting, NULL);
+    struct flotilla_batch *batch = atomic_exchange(&consumer->uncommitted, NULL);
 
     if (batch == NULL || inbox_batch_is_current(batch))
         return batch;
@@ -230,37 +233,39 @@ static struct flotilla_batch *take_waiting(struct flotilla_consumer *consumer)
     return NULL;
 }
 
-/* Until `end`, or somewhat longer when there are things to tell; NULL: nothing came. */
+/* Waits for the next batch while running automatic commits and rebalance callbacks. Returns NULL if no batch
+ * arrives by `end`. Callbacks may extend the wait. */
 static struct flotilla_batch *next_batch(struct flotilla_consumer *consumer, uint64_t end, bool forever)
 {
-    struct flotilla_batch *batch = take_waiting(consumer);
+    struct flotilla_batch *batch = take_uncommitted(consumer);
 
     while (batch == NULL) {
         int until_commit = commit_when_due(consumer);
-        int left = left_ms(end);
+        int left = remaining_ms(end);
         bool is_last = until_commit < 0 || until_commit >= left;
-        bool told = consumer_tell_rebalances(consumer, 0);
+        bool had_rebalance = consumer_run_rebalances(consumer, 0);
         batch = inbox_poll(consumer->inbox, is_last ? left : until_commit);
-        if (batch == NULL && is_last && !forever && !told && !consumer_tell_rebalances(consumer, 0))
+        if (batch == NULL && is_last && !forever && !had_rebalance && !consumer_run_rebalances(consumer, 0))
             break;
     }
     return batch;
 }
 
-/* With at-most-once. False: not now; it is kept for the next poll unless it belongs to another member by now.
- */
-static bool is_committed_first(struct flotilla_consumer *consumer, struct flotilla_batch *batch, int wait_ms)
+/* Commits a batch before delivery in at-most-once mode. Returns true if the batch may be delivered. After a
+ * failure the batch is kept for the next poll, unless this member no longer owns the partition. */
+static bool commit_before_delivery(struct flotilla_consumer *consumer, struct flotilla_batch *batch,
+                                   int wait_ms)
 {
     if (consumer->settings.processing != AT_MOST_ONCE || consumer->settings.group[0] == '\0' ||
         batch->kind != FLOTILLA_BATCH_RECORDS)
         return true;
-    int rc = flotilla_consumer_commit_offset(consumer, flotilla_batch_topic(batch),
-                                             flotilla_batch_partition(batch), batch->next_offset, NULL,
-                                             wait_ms > COMMIT_FIRST_MS ? wait_ms : COMMIT_FIRST_MS, NULL, 0);
+    int rc = flotilla_consumer_commit_offset(
+        consumer, flotilla_batch_topic(batch), flotilla_batch_partition(batch), batch->next_offset, NULL,
+        wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, NULL, 0);
     if (rc == 0)
         return true;
     if (rc == ERR_FENCED_MEMBER || rc == ERR_UNKNOWN_MEMBER ||
-        (batch = atomic_exchange(&consumer->waiting, batch)) != NULL)
+        (batch = atomic_exchange(&consumer->uncommitted, batch)) != NULL)
         flotilla_batch_release(batch);
     return false;
 }
@@ -274,7 +279,7 @@ struct flotilla_batch *flotilla_consumer_poll(struct flotilla_consumer *consumer
         return NULL;
     do {
         batch = next_batch(consumer, end, timeout_ms < 0);
-        if (batch == NULL || is_committed_first(consumer, batch, left_ms(end)))
+        if (batch == NULL || commit_before_delivery(consumer, batch, remaining_ms(end)))
             return batch;
     } while (timeout_ms < 0 || client_now_ns() < end);
     return NULL;

@@ -1,4 +1,5 @@
-/* Private to consumer*.c: the public consumer. */
+/* Defines struct flotilla_consumer, which connects the shared inbox to the core consumer. This header is
+ * private to client/api/consumer*.c. */
 #ifndef CLIENT_API_CONSUMER_H
 #define CLIENT_API_CONSUMER_H
 
@@ -9,19 +10,20 @@ struct flotilla_consumer {
     struct flotilla_client *client;
     struct client_settings settings;
     struct inbox *inbox;
-    struct core_consumer *core; /* on the background thread */
+    struct core_consumer *core; /* Used only on the background thread. */
     struct driver_source source;
     atomic_ullong next_commit_ns;
-    _Atomic(struct flotilla_batch *) waiting; /* with at-most-once: not committed yet */
+    /* With at-most-once, a batch that is held back until its commit succeeds. */
+    _Atomic(struct flotilla_batch *) uncommitted;
     atomic_bool is_member;
     flotilla_rebalance_cb rebalance_cb;
     void *rebalance_data;
 };
 
 int consumer_check_group(const struct flotilla_consumer *consumer, char *error, size_t error_size);
-/* Calls the application back with what it has to know, waiting for the first up to timeout_ms. Whether there
- * was something. */
-bool consumer_tell_rebalances(struct flotilla_consumer *consumer, int timeout_ms);
+/* Runs the rebalance callback for all pending events, waiting up to timeout_ms for the first. Returns true if
+ * there was an event. */
+bool consumer_run_rebalances(struct flotilla_consumer *consumer, int timeout_ms);
 int consumer_leave(struct flotilla_consumer *consumer, bool keeps_place, int timeout_ms, char *error,
                    size_t error_size);
 

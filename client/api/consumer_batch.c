@@ -1,7 +1,7 @@
-/* Walking the records of a received batch without copying them. */
+/* Implements the public batch accessors, which iterate over a received batch without copying its records. */
 #include "client/core/consumer/inbox.h"
 
-/* A compressed batch may grow to so much: beyond any batch that a node accepts uncompressed. */
+/* Limit on the decompressed size of a batch. It exceeds any batch that a node accepts uncompressed. */
 enum { MAX_UNCOMPRESSED = 1 << 30 };
 
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch)
@@ -50,7 +50,7 @@ void flotilla_batch_release(struct flotilla_batch *batch)
         inbox_release(batch);
 }
 
-static void batch_damaged(struct flotilla_batch *batch, int status)
+static void batch_set_error(struct flotilla_batch *batch, int status)
 {
     char message[CORE_MESSAGE_SIZE];
 
@@ -100,7 +100,7 @@ static bool start_reading(struct flotilla_batch *batch)
     int rc = batch_reader_init(&batch->reader, batch->data, batch->size, MAX_UNCOMPRESSED);
 
     if (rc != 0)
-        batch_damaged(batch, rc);
+        batch_set_error(batch, rc);
     batch->is_reading = rc == 0;
     return batch->is_reading;
 }
@@ -115,14 +115,15 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
         return NULL;
     if (batch->record.topic != NULL)
         atomic_store(&batch->finished, batch->record.offset + 1);
+    /* Skips records before the requested offset. */
     do {
         rc = batch_reader_next(&batch->reader, &record);
-    } while (rc > 0 && record.offset < batch->first_offset); /* before what was asked for */
+    } while (rc > 0 && record.offset < batch->first_offset);
     if (rc > 0)
         return use_record(batch, &record);
     batch->record.topic = NULL;
     if (rc < 0)
-        batch_damaged(batch, rc);
+        batch_set_error(batch, rc);
     else
         atomic_store(&batch->finished, batch->next_offset);
     return NULL;

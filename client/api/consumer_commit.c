@@ -1,4 +1,4 @@
-/* The public consumer's commits. */
+/* Implements the public consumer's synchronous and asynchronous offset commits. */
 #include "client/api/consumer.h"
 
 enum { ASYNC_COMMIT_MS = 60000 };
@@ -24,7 +24,7 @@ int consumer_check_group(const struct flotilla_consumer *consumer, char *error, 
         return forked;
     if (consumer->settings.group[0] == '\0')
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "to commit offsets, set the option group");
+                            "to commit offsets, set the group option");
     return 0;
 }
 
@@ -35,13 +35,14 @@ static int commit_and_wait(struct flotilla_consumer *consumer, struct core_commi
 
     if (driver_is_own_thread(consumer->client->driver))
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "a callback must not wait for the cluster");
+                            "blocking calls are not allowed in a callback on the background thread");
     client_waiter_init(&waiter);
     commit->consumer = consumer->core;
     commit->timeout_ns = client_timeout_ns(timeout_ms);
     commit->cb = on_commit_end;
     commit->data = &waiter;
-    driver_post(consumer->client->driver, start_commit, commit); /* one wait, not two */
+    /* Posting avoids a second wait in driver_call. */
+    driver_post(consumer->client->driver, start_commit, commit);
     int rc = client_waiter_wait(&waiter, error, error_size);
     client_waiter_close(&waiter);
     return rc;
@@ -53,7 +54,8 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
     struct core_commit commit = {0};
     int rc = consumer_check_group(consumer, error, error_size);
 
-    if (rc != 0 || consumer->settings.processing == AT_MOST_ONCE) /* then it is done already */
+    /* With at-most-once, poll has already committed every batch. */
+    if (rc != 0 || consumer->settings.processing == AT_MOST_ONCE)
         return rc;
     return commit_and_wait(consumer, &commit, timeout_ms, error, error_size);
 }
@@ -68,10 +70,10 @@ int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const ch
     if (rc == 0)
         rc = client_check_topic(topic, error, error_size);
     if (rc == 0 && (partition < 0 || offset < 0))
-        rc = client_error(error, error_size, ERR_INVALID_ARGUMENT, "%s: a negative partition or offset",
-                          topic);
+        rc = client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                          "%s: the partition and offset must not be negative", topic);
     if (rc == 0 && metadata != NULL && strlen(metadata) >= CORE_METADATA_SIZE)
-        rc = client_error(error, error_size, ERR_TOO_LARGE, "%s: metadata of more than %d bytes", topic,
+        rc = client_error(error, error_size, ERR_TOO_LARGE, "%s: the commit metadata exceeds %d bytes", topic,
                           CORE_METADATA_SIZE - 1);
     if (rc != 0)
         return rc;

@@ -1,11 +1,11 @@
-/* The public consumer as a member of a group. */
+/* Implements the public consumer's group membership: joining, leaving and rebalance callbacks. */
 #include "client/api/consumer.h"
 
-enum { TELL_MS = 5, ARENA_NAMES = 16 };
+enum { REBALANCE_POLL_MS = 5, MIN_PARTITION_CAPACITY = 16 };
 
 /* ---- rebalances ---- */
 
-static void tell(struct flotilla_consumer *consumer, const struct inbox_rebalance *r)
+static void run_rebalance_cb(struct flotilla_consumer *consumer, const struct inbox_rebalance *r)
 {
     struct flotilla_partition *partitions = core_alloc((r->count + 1) * sizeof(*partitions));
     const struct flotilla_partition **pointers = core_alloc((r->count + 1) * sizeof(*pointers));
@@ -20,14 +20,14 @@ static void tell(struct flotilla_consumer *consumer, const struct inbox_rebalanc
     free(partitions);
 }
 
-bool consumer_tell_rebalances(struct flotilla_consumer *consumer, int timeout_ms)
+bool consumer_run_rebalances(struct flotilla_consumer *consumer, int timeout_ms)
 {
     struct inbox_rebalance *r;
     bool any = false;
 
     while ((r = inbox_take_rebalance(consumer->inbox, any ? 0 : timeout_ms)) != NULL) {
         if (consumer->rebalance_cb != NULL)
-            tell(consumer, r);
+            run_rebalance_cb(consumer, r);
         inbox_end_rebalance(consumer->inbox, r);
         any = true;
     }
@@ -58,7 +58,7 @@ static int check_join(const struct flotilla_consumer *consumer, const struct cor
         rc = client_check_topic(join->topics[i], error, error_size);
     if (rc == 0 && join->topic_count == 0 && (join->pattern == NULL || join->pattern[0] == '\0'))
         rc = client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                          "to join a group, give topics or a pattern of topic names");
+                          "to join a group, pass topics or a pattern of topic names");
     return rc;
 }
 
@@ -80,14 +80,14 @@ int flotilla_consumer_join(struct flotilla_consumer *consumer, const char *const
 
 /* ---- leaving ---- */
 
-struct departure {
+struct leave_args {
     struct flotilla_consumer *consumer;
     struct core_leave leave;
 };
 
 static void start_leave(struct core *core, void *data)
 {
-    struct departure *d = data;
+    struct leave_args *d = data;
 
     (void)core;
     core_consumer_leave(d->consumer->core, &d->leave);
@@ -102,15 +102,15 @@ int consumer_leave(struct flotilla_consumer *consumer, bool keeps_place, int tim
                    size_t error_size)
 {
     struct client_waiter waiter;
-    struct departure d = {consumer, {client_timeout_ns(timeout_ms), keeps_place, on_left, &waiter}};
+    struct leave_args d = {consumer, {client_timeout_ns(timeout_ms), keeps_place, on_left, &waiter}};
 
     client_waiter_init(&waiter);
     driver_call(consumer->client->driver, start_leave, &d);
     while (!client_waiter_is_done(&waiter))
-        consumer_tell_rebalances(consumer, TELL_MS);
+        consumer_run_rebalances(consumer, REBALANCE_POLL_MS);
     int rc = client_waiter_wait(&waiter, error, error_size);
     client_waiter_close(&waiter);
-    consumer_tell_rebalances(consumer, 0);
+    consumer_run_rebalances(consumer, 0);
     atomic_store(&consumer->is_member, false);
     return rc;
 }
@@ -124,7 +124,7 @@ int flotilla_consumer_leave(struct flotilla_consumer *consumer, int timeout_ms, 
         return forked;
     if (driver_is_own_thread(consumer->client->driver))
         return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "a callback must not wait for the cluster");
+                            "blocking calls are not allowed in a callback on the background thread");
     return consumer_leave(consumer, false, timeout_ms, error, error_size);
 }
 
@@ -151,7 +151,7 @@ static void add_partition(void *data, const char *topic, uint32_t partition)
 
     if (count == m->capacity) {
         struct flotilla_partition **old = m->partitions;
-        m->capacity = 2 * m->capacity + ARENA_NAMES;
+        m->capacity = 2 * m->capacity + MIN_PARTITION_CAPACITY;
         m->partitions = client_result_alloc(m->result, m->capacity * sizeof(*m->partitions));
         if (count > 0)
             memcpy(m->partitions, old, count * sizeof(*old));

@@ -1,5 +1,5 @@
-/* The public face of proto's error table: the same codes under the same numbers (tests/unit/client checks
- * it). */
+/* Exposes the error table of proto/error.h through the public API. Both use the same numbers, which
+ * tests/unit/client/test_basics.c verifies. */
 #include "client/include/flotilla.h"
 #include "proto/error.h"
 

@@ -1,4 +1,4 @@
-/* The public producer: copies records into the accumulator, and starts and ends its core side. */
+/* Implements the public producer, which copies records into the accumulator and manages the core producer. */
 #include "client/api/client.h"
 #include "client/core/producer/accumulator.h"
 #include <time.h>
@@ -9,7 +9,7 @@ struct flotilla_producer {
     struct flotilla_client *client;
     struct client_settings settings;
     struct accumulator *accumulator;
-    struct core_producer *core; /* on the background thread */
+    struct core_producer *core; /* Used only on the background thread. */
     struct driver_source source;
 };
 
@@ -45,7 +45,7 @@ static void stop(struct core *core, void *data)
     struct flotilla_producer *producer = data;
 
     (void)core;
-    driver_forget(producer->client->driver, &producer->source);
+    driver_cancel_wake(producer->client->driver, &producer->source);
     core_producer_destroy(producer->core);
 }
 
@@ -107,8 +107,8 @@ static int check_record(const char *topic, int64_t timestamp_ms, const struct fl
     return rc;
 }
 
-/* A record as the accumulator takes it; its headers are copied to `on_stack` or, when there are many, to
- * memory that the caller frees. */
+/* Validates a record and fills in its headers and timestamp. The header structs are copied to `on_stack`, or
+ * to the heap if they do not fit; record_free releases them. Returns 0 or an error. */
 static int record_fill(struct accumulator_record *record, struct record_header on_stack[HEADERS_ON_STACK],
                        const struct flotilla_header *headers)
 {

@@ -1,5 +1,5 @@
-/* A received frame whose payload is handed to the application without a copy: the last batch that is released
- * frees it, on whatever thread. */
+/* A reference-counted buffer holds a received frame, so its payload reaches the application without a copy.
+ * The last reference frees the buffer and may be dropped on any thread. */
 #ifndef CLIENT_CORE_BUFFER_H
 #define CLIENT_CORE_BUFFER_H
 
@@ -13,7 +13,8 @@ struct core_buffer {
     unsigned char data[];
 };
 
-/* One reference. NULL when there is no memory: the size comes from a peer. */
+/* Returns a buffer with one reference. Returns NULL instead of aborting if memory is exhausted, because a
+ * peer controls the size. */
 static inline struct core_buffer *core_buffer_create(size_t size)
 {
     struct core_buffer *b = malloc(sizeof(*b) + size);

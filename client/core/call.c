@@ -1,4 +1,5 @@
-/* Single requests: who is to be asked, retries with pauses, and an end at the deadline. */
+/* Implements calls. A call is a single request that is routed to its target node and retried with backoff
+ * until its deadline. */
 #include "client/core/internal.h"
 
 enum { MAX_GROUP_SIZE = 249 };
@@ -7,18 +8,18 @@ struct core_call {
     struct core_work work;
     TAILQ_ENTRY(core_call) link;
     struct core_request request;
-    struct core_timer timer; /* the next attempt or the deadline */
+    struct core_timer timer; /* Fires at the next attempt or at the deadline. */
     struct core_call_options options;
-    struct core_topic *topic; /* whose id the request needs */
-    struct core_topic *led;   /* whose leader is asked */
-    uint32_t led_partition;
+    struct core_topic *topic;        /* The topic whose id the request needs, or NULL. */
+    struct core_topic *leader_topic; /* The topic of the partition whose leader is the target, or NULL. */
+    uint32_t leader_partition;
     char group[MAX_GROUP_SIZE + 1];
     uint64_t started_ns;
     uint64_t deadline_ns;
     uint64_t retry_ns;
-    unsigned turn;
+    unsigned rotation;
     bool maybe_applied;
-    int status; /* of the last attempt */
+    int status; /* The result of the last attempt. */
     char message[CORE_MESSAGE_SIZE];
 };
 
@@ -34,39 +35,41 @@ static void call_end(struct core *core, struct core_call *call, int status, cons
     free(call);
 }
 
-/* Who has been asked, or is to be. */
-static const struct core_endpoint *call_asked(struct core *core, const struct core_call *call)
+/* Returns the endpoint of the attempt in flight, or else of the target node. Returns NULL if neither is
+ * known. */
+static const struct core_endpoint *call_target_endpoint(struct core *core, const struct core_call *call)
 {
     if (call->request.endpoint != NULL || call->options.target != CORE_NODE || core->metadata.version == 0)
         return call->request.endpoint;
     return core_node_endpoint(core, call->options.node_id);
 }
 
-/* For a call without any answer: an error, and the reason in `out`. */
-static int call_silence(struct core *core, const struct core_call *call, char *out, size_t size)
+/* Writes to `out` why a call received no response. Returns the matching error code. */
+static int call_describe_no_response(struct core *core, const struct core_call *call, char *out, size_t size)
 {
-    const struct core_endpoint *asked = call_asked(core, call);
+    const struct core_endpoint *target = call_target_endpoint(core, call);
     char why[2 * CORE_MESSAGE_SIZE];
 
-    if (asked != NULL) {
-        const char *reason = asked->state != ENDPOINT_READY ? asked->reason : "";
-        snprintf(out, size, "node %u (%s:%u) does not answer%s%s", asked->node_id, asked->host, asked->port,
-                 reason[0] != '\0' ? ": " : "", reason);
+    if (target != NULL) {
+        const char *reason = target->state != ENDPOINT_READY ? target->reason : "";
+        snprintf(out, size, "node %u (%s:%u) does not respond%s%s", target->node_id, target->host,
+                 target->port, reason[0] != '\0' ? ": " : "", reason);
         return ERR_TIMED_OUT;
     }
-    if (call->led != NULL) {
-        core_leader_silence(core, call->led, call->led_partition, why, sizeof(why));
-        if (call->options.target == CORE_COORDINATOR) /* no partition that the caller has named */
-            snprintf(out, size, "%s/%u: %s", call->led->name, call->led_partition, why);
+    if (call->leader_topic != NULL) {
+        core_describe_unreachable_leader(core, call->leader_topic, call->leader_partition, why, sizeof(why));
+        /* The caller named a group, so the message must name the partition. */
+        if (call->options.target == CORE_COORDINATOR)
+            snprintf(out, size, "%s/%u: %s", call->leader_topic->name, call->leader_partition, why);
         else
             snprintf(out, size, "%s", why);
         return ERR_LEADER_NOT_AVAILABLE;
     }
-    core_silence(core, out, size);
+    core_describe_unreachable(core, out, size);
     return ERR_UNREACHABLE;
 }
 
-/* An error when it is meant for a node that the others do not know. */
+/* Returns ERR_NOT_FOUND if the call targets a node that is not in the cluster metadata, otherwise 0. */
 static int call_check_node(struct core *core, struct core_call *call)
 {
     if (call->options.target != CORE_NODE || core->metadata.version == 0 ||
@@ -79,26 +82,26 @@ static int call_check_node(struct core *core, struct core_call *call)
 
 static void call_expire(struct core *core, struct core_call *call)
 {
-    char message[4 * CORE_MESSAGE_SIZE], silence[3 * CORE_MESSAGE_SIZE];
+    char message[4 * CORE_MESSAGE_SIZE], no_response[3 * CORE_MESSAGE_SIZE];
     if (call->request.endpoint == NULL)
         call_check_node(core, call);
     int status = call->status;
-    const char *what = call->message;
+    const char *reason = call->message;
 
-    if (what[0] == '\0') {
-        status = call_silence(core, call, silence, sizeof(silence));
-        what = silence;
+    if (reason[0] == '\0') {
+        status = call_describe_no_response(core, call, no_response, sizeof(no_response));
+        reason = no_response;
     }
     if (call->request.endpoint != NULL) {
         call->maybe_applied = true;
         status = ERR_TIMED_OUT;
     }
     snprintf(message, sizeof(message), "gave up after %llu ms: %s",
-             (unsigned long long)((core->now - call->started_ns) / CORE_MS), what);
+             (unsigned long long)((core->now - call->started_ns) / CORE_MS), reason);
     call_end(core, call, status, message, NULL);
 }
 
-static void call_remember(struct core_call *call, int status, const char *where, const char *message)
+static void call_set_error(struct core_call *call, int status, const char *where, const char *message)
 {
     call->status = status;
     if (message != NULL && message[0] != '\0')
@@ -107,29 +110,30 @@ static void call_remember(struct core_call *call, int status, const char *where,
         snprintf(call->message, sizeof(call->message), "%s: %s", where, error_text(status));
 }
 
-static void call_retry(struct core *core, struct core_call *call, bool at_once)
+static void call_retry(struct core *core, struct core_call *call, bool immediately)
 {
-    call->turn++;
-    call->retry_ns = at_once ? core->now : core->now + core_pause(core, call->started_ns);
+    call->rotation++;
+    call->retry_ns = immediately ? core->now : core->now + core_backoff_ns(core, call->started_ns);
     core_work_queue(core, &call->work);
 }
 
-/* A topic that was just created may not be known everywhere yet; a while later the answer counts. */
+/* Returns true if the call should be retried. A new topic may not have reached every node yet, so
+ * ERR_UNKNOWN_TOPIC is retried for a short time. */
 static bool call_may_retry(const struct core *core, const struct core_call *call, int status)
 {
-    if (status == ERR_UNKNOWN_TOPIC && call->led == NULL)
+    if (status == ERR_UNKNOWN_TOPIC && call->leader_topic == NULL)
         return core->now - call->started_ns < CORE_TOPIC_GRACE_MS * CORE_MS / 2;
-    return core_answer_is_retriable(status);
+    return core_response_is_retriable(status);
 }
 
-static void call_on_answer(struct core *core, struct core_request *request, int status,
-                           const struct core_frame *frame)
+static void call_on_response(struct core *core, struct core_request *request, int status,
+                             const struct core_frame *frame)
 {
     struct core_call *call = container_of(request, struct core_call, request);
 
     if (frame == NULL) {
         call->maybe_applied = true;
-        call_remember(call, status, frame_type_name(call->options.type), NULL);
+        call_set_error(call, status, frame_type_name(call->options.type), NULL);
         call_retry(core, call, true);
         return;
     }
@@ -138,24 +142,26 @@ static void call_on_answer(struct core *core, struct core_request *request, int 
         call_end(core, call, 0, "", frame);
         return;
     }
-    call_remember(call, s->error, frame_type_name(call->options.type), s->message);
+    call_set_error(call, s->error, frame_type_name(call->options.type), s->message);
     call->maybe_applied |= core_error_is_unknown(s->error);
     if (!call_may_retry(core, call, s->error)) {
         call_end(core, call, s->error, call->message, NULL);
         return;
     }
-    bool moved = call->led != NULL && core_leader_learn(core, call->led, call->led_partition, 0, s);
+    bool moved = call->leader_topic != NULL &&
+                 core_leader_learn(core, call->leader_topic, call->leader_partition, 0, s);
     call_retry(core, call, moved);
 }
 
 static struct core_endpoint *call_endpoint(struct core *core, struct core_call *call)
 {
     if (call->options.target == CORE_COORDINATOR)
-        return core_coordinator_endpoint(core, call->group, call->turn, &call->led, &call->led_partition);
-    if (call->led != NULL)
-        return core_leader_endpoint(core, call->led, call->led_partition);
+        return core_coordinator_endpoint(core, call->group, call->rotation, &call->leader_topic,
+                                         &call->leader_partition);
+    if (call->leader_topic != NULL)
+        return core_leader_endpoint(core, call->leader_topic, call->leader_partition);
     if (call->options.target != CORE_NODE)
-        return core_any_endpoint(core, call->turn);
+        return core_any_endpoint(core, call->rotation);
     struct core_endpoint *e = core_node_endpoint(core, call->options.node_id);
     if (e == NULL)
         core_metadata_need(core);
@@ -177,7 +183,8 @@ static void call_send(struct core_call *call, struct core_endpoint *e)
     bytes_close(&header);
 }
 
-/* An error that ends the call, 0, or ERR_INTERRUPTED while the topic's id is still being asked for. */
+/* Checks that the call's topic and partition exist. Returns 0 if so, ERR_INTERRUPTED while metadata is being
+ * fetched, or an error that ends the call. */
 static int call_check_topic(struct core *core, struct core_call *call)
 {
     const struct core_topic *topic = call->topic;
@@ -194,18 +201,18 @@ static int call_check_topic(struct core *core, struct core_call *call)
     }
     if (call->options.target != CORE_LEADER)
         return 0;
-    int rc = core_partition_missing(core, topic, call->led_partition, call->started_ns);
+    int rc = core_partition_missing(core, topic, call->leader_partition, call->started_ns);
     if (rc == ERR_UNKNOWN_PARTITION)
         snprintf(call->message, sizeof(call->message), "unknown partition %s/%u: the topic has %u",
-                 topic->name, call->led_partition, topic->partition_count);
+                 topic->name, call->leader_partition, topic->partition_count);
     return rc;
 }
 
-/* Returns an error that ends the call. */
+/* Sends the request if its target is reachable. Returns 0, or an error that ends the call. */
 static int call_try(struct core *core, struct core_call *call)
 {
-    bool had_grace = core->now - call->started_ns >= CORE_TOPIC_GRACE_MS * CORE_MS;
-    int rc = had_grace ? call_check_node(core, call) : 0;
+    bool grace_expired = core->now - call->started_ns >= CORE_TOPIC_GRACE_MS * CORE_MS;
+    int rc = grace_expired ? call_check_node(core, call) : 0;
     if (rc == 0)
         rc = call_check_topic(core, call);
     if (rc != 0)
@@ -250,21 +257,21 @@ void core_call_start(struct core *core, const struct core_call_options *options)
 
     call->options = *options;
     call->work.run = call_run;
-    call->request.done = call_on_answer;
+    call->request.done = call_on_response;
     call->timer.cb = call_on_timer;
     call->started_ns = core->now;
     call->deadline_ns = core->now + options->timeout_ns;
-    call->turn = core->turn++;
+    call->rotation = core->rotation++;
     TAILQ_INSERT_TAIL(&core->calls, call, link);
     if (options->topic != NULL)
         call->topic = core_topic_get(core, options->topic);
     if (options->target == CORE_LEADER) {
-        call->led = call->topic;
-        call->led_partition = options->partition;
+        call->leader_topic = call->topic;
+        call->leader_partition = options->partition;
     }
     if (options->group != NULL)
         snprintf(call->group, sizeof(call->group), "%s", options->group);
-    call->options.topic = NULL; /* the caller's memory; copied above */
+    call->options.topic = NULL; /* These strings belong to the caller and were copied above. */
     call->options.group = NULL;
     if (core->stopping)
         call_end(core, call, ERR_CANCELED, "the client is being destroyed", NULL);

@@ -1,4 +1,4 @@
-/* The life of a connection: connecting, greeting, liveness, the end. */
+/* Implements the lifecycle of a connection: connect, handshake, liveness checks and close. */
 #include "client/core/connection.h"
 #include <stdarg.h>
 
@@ -65,7 +65,7 @@ void core_endpoint_want(struct core_endpoint *e)
     core_timer_set(&e->core->timers, &e->timer, e->retry_ns);
 }
 
-bool core_endpoint_is_hopeful(const struct core_endpoint *e)
+bool core_endpoint_may_be_reachable(const struct core_endpoint *e)
 {
     return e->state == ENDPOINT_READY ||
            (e->failing_since_ns == 0 && !e->slow && e->state != ENDPOINT_CLOSING);
@@ -95,8 +95,8 @@ void core_connected(struct core *core, uint32_t connection)
 
     if (e->state != ENDPOINT_CONNECTING)
         return;
-    e->state = ENDPOINT_GREETING;
-    e->heard_ns = core->now;
+    e->state = ENDPOINT_HANDSHAKE;
+    e->received_ns = core->now;
     e->view = 0;
     core_input_begin(e);
     core_timer_set(&core->timers, &e->timer, core->now + (uint64_t)s->request_timeout_ms * CORE_MS);
@@ -119,11 +119,11 @@ static void on_hello(struct core *core, struct core_request *request, int status
     Flotilla__HelloResponse *hello = flotilla__hello_response__unpack(
         arena_allocator(&core->arena), frame->head.header_length, frame->header);
     if (hello == NULL) {
-        core_endpoint_fail(e, ERR_PROTOCOL, "malformed answer to the greeting");
+        core_endpoint_fail(e, ERR_PROTOCOL, "malformed handshake response");
         return;
     }
     if (hello->status != NULL && hello->status->error != 0) {
-        core_endpoint_fail(e, hello->status->error, "refused: %s", hello->status->message);
+        core_endpoint_fail(e, hello->status->error, "handshake rejected: %s", hello->status->message);
         return;
     }
     if (e->node_id != 0 && hello->node_id != e->node_id) {
@@ -134,7 +134,7 @@ static void on_hello(struct core *core, struct core_request *request, int status
     e->connection = ++core->connections_made;
     e->failing_since_ns = 0;
     core_timer_clear(&core->timers, &e->timer);
-    core_endpoint_listen(e);
+    core_endpoint_watch_liveness(e);
     core_log(core, FLOTILLA_LOG_DEBUG, "msg=connected node=%u address=%s:%u", hello->node_id, e->host,
              e->port);
     core_metadata_on_ready(core, e);
@@ -149,9 +149,9 @@ static void endpoint_lost(struct core_endpoint *e, int status)
     core->totals.connection_losses += is_first;
     if (is_first) {
         e->failing_since_ns = core->now;
-        core_metadata_renew(core);
+        core_metadata_invalidate(core);
     }
-    e->retry_ns = core->now + core_pause(core, e->failing_since_ns);
+    e->retry_ns = core->now + core_backoff_ns(core, e->failing_since_ns);
     e->subscriptions = 0;
     core_log(core, is_first ? FLOTILLA_LOG_WARNING : FLOTILLA_LOG_DEBUG,
              "msg=\"connection lost\" node=%u address=%s:%u error=%s reason=\"%s\"", e->node_id, e->host,
@@ -179,7 +179,7 @@ void core_disconnected(struct core *core, uint32_t connection, int reason)
 {
     struct core_endpoint *e = core->endpoints[connection];
     bool was_closing = e->state == ENDPOINT_CLOSING;
-    bool was_greeting = e->state == ENDPOINT_GREETING;
+    bool was_in_handshake = e->state == ENDPOINT_HANDSHAKE;
 
     if (reason == 0)
         reason = ERR_CLOSED;
@@ -189,8 +189,8 @@ void core_disconnected(struct core *core, uint32_t connection, int reason)
     core_input_reset(e);
     if (!was_closing) {
         snprintf(e->reason, sizeof(e->reason), "%s%s",
-                 reason == ERR_NOT_FOUND ? "this machine finds no address for that name" : error_text(reason),
-                 was_greeting ? " at the greeting (a node's client port is 9192 by default)" : "");
+                 reason == ERR_NOT_FOUND ? "cannot resolve the host name" : error_text(reason),
+                 was_in_handshake ? " during the handshake (a node's client port is 9192 by default)" : "");
         endpoint_lost(e, reason);
     } else {
         core_wake_all(core);
@@ -200,7 +200,7 @@ void core_disconnected(struct core *core, uint32_t connection, int reason)
 
 /* ---- liveness ---- */
 
-static uint64_t silence_limit(const struct core *core)
+static uint64_t liveness_timeout_ns(const struct core *core)
 {
     return (uint64_t)core->settings.request_timeout_ms * CORE_MS;
 }
@@ -210,43 +210,45 @@ static bool endpoint_is_waiting(const struct core_endpoint *e)
     return e->outstanding > 0 || e->subscriptions > 0;
 }
 
-void core_endpoint_listen(struct core_endpoint *e)
+void core_endpoint_watch_liveness(struct core_endpoint *e)
 {
     struct core *core = e->core;
 
-    if (e->state != ENDPOINT_READY || e->timer.place != 0 || !endpoint_is_waiting(e))
+    if (e->state != ENDPOINT_READY || e->timer.heap_index != 0 || !endpoint_is_waiting(e))
         return;
-    e->heard_ns = core->now;
-    core_timer_set(&core->timers, &e->timer, core->now + silence_limit(core) / 2);
+    e->received_ns = core->now;
+    core_timer_set(&core->timers, &e->timer, core->now + liveness_timeout_ns(core) / 2);
 }
 
-/* A node that owes an answer and is silent for half the limit is asked for a sign of life, and is given up at
- * the limit. A frozen process keeps its connections open: only silence tells. */
-static void endpoint_check_silence(struct core_endpoint *e, uint64_t due_ns)
+/* Checks the liveness of a node while a response or push is expected from it. The node is pinged after half
+ * of request.timeout.ms without data, and the connection is closed after the full timeout. A frozen process
+ * keeps its connections open, so only a timeout can detect it. */
+static void endpoint_check_liveness(struct core_endpoint *e, uint64_t due_ns)
 {
     struct core *core = e->core;
-    uint64_t limit = silence_limit(core);
+    uint64_t limit = liveness_timeout_ns(core);
 
     if (!endpoint_is_waiting(e))
         return;
-    /* If this process itself slept, the silence proves nothing. */
+    /* A very late timer means that this process was suspended, so the node gets another half timeout. */
     if (core->now - due_ns > limit / 2)
-        e->heard_ns = core->now - limit / 2;
-    uint64_t silence = core->now - e->heard_ns;
-    if (silence >= limit) {
-        core_endpoint_fail(e, ERR_CONNECTION_LOST, "silent for %llu ms",
-                           (unsigned long long)(silence / CORE_MS));
+        e->received_ns = core->now - limit / 2;
+    uint64_t idle_ns = core->now - e->received_ns;
+    if (idle_ns >= limit) {
+        core_endpoint_fail(e, ERR_CONNECTION_LOST, "no data received for %llu ms",
+                           (unsigned long long)(idle_ns / CORE_MS));
         return;
     }
-    /* Armed before the ping is sent, which would else begin a new wait. */
-    core_timer_set(&core->timers, &e->timer, e->heard_ns + (silence >= limit / 2 ? limit : limit / 2));
-    if (silence >= limit / 2 && e->ping.endpoint == NULL) {
+    /* The timer is armed first, because sending the ping would otherwise restart the timeout. */
+    core_timer_set(&core->timers, &e->timer, e->received_ns + (idle_ns >= limit / 2 ? limit : limit / 2));
+    if (idle_ns >= limit / 2 && e->ping.endpoint == NULL) {
         Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
         core_endpoint_request(e, &e->ping, FRAME_PING, &ping.base, NULL);
     }
 }
 
-/* An attempt that continues is marked slow, so that waiting requests check for another leader meanwhile. */
+/* Handles the connect timeout. An attempt that continues is marked slow, so waiting requests check for
+ * another leader in the meantime. */
 static void endpoint_on_connect_timeout(struct core_endpoint *e)
 {
     struct core *core = e->core;
@@ -278,12 +280,12 @@ static void endpoint_on_timer(struct core *core, struct core_timer *timer)
     case ENDPOINT_CONNECTING:
         endpoint_on_connect_timeout(e);
         break;
-    case ENDPOINT_GREETING:
-        core_endpoint_fail(e, ERR_CONNECTION_LOST, "no answer to the greeting within %lld ms",
+    case ENDPOINT_HANDSHAKE:
+        core_endpoint_fail(e, ERR_CONNECTION_LOST, "no handshake response within %lld ms",
                            (long long)core->settings.request_timeout_ms);
         break;
     case ENDPOINT_READY:
-        endpoint_check_silence(e, timer->at_ns);
+        endpoint_check_liveness(e, timer->at_ns);
         break;
     case ENDPOINT_CLOSING:
         break;

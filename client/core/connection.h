@@ -1,15 +1,18 @@
-/* Private to connection.c, output.c and input.c: one connection's two directions and the
- * requests between them. What the rest of the core sees of a connection is in internal.h. */
+/* Declares the functions that connection.c, output.c and input.c share. The rest of the client core uses the
+ * connection interface in internal.h. */
 #ifndef CLIENT_CORE_CONNECTION_H
 #define CLIENT_CORE_CONNECTION_H
 
 #include "client/core/internal.h"
 
-void core_output_reset(struct core_endpoint *e, int status); /* what waited to be sent ends with `status` */
-void core_requests_reset(struct core_endpoint *e);           /* frees the table; nothing is outstanding */
-/* Every request that was outstanding learns it, the oldest first. */
+/* Drops all queued frames and passes `status` to their `sent` callbacks. */
+void core_output_reset(struct core_endpoint *e, int status);
+/* Frees the request table. No request may be outstanding. */
+void core_requests_reset(struct core_endpoint *e);
+/* Completes all outstanding requests with `status`, oldest first. */
 void core_requests_fail(struct core_endpoint *e, int status);
-struct core_request *core_request_find(struct core_endpoint *e, uint64_t correlation); /* NULL: none */
+/* Returns NULL if no such request is outstanding. */
+struct core_request *core_request_find(struct core_endpoint *e, uint64_t correlation);
 void core_request_finish(struct core *core, struct core_request *request, int status,
                          const struct core_frame *frame);
 

@@ -1,10 +1,11 @@
+/* Implements the client core's lifecycle, work queue, retry backoff and error classification. */
 #include "client/core/internal.h"
 #include "proto/bytes.h"
 #include <stdarg.h>
 
 enum {
     ARENA_LIMIT = 64 * 1024 * 1024,
-    STATUS_TAG = 1 << 3 | 2, /* field 1 of every answer, a message */
+    STATUS_TAG = 1 << 3 | 2, /* The protobuf tag of field 1, which is the Status in every response. */
 };
 
 void *core_alloc(size_t size)
@@ -21,7 +22,7 @@ static uint64_t statistics_interval(const struct core *core)
     return (uint64_t)core->settings.statistics_interval_ms * CORE_MS;
 }
 
-static void tell_statistics(struct core *core, struct core_timer *timer)
+static void on_statistics_timer(struct core *core, struct core_timer *timer)
 {
     struct flotilla_statistics now;
 
@@ -54,7 +55,7 @@ struct core *core_create(const struct client_settings *settings, const struct co
     TAILQ_INIT(&core->producers);
     TAILQ_INIT(&core->consumers);
     core_metadata_init(core);
-    core->statistics_timer.cb = tell_statistics;
+    core->statistics_timer.cb = on_statistics_timer;
     if (settings->statistics_cb != NULL)
         core_timer_set(&core->timers, &core->statistics_timer, now_ns + statistics_interval(core));
     return core;
@@ -94,7 +95,7 @@ const struct client_settings *core_settings(const struct core *core)
     return &core->settings;
 }
 
-/* splitmix64 (Steele, Lea, Flood). */
+/* Returns the next pseudo-random number of splitmix64 (Steele, Lea, Flood). */
 uint64_t core_random(struct core *core)
 {
     uint64_t z = core->random += 0x9e3779b97f4a7c15u;
@@ -117,8 +118,8 @@ void core_log(struct core *core, enum flotilla_log_level level, const char *form
     core->settings.log_cb(core->settings.log_data, level, message);
 }
 
-/* An eighth of jitter keeps clients from marching in step. */
-uint64_t core_pause(struct core *core, uint64_t failing_since_ns)
+/* Subtracts a random jitter of up to one eighth, so clients do not retry in lockstep. */
+uint64_t core_backoff_ns(struct core *core, uint64_t failing_since_ns)
 {
     uint64_t pause = (core->now - failing_since_ns) / 4;
 
@@ -129,7 +130,7 @@ uint64_t core_pause(struct core *core, uint64_t failing_since_ns)
     return pause - core_random(core) % (pause / 8);
 }
 
-/* ---- work ---- */
+/* ---- work queue ---- */
 
 void core_work_queue(struct core *core, struct core_work *work)
 {
@@ -165,7 +166,8 @@ static void announce_output(struct core *core)
     }
 }
 
-/* Ends every input: what became possible is done, and what that produced is offered to the driver. */
+/* Runs all queued work and then notifies the driver of new output. Every input to the core ends with this
+ * call. */
 void core_run(struct core *core)
 {
     struct core_work *work;
@@ -200,7 +202,7 @@ bool core_error_is_retriable(int error)
     return error_class_of(error) == ERROR_RETRIABLE || core_error_is_unknown(error);
 }
 
-bool core_answer_is_retriable(int error)
+bool core_response_is_retriable(int error)
 {
     return error == ERR_UNKNOWN_TOPIC || core_error_is_retriable(error);
 }
@@ -211,7 +213,8 @@ bool core_error_is_unknown(int error)
            error == ERR_CLOSED || error == ERR_PROTOCOL;
 }
 
-/* The smallest of the answers reads the status from all. */
+/* Unpacks the Status of any response, wherever the field is encoded, by parsing the header as a PingResponse,
+ * which has no other field. Returns NULL if the header is malformed. */
 static const Flotilla__Status *status_unpack_anywhere(struct core *core, const void *header, size_t size)
 {
     static const Flotilla__Status success = FLOTILLA__STATUS__INIT;
@@ -225,12 +228,13 @@ static const Flotilla__Status *status_unpack_anywhere(struct core *core, const v
 const Flotilla__Status *core_status_unpack(struct core *core, const void *header, size_t size)
 {
     static const Flotilla__Status malformed = {PROTOBUF_C_MESSAGE_INIT(&flotilla__status__descriptor),
-                                               ERR_PROTOCOL, "malformed answer", 0, 0};
+                                               ERR_PROTOCOL, "malformed response", 0, 0};
     const Flotilla__Status *status = NULL;
     struct reader r;
 
     reader_init(&r, header, size);
-    if (reader_u8(&r) == STATUS_TAG) { /* as nodes write it: nothing else is looked at */
+    /* Fast path: nodes encode the Status first, so the other fields need not be parsed. */
+    if (reader_u8(&r) == STATUS_TAG) {
         size_t status_size = zigzag_encode(reader_varint(&r));
         const unsigned char *at = reader_bytes(&r, status_size);
         if (at != NULL)

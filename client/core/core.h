@@ -1,12 +1,15 @@
-/* The sans-I/O core of libflotilla: the whole protocol of a client - connections, metadata, leaders, retries,
- * producers, consumers - as a state machine. It has no threads, no clock, no sockets and no randomness of its
- * own: bytes and times go in, bytes and a deadline come out, so that the I/O driver and a simulator can run
- * it alike.
+/* The client core implements the whole client protocol as a sans-I/O state machine: connections, metadata,
+ * leader tracking, retries, producers and consumers. It has no threads, clock, sockets or source of
+ * randomness. It takes bytes and the current time as input and produces bytes and a deadline, so the libuv
+ * driver and the simulator run the same code.
  *
- * A driver does this: core_advance with the present time before every other input, then the input, and
- * afterwards sleeps until core_deadline. All functions belong to the driver's thread; only an accumulator and
- * an inbox are shared with application threads. Nothing here calls back into the driver's event loop except
- * through struct core_io, whose functions must not call the core. */
+ * The main data structure is struct core (internal.h). It holds one endpoint per node address, a metadata
+ * cache, a timer heap and a work queue.
+ *
+ * A driver calls core_advance with the current time before every other input, and afterwards sleeps until
+ * core_deadline. All functions must be called on the driver's thread; only accumulators and inboxes are
+ * shared with application threads. The core calls the driver only through struct core_io, whose functions
+ * must not call the core, except as noted for core_resolving and core_connecting. */
 #ifndef CLIENT_CORE_CORE_H
 #define CLIENT_CORE_CORE_H
 
@@ -32,45 +35,51 @@ enum {
     CORE_MEMBER_ID_SIZE = 37,
 };
 
-/* Effects. A connection is a number below CORE_MAX_CONNECTIONS that is used again only after its end was
- * reported. */
+/* The I/O operations that the core requests from its driver. A connection is identified by a number below
+ * CORE_MAX_CONNECTIONS, which is reused only after core_disconnected. */
 struct core_io {
     void *data;
-    /* To be answered by core_connected, then core_disconnected; or by core_disconnected alone. */
+    /* Opens a connection. The driver must call core_connected on success, and core_disconnected when the
+     * attempt fails or the connection ends. */
     void (*connect)(void *data, uint32_t connection, const char *host, uint16_t port);
-    /* Gives up the current address, for which core_connecting announced a successor, and tries that one. May
-     * be NULL if the driver never announces one. */
+    /* Abandons the current address and tries the next one, which core_connecting announced. May be NULL if
+     * the driver never announces a next address. */
     void (*next_address)(void *data, uint32_t connection);
-    /* There is something to send: take it with core_output now or as soon as the socket is writable. */
+    /* Signals that data is queued. The driver fetches it with core_output, now or when the socket is
+     * writable. */
     void (*output)(void *data, uint32_t connection);
-    /* To be answered by core_disconnected, when no memory from core_output is in use any more. */
+    /* Closes a connection. The driver must call core_disconnected once it no longer uses memory from
+     * core_output. */
     void (*close)(void *data, uint32_t connection);
 };
 
-/* Copies the settings. Keeps `io`. */
+/* Creates a core with copies of `settings` and `io`. Never returns NULL. */
 struct core *core_create(const struct client_settings *settings, const struct core_io *io, uint64_t seed,
                          uint64_t now_ns);
-/* After core_stop and after the end of every connection. Producers and consumers must be gone. */
+/* Frees the core. Call it after core_stop, once all connections have ended and all producers and consumers
+ * are destroyed. */
 void core_destroy(struct core *core);
-/* Before the first call. Returns false when there are too many. */
+/* Adds a bootstrap address; do this before the first call. Returns false if there are too many addresses or
+ * the host name is too long. */
 bool core_add_bootstrap(struct core *core, const char *host, uint16_t port);
-/* Ends all calls with ERR_CANCELED and opens no connection any more. */
+/* Ends all calls with ERR_CANCELED and prevents new connections. */
 void core_stop(struct core *core);
 const struct client_settings *core_settings(const struct core *core);
 
 /* ---- inputs ---- */
 
-/* Moves time forward and does what is due. */
+/* Advances the clock, and runs the expired timers and the queued work. */
 void core_advance(struct core *core, uint64_t now_ns);
-/* Optional reports of progress, also from inside `connect`. The connect timeout does not end an attempt while
- * the host's name is being resolved, and starts anew with each address. */
+/* These two functions optionally report the progress of an attempt, and may be called from inside `connect`.
+ * The connect timeout does not end an attempt during name resolution, and it restarts for each address. */
 void core_resolving(struct core *core, uint32_t connection);
 void core_connecting(struct core *core, uint32_t connection, bool has_next_address);
 void core_connected(struct core *core, uint32_t connection);
-/* `reason` is 0 for an orderly end, else one of ERR_CONNECTION_REFUSED, ERR_CONNECTION_LOST, ...;
- * ERR_NOT_FOUND: the host's name has no address. */
+/* Reports the end of a connection or attempt. `reason` is 0 for an orderly close, ERR_NOT_FOUND if the host
+ * name did not resolve, or another error such as ERR_CONNECTION_REFUSED. */
 void core_disconnected(struct core *core, uint32_t connection, int reason);
-/* Where the next bytes from the network go (at least one byte of room). Valid until core_received. */
+/* Returns the buffer for the next read from the socket. It has space for at least one byte and is valid until
+ * core_received. */
 void core_receive_buffer(struct core *core, uint32_t connection, unsigned char **data, size_t *size);
 void core_received(struct core *core, uint32_t connection, size_t size);
 
@@ -80,10 +89,11 @@ struct core_slice {
     const unsigned char *data;
     size_t size;
 };
-/* The first bytes to be sent, in at most `max` slices; they stay valid until core_sent says they are gone. */
+/* Fills at most `max` slices with the next bytes to send, and returns the number of slices. The bytes stay
+ * valid until core_sent reports them as sent. */
 size_t core_output(struct core *core, uint32_t connection, struct core_slice *slices, size_t max);
 void core_sent(struct core *core, uint32_t connection, size_t size);
-/* When core_advance must be called again at the latest; UINT64_MAX: not for time's sake. */
+/* Returns the latest time at which core_advance must be called, or UINT64_MAX if no timer is armed. */
 uint64_t core_deadline(const struct core *core);
 
 /* ---- calls: single requests with retries until a deadline ---- */
@@ -92,58 +102,62 @@ enum core_target { CORE_ANY, CORE_NODE, CORE_LEADER, CORE_COORDINATOR };
 
 struct core_call_options {
     enum core_target target;
-    uint32_t node_id;  /* NODE */
-    const char *topic; /* LEADER; or with another target: a topic whose id is needed (see bind) */
+    uint32_t node_id; /* The target node for CORE_NODE. */
+    /* The topic for CORE_LEADER. With other targets, an optional topic whose id `pack` needs. */
+    const char *topic;
     uint32_t partition;
-    const char *group; /* COORDINATOR */
+    const char *group; /* The consumer group for CORE_COORDINATOR. */
     uint16_t type;
     uint64_t timeout_ns;
-    /* Appends the packed header of the request. `topic_id` is that of `topic`, all zero without one. Called
-     * before each attempt. */
+    /* Appends the packed request header to `out` before each attempt. `topic_id` is the id of `topic`, or all
+     * zeros if `topic` is NULL. */
     void (*pack)(void *data, const uint8_t *topic_id, struct bytes *out);
-    /* The end, once: 0 with the packed header of the answer, or an error and why. `maybe_applied`: an attempt
-     * went out whose answer was lost. Must not call the core. */
+    /* Runs exactly once, with status 0 and the packed response header, or with an error and its message.
+     * `maybe_applied` is true if a failed attempt may have taken effect. It must not call the core. */
     void (*cb)(void *data, int status, const char *message, const uint8_t *header, size_t size,
                bool maybe_applied);
     void *data;
 };
 void core_call(struct core *core, const struct core_call_options *options);
 
-void *core_alloc(size_t size); /* zeroed; aborts when there is no memory */
+void *core_alloc(size_t size); /* Returns zeroed memory. Aborts if memory is exhausted. */
 
-/* Calls back every so often when the settings say so. */
+/* Copies the current counters to `out`. */
 void core_statistics(const struct core *core, struct flotilla_statistics *out);
 
-/* ---- producers (producer/accumulator.h is the shared side) ---- */
+/* ---- producers (see producer/accumulator.h for the state shared with application threads) ---- */
 
 struct core_producer *core_producer_create(struct core *core, const struct client_settings *settings,
                                            struct accumulator *accumulator);
-/* The accumulator has partitions with something to send, topics to be looked up, or is being flushed. */
+/* Processes changes in the accumulator: new batches, topics that need metadata, or a flush. */
 void core_producer_wake(struct core_producer *producer);
-/* Everything not acknowledged ends with CANCELED or OUTCOME_UNKNOWN. */
+/* Destroys a producer. Unacknowledged batches fail with ERR_CANCELED or ERR_OUTCOME_UNKNOWN. */
 void core_producer_destroy(struct core_producer *producer);
 
-/* ---- consumers (consumer/inbox.h is the shared side) ---- */
+/* ---- consumers (see consumer/inbox.h for the state shared with application threads) ---- */
 
 struct core_consumer *core_consumer_create(struct core *core, const struct client_settings *settings,
                                            struct inbox *inbox);
 void core_consumer_destroy(struct core_consumer *consumer);
-/* `partition` -1: all. Drops what was prefetched of partitions that were read already. */
+/* Starts to read a partition, or all partitions if `partition` is -1. A partition that is already being read
+ * is repositioned and loses its prefetched batches. */
 void core_consumer_subscribe(struct core_consumer *consumer, const char *topic, int32_t partition,
                              enum flotilla_start start, int64_t value);
 void core_consumer_unsubscribe(struct core_consumer *consumer, const char *topic, int32_t partition);
-/* Becomes a member of the group, or changes what the member reads. What is given is copied. */
+/* Arguments of core_consumer_join, which joins the group or replaces the member's subscription. The strings
+ * are copied. */
 struct core_join {
     const char *const *topics;
     size_t topic_count;
-    const char *pattern; /* NULL: none */
-    bool tells;          /* rebalances are put into the inbox */
+    const char *pattern;    /* A pattern of topic names, or NULL. */
+    bool queues_rebalances; /* If true, rebalance events are queued in the inbox. */
 };
 void core_consumer_join(struct core_consumer *consumer, const struct core_join *join);
-/* Lets go of everything as if it were revoked, and leaves. `cb` comes once and must not call the core. */
+/* Arguments of core_consumer_leave, which revokes all partitions and leaves the group. `cb` runs exactly once
+ * and must not call the core. */
 struct core_leave {
     uint64_t timeout_ns;
-    bool keeps_place; /* of a static member: the group is not told */
+    bool keeps_place; /* Sends no LEAVE_GROUP, so a static member keeps its assignment. */
     void (*cb)(void *data, int status, const char *message);
     void *data;
 };
@@ -152,27 +166,30 @@ struct core_membership {
     char member_id[CORE_MEMBER_ID_SIZE];
     int64_t epoch;
     bool is_stable;
-    void (*partition)(void *data, const char *topic, uint32_t partition); /* called for each that is owned */
+    /* Called for each partition that the member owns. */
+    void (*partition)(void *data, const char *topic, uint32_t partition);
     void *data;
 };
 void core_consumer_membership(struct core_consumer *consumer, struct core_membership *out);
-/* Whether a partition is read, and not about to be let go. */
+/* Returns true if the consumer reads the partition and the partition is not being revoked. */
 bool core_consumer_owns(struct core_consumer *consumer, const char *topic, uint32_t partition);
-/* The application released batches, or was told of a rebalance, or polls again. */
+/* Processes changes in the inbox: released batches, a completed rebalance callback, or a resumed poll. */
 void core_consumer_wake(struct core_consumer *consumer);
 
-/* Commits one explicit offset, or everything that is finished (inbox_take_finished), in the order of the
- * calls. `cb` may be NULL; must not call the core. */
+/* Arguments of core_consumer_commit, which commits one explicit offset or all finished offsets
+ * (inbox_take_finished). Commits run in the order of submission. `cb` may be NULL and must not call the
+ * core. */
 struct core_commit {
     struct core_commit *next; /* private */
     int64_t member_epoch;     /* private */
     uint64_t deadline_ns;     /* private */
     struct core_consumer *consumer;
-    char topic[CORE_TOPIC_SIZE]; /* "": everything that is finished; else one explicit offset */
+    /* The topic of the explicit offset, or "" to commit all finished offsets. */
+    char topic[CORE_TOPIC_SIZE];
     int32_t partition;
     int64_t offset;
-    const char *metadata; /* of an explicit offset; NULL: none. Copied */
-    uint64_t timeout_ns;  /* also of the wait for those before it */
+    const char *metadata; /* Metadata for an explicit offset, or NULL. It is copied. */
+    uint64_t timeout_ns;  /* Includes the time spent waiting for earlier commits. */
     void (*cb)(void *data, int status, const char *message);
     void *data;
 };

@@ -1,50 +1,54 @@
-/* What came in on a connection: cut into frames and handed to whom they are for. */
+/* Splits a connection's input into frames and dispatches them to requests, subscriptions and group
+ * members. */
 #include "client/core/connection.h"
 
 enum { INPUT_SIZE = 64 * 1024 };
 
-static void dispatch_answer(struct core_endpoint *e, const struct core_frame *frame)
+static void dispatch_response(struct core_endpoint *e, const struct core_frame *frame)
 {
     struct core_request *request = core_request_find(e, frame->head.correlation);
 
-    /* Answers to abandoned requests, and to none: a number that was given out is fine. */
+    /* A response to an abandoned request is ignored. A correlation id that was never issued is a protocol
+     * error. */
     if (request == NULL) {
         if (frame->head.correlation == 0 || frame->head.correlation >= e->next_correlation)
-            core_endpoint_fail(e, ERR_PROTOCOL, "answer to a request that was never made");
+            core_endpoint_fail(e, ERR_PROTOCOL, "response to a request that was never made");
         return;
     }
     if (request->type != frame->head.type) {
-        core_endpoint_fail(e, ERR_PROTOCOL, "a %s answers a %s request", frame_type_name(frame->head.type),
+        core_endpoint_fail(e, ERR_PROTOCOL, "%s response to a %s request", frame_type_name(frame->head.type),
                            frame_type_name(request->type));
         return;
     }
     core_request_finish(e->core, request, 0, frame);
 }
 
-/* A node of an older build does not know every request; the connection goes on. The request ends with the
- * node's answer, in words that say more than it could. */
+/* Handles an older node's rejection of a request type that it does not support. The connection stays open,
+ * and the request fails with a message that names the node and the request type. */
 static void dispatch_unknown_request(struct core_endpoint *e, const struct core_frame *frame)
 {
     struct core_request *request = core_request_find(e, frame->head.correlation);
-    struct core_frame answer = *frame;
+    struct core_frame response = *frame;
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
-    Flotilla__PingResponse m = FLOTILLA__PING_RESPONSE__INIT; /* as every failed answer: the status alone */
+    /* Like every error response, this contains only a Status. */
+    Flotilla__PingResponse m = FLOTILLA__PING_RESPONSE__INIT;
     char text[2 * CORE_MESSAGE_SIZE];
     uint8_t header[3 * CORE_MESSAGE_SIZE];
 
     if (request == NULL)
         return;
-    snprintf(text, sizeof(text), "node %u (%s:%u) does not know %s requests: its version is older",
+    snprintf(text, sizeof(text), "node %u (%s:%u) does not support %s requests: it runs an older version",
              e->node_id, e->host, e->port, frame_type_name(request->type));
     status.error = ERR_UNSUPPORTED;
     status.message = text;
     m.status = &status;
-    answer.header = header;
-    answer.head.header_length = (uint32_t)protobuf_c_message_pack(&m.base, header);
-    core_request_finish(e->core, request, 0, &answer);
+    response.header = header;
+    response.head.header_length = (uint32_t)protobuf_c_message_pack(&m.base, header);
+    core_request_finish(e->core, request, 0, &response);
 }
 
-/* Of one request, or the node's last word before it hangs up. */
+/* Handles an ERROR frame, which either rejects one unsupported request or explains why the node is closing
+ * the connection. */
 static void dispatch_error(struct core_endpoint *e, const struct core_frame *frame)
 {
     const Flotilla__Status *status = core_status_unpack(e->core, frame->header, frame->head.header_length);
@@ -53,7 +57,7 @@ static void dispatch_error(struct core_endpoint *e, const struct core_frame *fra
         dispatch_unknown_request(e, frame);
         return;
     }
-    core_endpoint_fail(e, ERR_CONNECTION_LOST, "the node gave up the connection: %s: %s",
+    core_endpoint_fail(e, ERR_CONNECTION_LOST, "the node closed the connection: %s: %s",
                        error_name(status->error), status->message);
 }
 
@@ -76,22 +80,22 @@ static void dispatch(struct core_endpoint *e, const unsigned char *data, const s
     else if (head->type == FRAME_GROUP_ASSIGNMENT && e->state == ENDPOINT_READY)
         core_member_on_assignment(e, &frame);
     else if ((head->flags & FRAME_RESPONSE) != 0)
-        dispatch_answer(e, &frame);
+        dispatch_response(e, &frame);
     else
         core_endpoint_fail(e, ERR_PROTOCOL, "unexpected %s frame", frame_type_name(head->type));
 }
 
 static bool endpoint_is_open(const struct core_endpoint *e)
 {
-    return e->state == ENDPOINT_GREETING || e->state == ENDPOINT_READY;
+    return e->state == ENDPOINT_HANDSHAKE || e->state == ENDPOINT_READY;
 }
 
 static bool input_decode_head(struct core_endpoint *e, const unsigned char *at, struct frame_head *head)
 {
-    const char *foreign = e->state == ENDPOINT_GREETING ? frame_sniff_foreign(at) : NULL;
+    const char *foreign = e->state == ENDPOINT_HANDSHAKE ? frame_sniff_foreign(at) : NULL;
 
     if (foreign != NULL) {
-        core_endpoint_fail(e, ERR_PROTOCOL, "speaks %s: wrong port?", foreign);
+        core_endpoint_fail(e, ERR_PROTOCOL, "the peer uses %s: check the port", foreign);
         return false;
     }
     int rc = frame_head_decode(at, FRAME_MAX_SIZE, head);
@@ -100,7 +104,8 @@ static bool input_decode_head(struct core_endpoint *e, const unsigned char *at, 
     return rc == 0;
 }
 
-/* The rest of a frame that is larger than the input buffer is read right into its final place. */
+/* Allocates a dedicated buffer for a frame that exceeds the input buffer. The rest of the frame is read
+ * directly into it. */
 static void input_begin_large(struct core_endpoint *e, const unsigned char *at, size_t used, size_t size)
 {
     e->large = core_buffer_create(size);
@@ -186,7 +191,7 @@ void core_received(struct core *core, uint32_t connection, size_t size)
 
     if (!endpoint_is_open(e) || size == 0)
         return;
-    e->heard_ns = core->now;
+    e->received_ns = core->now;
     core->totals.bytes_received += size;
     if (e->large != NULL) {
         e->large_used += size;

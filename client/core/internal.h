@@ -1,4 +1,5 @@
-/* Private to client/core. Time is in nanoseconds throughout. */
+/* Declares the internal structures of the client core: endpoints, the metadata cache and the work queue. This
+ * header is private to client/core. All times are in nanoseconds unless a name has another unit. */
 #ifndef CLIENT_CORE_INTERNAL_H
 #define CLIENT_CORE_INTERNAL_H
 
@@ -15,13 +16,14 @@
 #include <sys/queue.h>
 
 #define CORE_MS 1000000ULL
-/* The struct whose member `pointer` points to. */
+/* Returns the struct of `type` that contains `member` at `pointer`. */
 #define container_of(pointer, type, member) ((type *)((char *)(pointer)-offsetof(type, member)))
 
 enum {
-    CORE_BACKOFF_MIN_MS = 5, /* pauses between attempts grow between these */
+    CORE_BACKOFF_MIN_MS = 5, /* The retry backoff grows from this minimum to the maximum below. */
     CORE_BACKOFF_MAX_MS = 100,
-    CORE_TOPIC_GRACE_MS = 1000, /* a topic or partition must be unknown for so long before anybody is told */
+    /* How long a topic or partition must be missing before the application gets an error. */
+    CORE_TOPIC_GRACE_MS = 1000,
 };
 
 /* ---- connection.c, output.c, input.c: connections, requests, framing ---- */
@@ -33,14 +35,16 @@ struct core_frame {
     const uint8_t *header;
     const uint8_t *payload;
     size_t payload_size;
-    struct core_buffer *owner; /* of the payload; NULL: valid only during the call */
+    /* The buffer that holds the payload, or NULL if the payload is valid only during the call. */
+    struct core_buffer *owner;
 };
 
-/* A request that waits for its answer; embedded in what it is for. */
+/* A request that awaits a response. It is embedded in the object that sends it. */
 struct core_request {
-    /* Once: 0 with the answer, or an error without one. May send again only through the work list. */
+    /* Runs once, with status 0 and the response, or with an error and a NULL frame. To send again, it must
+     * queue work instead of sending directly. */
     void (*done)(struct core *core, struct core_request *request, int status, const struct core_frame *frame);
-    struct core_endpoint *endpoint; /* NULL: not outstanding */
+    struct core_endpoint *endpoint; /* NULL unless the request is outstanding. */
     uint64_t correlation;
     uint16_t type;
 };
@@ -49,97 +53,107 @@ struct core_out;
 TAILQ_HEAD(core_out_list, core_out);
 
 enum core_endpoint_state {
-    ENDPOINT_IDLE,       /* no connection; may be tried again from retry_ns on */
-    ENDPOINT_CONNECTING, /* until the driver reports */
-    ENDPOINT_GREETING,   /* HELLO is out */
+    ENDPOINT_IDLE,       /* Not connected. The next attempt may start at retry_ns. */
+    ENDPOINT_CONNECTING, /* Waiting for the driver to connect. */
+    ENDPOINT_HANDSHAKE,  /* Waiting for the response to HELLO. */
     ENDPOINT_READY,
-    ENDPOINT_CLOSING, /* until the driver reports the end */
+    ENDPOINT_CLOSING, /* Waiting for the driver to call core_disconnected. */
 };
 
-/* One address of a node and the connection to it. Its place in core->endpoints is the connection's number. */
+/* One address of a node and the connection to it. The index in core->endpoints is the connection number that
+ * the driver uses. */
 struct core_endpoint {
     struct core *core;
     uint32_t number;
     char host[256];
     uint16_t port;
-    uint32_t node_id; /* 0: a bootstrap address */
-    bool listed;      /* in the bootstrap list or the latest metadata */
-    bool alive;       /* as the metadata says; bootstrap addresses always */
+    uint32_t node_id; /* 0 for a bootstrap address whose node is not known. */
+    bool listed;      /* The address is in the bootstrap list or in the latest metadata. */
+    bool alive;       /* Liveness according to the metadata; always true for a bootstrap address. */
     enum core_endpoint_state state;
-    uint64_t connection;   /* the number of the present or last one, from 1 on; no other endpoint has it */
-    bool wanted;           /* somebody waits for this connection */
-    bool resolving;        /* CONNECTING: the driver is looking up the name */
-    bool has_next_address; /* CONNECTING: the name has another address after the current one */
-    bool slow;             /* CONNECTING: the attempt continues, but has outlasted the connect timeout */
-    uint64_t failing_since_ns; /* 0: the last attempt to connect succeeded */
+    /* Serial number of the current or last connection. It starts at 1 and is unique across endpoints. */
+    uint64_t connection;
+    bool wanted;           /* Connect as soon as the backoff ends. */
+    bool resolving;        /* While CONNECTING: the driver is resolving the host name. */
+    bool has_next_address; /* While CONNECTING: the host has another address to try. */
+    bool slow;             /* While CONNECTING: the attempt continues beyond the connect timeout. */
+    /* Start of the current series of failures, or 0 after a successful handshake. */
+    uint64_t failing_since_ns;
     uint64_t retry_ns;
-    char reason[CORE_MESSAGE_SIZE]; /* of the last failure */
-    struct core_timer timer;        /* of the state: retry, connect and greeting time-outs, liveness */
+    char reason[CORE_MESSAGE_SIZE]; /* Description of the last failure. */
+    /* Drives the backoff, the connect and handshake timeouts, and the liveness check. */
+    struct core_timer timer;
 
-    uint64_t heard_ns; /* the last bytes from there, or the beginning of the present wait for some */
+    /* Time of the last received bytes, or the start of the current wait if that is later. */
+    uint64_t received_ns;
     unsigned subscriptions;
-    struct core_request **slots; /* outstanding requests at correlation % slot_count */
+    struct core_request **slots; /* Outstanding requests, indexed by correlation % slot_count. */
     size_t slot_count;
     size_t outstanding;
-    uint64_t first_correlation; /* none outstanding is older */
+    uint64_t first_correlation; /* No outstanding request has a lower correlation id. */
     uint64_t next_correlation;
     struct core_out_list out;
-    size_t out_offset; /* sent of the first */
+    size_t out_offset; /* Bytes of the first queued frame that have been sent. */
     bool has_output;
-    unsigned char *input; /* small frames */
+    unsigned char *input; /* Receive buffer for small frames. */
     size_t input_used;
-    struct core_buffer *large; /* a frame that does not fit there */
+    struct core_buffer *large; /* Receive buffer for one frame that does not fit in `input`. */
     size_t large_used;
 
     struct core_request hello;
     struct core_request ping;
     struct core_request metadata;
-    uint64_t view;     /* of its last answer about topics and leaders; 0: it must answer in full */
-    uint64_t question; /* what it was asked: core_metadata.question */
+    /* The `view` token of the node's last metadata response. 0 requests a full response. */
+    uint64_t view;
+    uint64_t generation; /* The value of core_metadata.generation at the last metadata request. */
 };
 
-/* A payload that is sent as it is; shared by the output queue and its owner. */
+/* A reference-counted payload that is sent without a copy. The output queue and the payload's owner share
+ * it. */
 struct core_wire {
     unsigned references;
     struct bytes bytes;
 };
 struct core_wire *core_wire_create(void);
-void core_wire_unref(struct core_wire *wire); /* NULL is fine */
+void core_wire_unref(struct core_wire *wire); /* Accepts NULL. */
 
 void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *host, uint16_t port,
                         uint32_t node_id);
 void core_endpoint_close(struct core_endpoint *e);
-/* Connects now or as soon as the pause after a failure is over. */
+/* Connects an idle endpoint immediately, or when the backoff after a failure ends. */
 void core_endpoint_want(struct core_endpoint *e);
-/* True while nothing is known against it: ready, connecting for the first time, or not tried yet. */
-bool core_endpoint_is_hopeful(const struct core_endpoint *e);
-/* Ends the connection: outstanding requests get `status`. */
+/* Returns true if the endpoint is ready, or if it has not failed and its connection attempt is not slow. */
+bool core_endpoint_may_be_reachable(const struct core_endpoint *e);
+/* Closes the connection and fails its outstanding requests with `status`. */
 void core_endpoint_fail(struct core_endpoint *e, int status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Sends a request on a READY (or greeting) connection. `payload` may be NULL; it is referenced. */
+/* Queues a request on a connection in state READY or HANDSHAKE. Takes a reference to `payload`, which may be
+ * NULL. */
 void core_endpoint_request(struct core_endpoint *e, struct core_request *request, uint16_t type,
                            const ProtobufCMessage *message, struct core_wire *payload);
 void core_endpoint_request_packed(struct core_endpoint *e, struct core_request *request, uint16_t type,
                                   const void *header, size_t header_size);
-/* Sends what is not answered; `sent`, when not NULL, is called once the last byte is with the driver (or with
- * an error when the connection ends before). */
+/* Queues a frame that gets no response. `sent` (may be NULL) is called when the driver has written the last
+ * byte, or with an error if the connection ends first. */
 void core_endpoint_post(struct core_endpoint *e, uint16_t type, const ProtobufCMessage *message,
                         struct core_wire *payload, void (*sent)(void *data, int status), void *data);
-/* `sent` will not be called with this data. */
-void core_endpoint_forget(struct core_endpoint *e, const void *data);
-/* Forgets a request: its answer will be ignored. */
+/* Cancels the `sent` callbacks of all frames that were posted with `data`. */
+void core_endpoint_cancel_sent(struct core_endpoint *e, const void *data);
+/* Abandons a request: its callback does not run, and its response is ignored. */
 void core_request_abandon(struct core_request *request);
-/* A `done` for requests whose answer does not matter. */
+/* Serves as the `done` callback of requests whose response is not needed. */
 void core_request_ignore(struct core *core, struct core_request *request, int status,
                          const struct core_frame *frame);
-void core_endpoint_listen(struct core_endpoint *e); /* (re)arms the liveness check */
+/* Arms the liveness timer if data is expected and the timer is not running. */
+void core_endpoint_watch_liveness(struct core_endpoint *e);
 
 /* ---- metadata.c: nodes, topics, leaders ---- */
 
 struct core_leader {
-    uint32_t node_id; /* 0: none known */
+    uint32_t node_id; /* 0 if the leader is not known. */
     int32_t epoch;
-    bool doubted; /* it denied; only fresh metadata or a newer epoch restores it */
+    /* The node rejected a request for this partition. New metadata or a leader hint clears the flag. */
+    bool is_stale;
 };
 
 struct core_topic {
@@ -147,8 +161,9 @@ struct core_topic {
     char name[CORE_TOPIC_SIZE];
     uint8_t id[CORE_TOPIC_ID_SIZE];
     bool known;
-    uint64_t missing_since_ns; /* 0: not missing */
-    uint64_t told_ns;          /* when a node that is not behind the others told of it last */
+    /* When a node first reported the topic as unknown, or 0 if it is not missing. */
+    uint64_t missing_since_ns;
+    uint64_t refreshed_ns; /* When a node with up-to-date metadata last reported on this topic. */
     uint32_t partition_count;
     struct core_leader *leaders;
 };
@@ -158,61 +173,72 @@ struct core_metadata {
     struct core_topic_list topics;
     size_t topic_count;
     struct core_timer timer;
-    bool needed;        /* somebody has been stuck since nodes were asked last */
-    bool all_needed;    /* the next question is for all topics */
-    uint64_t asked_ns;  /* when nodes were asked last; 0: never */
-    uint64_t needed_ns; /* when somebody was stuck last; 0: never */
-    uint64_t since_ns;  /* since when; what is new begins it again */
-    uint64_t version;   /* the newest seen */
-    uint64_t question;  /* grows with what is asked for, and when an answer that was applied is doubted */
+    bool needed;           /* core_metadata_need was called since the last refresh. */
+    bool all_needed;       /* The next request asks for all topics. */
+    uint64_t requested_ns; /* Time of the last refresh, or 0. */
+    uint64_t needed_ns;    /* Time of the last core_metadata_need call, or 0. */
+    uint64_t since_ns;     /* Start of the current series of refreshes, from which the backoff grows. */
+    uint64_t version;      /* The highest metadata version received. */
+    /* Incremented when the requested topics change or the cache becomes stale, to force full responses. */
+    uint64_t generation;
     char cluster_id[OPTION_TEXT_SIZE];
 };
 
 void core_metadata_init(struct core *core);
 void core_metadata_close(struct core *core);
-/* Asks all reachable nodes, at once if they have not been for long, and again and again, with pauses that
- * grow as core_pause says, as long as somebody calls this after each answer. */
+/* Schedules a metadata request to all reachable nodes. It is sent immediately unless there was a recent one.
+ * A caller that remains blocked calls this after each response, which polls the nodes with the backoff of
+ * core_backoff_ns. */
 void core_metadata_need(struct core *core);
-/* What is asked for, or doubted, is new: the pauses are short again, and every node must answer in full. */
-void core_metadata_renew(struct core *core);
+/* Resets the refresh backoff and requests full responses from all nodes. Call it when a topic is added or the
+ * cached metadata is stale. */
+void core_metadata_invalidate(struct core *core);
 void core_metadata_on_ready(struct core *core, struct core_endpoint *e);
-/* Finds or adds. Never NULL. */
+/* Returns the cache entry of a topic, creating it if necessary. */
 struct core_topic *core_topic_get(struct core *core, const char *name);
-struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id); /* NULL: not known */
-/* Also of topics that nobody named here: a group's member is given ids. */
+/* Returns NULL if no cached topic has this id. */
+struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id);
+/* Works like core_metadata_need, but requests all topics. A group member needs this to resolve the topic ids
+ * in its assignment. */
 void core_metadata_need_all(struct core *core);
-/* ERR_UNKNOWN_TOPIC once nobody has known it for the grace time, else 0. */
+/* Returns ERR_UNKNOWN_TOPIC if the topic has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
 int core_topic_missing(const struct core *core, const struct core_topic *topic);
-/* Of a known topic, asked for since then. ERR_UNKNOWN_PARTITION once nobody has known it for the grace time;
- * until then ERR_INTERRUPTED, and nodes are being asked. */
+/* Checks a partition of a known topic that the caller has needed since `since_ns`. Returns 0 if it exists, or
+ * ERR_UNKNOWN_PARTITION if it is still missing after CORE_TOPIC_GRACE_MS. Otherwise requests metadata and
+ * returns ERR_INTERRUPTED. */
 int core_partition_missing(struct core *core, const struct core_topic *topic, uint32_t index,
                            uint64_t since_ns);
-/* A READY connection to the leader, or NULL: then whatever helps has been started, and work is woken by it.
- */
+/* Returns a READY endpoint of the partition's leader. If there is none, starts connecting or requests
+ * metadata and returns NULL; core_wake_all runs when either completes. */
 struct core_endpoint *core_leader_endpoint(struct core *core, struct core_topic *topic, uint32_t partition);
-/* What an error answer says about the leader. Returns true when that names a leader not known before. */
+/* Updates the cached leader from an error response of `from_node`. Returns true if the response names a new
+ * leader. */
 bool core_leader_learn(struct core *core, struct core_topic *topic, uint32_t partition, uint32_t from_node,
                        const Flotilla__Status *status);
-/* A group's coordinator leads partition crc32c(group) % partitions of the offsets topic, which is stored
- * here; as core_leader_endpoint. Before that topic exists (then NULL is stored), any node may be asked: it
- * makes it. */
-struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned turn,
+/* Returns the endpoint of a group's coordinator, like core_leader_endpoint. The coordinator leads partition
+ * crc32c(group) % partition count of the offsets topic; `topic` and `partition` receive that partition. If
+ * the offsets topic does not exist yet, `topic` receives NULL and any node is returned, because the request
+ * makes that node create the topic. */
+struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned rotation,
                                                 struct core_topic **topic, uint32_t *partition);
 struct core_endpoint *core_node_endpoint(struct core *core, uint32_t node_id);
-/* Some READY connection, a different one for each `turn`; NULL: connections are being made. */
-struct core_endpoint *core_any_endpoint(struct core *core, unsigned turn);
-/* "orders/3 at node 2 (host:port)" */
+/* Returns a READY endpoint, selected round-robin by `rotation`. If there is none, starts connecting and
+ * returns NULL. */
+struct core_endpoint *core_any_endpoint(struct core *core, unsigned rotation);
+/* Formats a partition as "orders/3 at node 2 (host:port)". Returns `out`. */
 const char *core_describe_partition(struct core *core, const struct core_topic *topic, uint32_t partition,
                                     char *out, size_t size);
-/* Why nothing can be sent to the partition's leader: "host:port: connection refused ..." */
-const char *core_leader_silence(struct core *core, const struct core_topic *topic, uint32_t partition,
-                                char *out, size_t size);
-/* Why no node answers, likewise. */
-const char *core_silence(const struct core *core, char *out, size_t size);
+/* Describes why the partition's leader is unreachable, such as "host:port: connection refused". Returns
+ * `out`. */
+const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
+                                             uint32_t partition, char *out, size_t size);
+/* Describes why no node is reachable. Returns `out`. */
+const char *core_describe_unreachable(const struct core *core, char *out, size_t size);
 
 /* ---- core.c ---- */
 
-/* A thing that may be able to go on. Running it when it cannot must be harmless. */
+/* A work item, which is queued whenever its owner might be able to make progress. `run` must tolerate
+ * spurious calls. */
 struct core_work {
     TAILQ_ENTRY(core_work) link;
     bool queued;
@@ -229,7 +255,7 @@ struct core {
     uint64_t now;
     uint64_t random;
     bool stopping;
-    struct arena arena; /* of the frame that is being handled */
+    struct arena arena; /* Holds the unpacked messages of the current frame. */
     struct core_timers timers;
     struct core_work_list work;
     struct core_endpoint *endpoints[CORE_MAX_CONNECTIONS];
@@ -240,44 +266,47 @@ struct core {
     struct core_consumer_list consumers;
     uint64_t subscriptions_made;
     uint64_t connections_made;
-    unsigned turn;
-    struct flotilla_statistics totals; /* what changes with time alone is filled in by core_statistics */
+    unsigned rotation;
+    struct flotilla_statistics totals; /* Cumulative counters. core_statistics adds the gauges. */
     struct core_timer statistics_timer;
 };
 
 void core_work_queue(struct core *core, struct core_work *work);
 void core_work_cancel(struct core *core, struct core_work *work);
-/* Something changed that may unblock anybody: a connection came or went, or metadata arrived. */
+/* Queues the work of all calls, producers and consumers. It is called when a connection opens or closes and
+ * when metadata arrives. */
 void core_wake_all(struct core *core);
 void core_run(struct core *core);
 uint64_t core_random(struct core *core);
 void core_log(struct core *core, enum flotilla_log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The pause before the next attempt of what has been failing since then: a quarter of the time that went by,
- * within the bounds above. So a leader that takes 30 ms to be elected is found within a quarter more. */
-uint64_t core_pause(struct core *core, uint64_t failing_since_ns);
-/* Unpacks the Status that every answer begins with; `status` of the result is never NULL. Lives in
- * core->arena. */
+/* Returns the delay before the next retry: a quarter of the time since `failing_since_ns`, limited by
+ * CORE_BACKOFF_MIN_MS and CORE_BACKOFF_MAX_MS. The backoff therefore extends an outage such as an election by
+ * about a quarter at most. */
+uint64_t core_backoff_ns(struct core *core, uint64_t failing_since_ns);
+/* Unpacks the Status at the start of a response into core->arena. Never returns NULL: a malformed response
+ * yields ERR_PROTOCOL. */
 const Flotilla__Status *core_status_unpack(struct core *core, const void *header, size_t size);
-/* Whether an error may be gone at the next attempt, and whether the request may have taken effect. */
+/* Returns true if a retry may succeed. This includes the errors for which core_error_is_unknown returns true,
+ * after which the request may have taken effect. */
 bool core_error_is_retriable(int error);
-/* Of one node's answer: it may not have heard yet of a topic that was just created. core_topic_missing says
- * when that is over. */
-bool core_answer_is_retriable(int error);
+/* Works like core_error_is_retriable, but also accepts ERR_UNKNOWN_TOPIC, because one node may not know a new
+ * topic yet. core_topic_missing decides when to stop retrying. */
+bool core_response_is_retriable(int error);
 bool core_error_is_unknown(int error);
 
-/* core_call from inside the core: what it starts is done by the core_run that is under way. */
+/* Starts a call from inside the core. Unlike core_call, it leaves the work to the enclosing core_run. */
 void core_call_start(struct core *core, const struct core_call_options *options);
 void core_calls_wake(struct core *core);
 void core_calls_cancel(struct core *core);
 void core_producers_wake(struct core *core);
 void core_producer_on_topic(struct core *core, struct core_topic *topic);
 void core_consumers_wake(struct core *core);
-/* A PUSH frame came. */
+/* Handles a PUSH frame. */
 void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *frame);
-/* A GROUP_ASSIGNMENT frame came. */
+/* Handles a GROUP_ASSIGNMENT frame. */
 void core_member_on_assignment(struct core_endpoint *e, const struct core_frame *frame);
-/* Whether a member was assigned partitions of this topic and does not know its name. */
+/* Returns true if a group member has an assignment for this topic id that it has not applied yet. */
 bool core_members_want_topic(struct core *core, const ProtobufCBinaryData *id);
 
 #endif

@@ -1,6 +1,7 @@
+/* Implements the cache of nodes, topics and partition leaders, and routes requests with it. */
 #include "client/core/internal.h"
 
-enum { MAX_PARTITIONS = 1000000, CONNECT_AT_ONCE = 8 };
+enum { MAX_PARTITIONS = 1000000, MAX_CONCURRENT_CONNECTS = 8 };
 static const char offsets_topic[] = "__consumer_offsets";
 
 static void metadata_tick(struct core *core, struct core_timer *timer);
@@ -44,7 +45,7 @@ struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id)
 void core_metadata_need_all(struct core *core)
 {
     core->metadata.all_needed = true;
-    core->metadata.question++;
+    core->metadata.generation++;
     core_metadata_need(core);
 }
 
@@ -58,7 +59,7 @@ struct core_topic *core_topic_get(struct core *core, const char *name)
     snprintf(topic->name, sizeof(topic->name), "%s", name);
     TAILQ_INSERT_TAIL(&core->metadata.topics, topic, link);
     core->metadata.topic_count++;
-    core_metadata_renew(core);
+    core_metadata_invalidate(core);
     return topic;
 }
 
@@ -75,18 +76,18 @@ int core_partition_missing(struct core *core, const struct core_topic *topic, ui
 {
     if (index < topic->partition_count)
         return 0;
-    if (topic->told_ns >= since_ns + CORE_TOPIC_GRACE_MS * CORE_MS)
+    if (topic->refreshed_ns >= since_ns + CORE_TOPIC_GRACE_MS * CORE_MS)
         return ERR_UNKNOWN_PARTITION;
     core_metadata_need(core);
     return ERR_INTERRUPTED;
 }
 
-/* ---- asking ---- */
+/* ---- metadata requests ---- */
 
 static void on_metadata(struct core *core, struct core_request *request, int status,
                         const struct core_frame *frame);
 
-static void metadata_ask(struct core *core, struct core_endpoint *e)
+static void metadata_request(struct core *core, struct core_endpoint *e)
 {
     Flotilla__MetadataRequest m = FLOTILLA__METADATA_REQUEST__INIT;
     char **names = core_alloc((core->metadata.topic_count + 1) * sizeof(char *));
@@ -96,9 +97,9 @@ static void metadata_ask(struct core *core, struct core_endpoint *e)
     m.topics = names;
     m.create_missing = core->settings.auto_create_topics != 0;
     m.all_topics = core->metadata.all_needed;
-    if (e->question != core->metadata.question)
+    if (e->generation != core->metadata.generation)
         e->view = 0;
-    e->question = core->metadata.question;
+    e->generation = core->metadata.generation;
     m.known_view = e->view;
     core->totals.metadata_requests++;
     e->metadata.done = on_metadata;
@@ -106,27 +107,27 @@ static void metadata_ask(struct core *core, struct core_endpoint *e)
     free(names);
 }
 
-/* Asks every connection that is not being asked already; opens more, since the next leader may be behind any.
- */
-static void metadata_ask_all(struct core *core)
+/* Sends a metadata request on every ready connection that has none in flight. Also opens more connections,
+ * because any node may become the next leader. */
+static void metadata_request_all(struct core *core)
 {
     unsigned connecting = 0;
-    uint32_t first = core->endpoint_count > 0 ? core->turn++ % core->endpoint_count : 0;
+    uint32_t first = core->endpoint_count > 0 ? core->rotation++ % core->endpoint_count : 0;
 
     for (uint32_t i = 0; i < core->endpoint_count; i++) {
         struct core_endpoint *e = core->endpoints[(first + i) % core->endpoint_count];
         if (e->state == ENDPOINT_READY && e->metadata.endpoint == NULL) {
-            metadata_ask(core, e);
-        } else if (e->state == ENDPOINT_CONNECTING || e->state == ENDPOINT_GREETING) {
+            metadata_request(core, e);
+        } else if (e->state == ENDPOINT_CONNECTING || e->state == ENDPOINT_HANDSHAKE) {
             connecting += !e->slow;
-        } else if (e->state == ENDPOINT_IDLE && e->listed && connecting < CONNECT_AT_ONCE) {
+        } else if (e->state == ENDPOINT_IDLE && e->listed && connecting < MAX_CONCURRENT_CONNECTS) {
             core_endpoint_want(e);
             connecting++;
         }
     }
 }
 
-/* After the slow pause, or a short one as long as somebody is stuck. */
+/* Refreshes the metadata. The timer fires every metadata.refresh.ms, or sooner after core_metadata_need. */
 static void metadata_tick(struct core *core, struct core_timer *timer)
 {
     struct core_metadata *m = &core->metadata;
@@ -134,21 +135,22 @@ static void metadata_tick(struct core *core, struct core_timer *timer)
     if (core->stopping)
         return;
     m->needed = false;
-    m->asked_ns = core->now;
+    m->requested_ns = core->now;
     core_timer_set(&core->timers, timer, core->now + (uint64_t)core->settings.metadata_refresh_ms * CORE_MS);
-    metadata_ask_all(core);
+    metadata_request_all(core);
 }
 
 static void metadata_schedule(struct core *core)
 {
     struct core_metadata *m = &core->metadata;
-    uint64_t due = m->asked_ns != 0 ? m->asked_ns + core_pause(core, m->since_ns) : 0;
+    uint64_t due = m->requested_ns != 0 ? m->requested_ns + core_backoff_ns(core, m->since_ns) : 0;
 
     core_timer_set(&core->timers, &m->timer, due > core->now ? due : core->now);
 }
 
-/* Trouble that comes back within the longest pause between attempts has not been over. */
-static bool metadata_is_troubled(const struct core *core)
+/* Returns true if metadata was needed within twice the maximum backoff. A new need then belongs to the same
+ * outage and does not reset the backoff. */
+static bool metadata_was_needed_recently(const struct core *core)
 {
     return core->metadata.needed_ns != 0 &&
            core->now - core->metadata.needed_ns < 2 * CORE_BACKOFF_MAX_MS * CORE_MS;
@@ -158,7 +160,7 @@ void core_metadata_need(struct core *core)
 {
     struct core_metadata *m = &core->metadata;
 
-    if (!metadata_is_troubled(core))
+    if (!metadata_was_needed_recently(core))
         m->since_ns = core->now;
     m->needed_ns = core->now;
     if (m->needed)
@@ -167,9 +169,9 @@ void core_metadata_need(struct core *core)
     metadata_schedule(core);
 }
 
-void core_metadata_renew(struct core *core)
+void core_metadata_invalidate(struct core *core)
 {
-    core->metadata.question++;
+    core->metadata.generation++;
     core->metadata.since_ns = core->now;
     if (core->metadata.needed)
         metadata_schedule(core);
@@ -177,13 +179,13 @@ void core_metadata_renew(struct core *core)
 
 void core_metadata_on_ready(struct core *core, struct core_endpoint *e)
 {
-    if (metadata_is_troubled(core) && e->metadata.endpoint == NULL)
-        metadata_ask(core, e);
+    if (metadata_was_needed_recently(core) && e->metadata.endpoint == NULL)
+        metadata_request(core, e);
 }
 
-/* ---- answers ---- */
+/* ---- metadata responses ---- */
 
-static void topic_forget(struct core *core, struct core_topic *topic)
+static void topic_mark_missing(struct core *core, struct core_topic *topic)
 {
     topic->known = false;
     if (topic->missing_since_ns == 0)
@@ -208,7 +210,7 @@ static void leader_apply(struct core_leader *leader, uint32_t node_id, int32_t e
         return;
     leader->node_id = node_id;
     leader->epoch = epoch;
-    leader->doubted = false;
+    leader->is_stale = false;
 }
 
 static void topic_apply(struct core *core, struct core_topic *topic, const Flotilla__TopicInfo *info)
@@ -233,8 +235,8 @@ static void topic_apply(struct core *core, struct core_topic *topic, const Floti
     core_producer_on_topic(core, topic);
 }
 
-/* A node that is behind must not take anybody back to what a topic was before it was deleted and made anew.
- */
+/* Returns true if a node with outdated metadata reports a different topic id. Applying it could revert a
+ * re-created topic to its deleted predecessor. */
 static bool topic_is_outdated(const struct core_topic *topic, const Flotilla__TopicInfo *info, bool is_old)
 {
     return is_old && topic->known && info->id.len == CORE_TOPIC_ID_SIZE &&
@@ -252,21 +254,22 @@ static void topics_apply(struct core *core, const Flotilla__MetadataResponse *m,
             continue;
         int error = info->status != NULL ? info->status->error : 0;
         if (!is_old)
-            topic->told_ns = core->now;
+            topic->refreshed_ns = core->now;
         if (error == 0 && !topic_is_outdated(topic, info, is_old))
             topic_apply(core, topic, info);
         else if (error == ERR_UNKNOWN_TOPIC && !is_old)
-            topic_forget(core, topic);
+            topic_mark_missing(core, topic);
     }
 }
 
-static void topics_told_again(struct core *core)
+static void topics_mark_refreshed(struct core *core)
 {
     for (struct core_topic *t = TAILQ_FIRST(&core->metadata.topics); t != NULL; t = TAILQ_NEXT(t, link))
-        t->told_ns = core->now;
+        t->refreshed_ns = core->now;
 }
 
-/* The endpoint of a node; a bootstrap address that turns out to be the node's own becomes it. */
+/* Returns a node's endpoint, or NULL. A bootstrap endpoint with the node's address becomes that node's
+ * endpoint. */
 static struct core_endpoint *node_find(struct core *core, const Flotilla__NodeInfo *info)
 {
     struct core_endpoint *e = core_node_endpoint(core, info->id);
@@ -312,7 +315,8 @@ static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
         node_apply(core, m->nodes[i]);
 }
 
-/* All nodes of a client must be of one cluster: a bootstrap list that mixes two is refused here. */
+/* Returns true if the node belongs to the same cluster as all earlier nodes. Otherwise closes the connection,
+ * which protects against a bootstrap list that mixes clusters. */
 static bool cluster_accepts(struct core *core, struct core_endpoint *e, const char *cluster_id)
 {
     char *known = core->metadata.cluster_id;
@@ -321,8 +325,8 @@ static bool cluster_accepts(struct core *core, struct core_endpoint *e, const ch
         snprintf(known, sizeof(core->metadata.cluster_id), "%s", cluster_id);
     if (strncmp(known, cluster_id, sizeof(core->metadata.cluster_id) - 1) == 0)
         return true;
-    core_endpoint_fail(e, ERR_CLUSTER_MISMATCH, "belongs to cluster %.64s, the others to %.64s", cluster_id,
-                       known);
+    core_endpoint_fail(e, ERR_CLUSTER_MISMATCH,
+                       "belongs to cluster %.64s, but the other nodes belong to %.64s", cluster_id, known);
     return false;
 }
 
@@ -332,7 +336,7 @@ static void metadata_apply(struct core *core, struct core_endpoint *e, const Flo
 
     if (m->unchanged) {
         if (!is_old)
-            topics_told_again(core);
+            topics_mark_refreshed(core);
         return;
     }
     if (!cluster_accepts(core, e, m->cluster_id))
@@ -364,7 +368,7 @@ static void on_metadata(struct core *core, struct core_request *request, int sta
     core_wake_all(core);
 }
 
-/* ---- using it ---- */
+/* ---- routing ---- */
 
 struct core_endpoint *core_node_endpoint(struct core *core, uint32_t node_id)
 {
@@ -380,19 +384,19 @@ struct core_endpoint *core_leader_endpoint(struct core *core, struct core_topic 
 
     if (topic->known && partition < topic->partition_count) {
         const struct core_leader *leader = &topic->leaders[partition];
-        if (leader->node_id != 0 && !leader->doubted)
+        if (leader->node_id != 0 && !leader->is_stale)
             e = core_node_endpoint(core, leader->node_id);
     }
     if (e != NULL && e->state == ENDPOINT_READY)
         return e;
     if (e != NULL)
         core_endpoint_want(e);
-    if (e == NULL || !core_endpoint_is_hopeful(e))
+    if (e == NULL || !core_endpoint_may_be_reachable(e))
         core_metadata_need(core);
     return NULL;
 }
 
-struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned turn,
+struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned rotation,
                                                 struct core_topic **topic, uint32_t *partition)
 {
     struct core_topic *offsets = core_topic_get(core, offsets_topic);
@@ -403,7 +407,7 @@ struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *g
         return core_leader_endpoint(core, offsets, *partition);
     }
     if (core_topic_missing(core, offsets) != 0)
-        return core_any_endpoint(core, turn);
+        return core_any_endpoint(core, rotation);
     core_metadata_need(core);
     return NULL;
 }
@@ -422,15 +426,15 @@ bool core_leader_learn(struct core *core, struct core_topic *topic, uint32_t par
                  topic->name, partition, leader->node_id, leader->epoch);
         return true;
     }
-    if (leader->node_id == from_node && !leader->doubted) {
-        leader->doubted = true;
-        core_metadata_renew(core);
+    if (leader->node_id == from_node && !leader->is_stale) {
+        leader->is_stale = true;
+        core_metadata_invalidate(core);
     }
     core_metadata_need(core);
     return false;
 }
 
-struct core_endpoint *core_any_endpoint(struct core *core, unsigned turn)
+struct core_endpoint *core_any_endpoint(struct core *core, unsigned rotation)
 {
     struct core_endpoint *ready[CORE_MAX_CONNECTIONS];
     unsigned count = 0;
@@ -439,14 +443,14 @@ struct core_endpoint *core_any_endpoint(struct core *core, unsigned turn)
         if (core->endpoints[i]->state == ENDPOINT_READY)
             ready[count++] = core->endpoints[i];
     if (count > 0)
-        return ready[turn % count];
+        return ready[rotation % count];
     core_metadata_need(core);
     return NULL;
 }
 
-/* The node that leads as far as is known; NULL: none. */
-static const struct core_endpoint *leader_known(struct core *core, const struct core_topic *topic,
-                                                uint32_t partition)
+/* Returns the endpoint of the partition's last known leader, or NULL. */
+static const struct core_endpoint *last_known_leader(struct core *core, const struct core_topic *topic,
+                                                     uint32_t partition)
 {
     uint32_t leader = partition < topic->partition_count ? topic->leaders[partition].node_id : 0;
 
@@ -456,7 +460,7 @@ static const struct core_endpoint *leader_known(struct core *core, const struct 
 const char *core_describe_partition(struct core *core, const struct core_topic *topic, uint32_t partition,
                                     char *out, size_t size)
 {
-    const struct core_endpoint *e = leader_known(core, topic, partition);
+    const struct core_endpoint *e = last_known_leader(core, topic, partition);
 
     if (e != NULL)
         snprintf(out, size, "%s/%u at node %u (%s:%u)", topic->name, partition, e->node_id, e->host, e->port);
@@ -465,23 +469,23 @@ const char *core_describe_partition(struct core *core, const struct core_topic *
     return out;
 }
 
-const char *core_leader_silence(struct core *core, const struct core_topic *topic, uint32_t partition,
-                                char *out, size_t size)
+const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
+                                             uint32_t partition, char *out, size_t size)
 {
-    const struct core_endpoint *e = leader_known(core, topic, partition);
+    const struct core_endpoint *e = last_known_leader(core, topic, partition);
 
     if (e != NULL && e->state != ENDPOINT_READY && e->reason[0] != '\0')
         snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
     else if (core->metadata.version == 0)
-        core_silence(core, out, size);
+        core_describe_unreachable(core, out, size);
     else
         snprintf(out, size, "%s", error_text(ERR_LEADER_NOT_AVAILABLE));
     return out;
 }
 
-const char *core_silence(const struct core *core, char *out, size_t size)
+const char *core_describe_unreachable(const struct core *core, char *out, size_t size)
 {
-    snprintf(out, size, "no node answered");
+    snprintf(out, size, "no node responded");
     for (uint32_t i = 0; i < core->endpoint_count; i++) {
         const struct core_endpoint *e = core->endpoints[i];
         if (e->state != ENDPOINT_READY && e->reason[0] != '\0')

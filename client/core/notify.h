@@ -1,5 +1,5 @@
-/* A file descriptor that is readable as long as its owner has something for the application. Used under the
- * owner's lock. */
+/* Provides an eventfd that is readable while its owner has events for the application. The owner's lock must
+ * be held for all calls. */
 #ifndef CLIENT_CORE_NOTIFY_H
 #define CLIENT_CORE_NOTIFY_H
 
@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 struct notify {
-    bool is_open; /* somebody wants it */
+    bool is_open; /* The application has requested the descriptor. */
     bool is_raised;
     int fd;
 };
@@ -34,7 +34,8 @@ static inline void notify_close(struct notify *n)
     n->is_open = false;
 }
 
-/* An eventfd of ours can neither be full nor, when raised, empty. */
+/* Makes the descriptor readable or not. The result of the system call is ignored, because the counter is only
+ * ever 0 or 1, so neither call can fail. */
 static inline void notify_set(struct notify *n, bool raised)
 {
     uint64_t value = 1;

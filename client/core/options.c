@@ -1,3 +1,4 @@
+/* Parses and validates the named options of flotilla.h. */
 #include "client/core/options.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
@@ -13,24 +14,24 @@ enum option_kind { OPTION_NUMBER, OPTION_SIZE, OPTION_CHOICE, OPTION_TEXT };
 struct option {
     const char *name;
     enum option_kind kind;
-    size_t at; /* offset in struct client_settings */
-    const char *standard;
-    int64_t min; /* of a number; of a text its length */
+    size_t at; /* Offset of the field in struct client_settings. */
+    const char *default_value;
+    int64_t min; /* Limits on a number's value or on a string's length. */
     int64_t max;
-    const char *choices; /* separated by spaces; the value is the position */
+    const char *choices; /* Space-separated choices. The stored value is the index of the choice. */
 };
 
 #define AT(field) offsetof(struct client_settings, field)
-#define FLAG(name, field, standard)                                                                          \
+#define FLAG(name, field, default_value)                                                                     \
     {                                                                                                        \
-        name, OPTION_CHOICE, AT(field), standard, 0, 0, "false true"                                         \
+        name, OPTION_CHOICE, AT(field), default_value, 0, 0, "false true"                                    \
     }
 #define KIB     1024
 #define MIB     (1024 * 1024)
 #define GIB     (1024LL * 1024 * 1024)
 #define HOUR_MS 3600000
 
-/* The same order, defaults and ranges as the table in flotilla.h. The choices of `compression` stand in the
+/* The order, defaults and ranges must match the table in flotilla.h. The choices of `compression` are in the
  * order of enum batch_codec. */
 static const struct option option_table[] = {
     {"client.id", OPTION_TEXT, AT(client_id), "flotilla", 1, 249, NULL},
@@ -134,7 +135,7 @@ static void describe_bad_value(const struct option *o, const char *value, char *
     case OPTION_SIZE:
         snprintf(error, error_size, "option %s: '%.64s' is not a number from %" PRId64 " to %" PRId64 "%s",
                  o->name, value, o->min, o->max,
-                 o->kind == OPTION_SIZE ? " (suffixes k, m, g are possible)" : "");
+                 o->kind == OPTION_SIZE ? " (suffixes k, m, g are allowed)" : "");
         break;
     }
 }
@@ -165,8 +166,8 @@ struct flotilla_options *flotilla_options_create(void)
     struct flotilla_options *options = calloc(1, sizeof(*options));
 
     for (size_t i = 0; options != NULL && i < OPTION_COUNT; i++) {
-        strcpy(options->text[i], option_table[i].standard);
-        option_store(&option_table[i], &options->settings, option_table[i].standard);
+        strcpy(options->text[i], option_table[i].default_value);
+        option_store(&option_table[i], &options->settings, option_table[i].default_value);
     }
     return options;
 }
@@ -240,10 +241,10 @@ void client_settings_from(struct client_settings *settings, const struct flotill
     }
     memset(settings, 0, sizeof(*settings));
     for (size_t i = 0; i < OPTION_COUNT; i++)
-        option_store(&option_table[i], settings, option_table[i].standard);
+        option_store(&option_table[i], settings, option_table[i].default_value);
 }
 
-bool client_settings_commit_by_themselves(const struct client_settings *settings)
+bool client_settings_auto_commit(const struct client_settings *settings)
 {
     return settings->group[0] != '\0' && settings->commit_interval_ms > 0 &&
            settings->processing == AT_LEAST_ONCE;

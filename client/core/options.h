@@ -1,4 +1,4 @@
-/* The named options of libflotilla, parsed. */
+/* Defines struct client_settings, the parsed form of the named options that flotilla.h documents. */
 #ifndef CLIENT_CORE_OPTIONS_H
 #define CLIENT_CORE_OPTIONS_H
 
@@ -6,10 +6,10 @@
 #include <stdbool.h>
 
 enum { OPTION_TEXT_SIZE = 256 };
-enum { ACKS_OPTION_ALL, ACKS_OPTION_LEADER, ACKS_OPTION_NONE }; /* values of `acks` */
-enum { RESET_EARLIEST, RESET_LATEST, RESET_ERROR };             /* values of `reset` */
-enum { AT_LEAST_ONCE, AT_MOST_ONCE };                           /* values of `processing` */
-enum { DELIVER_FROM_POLL, DELIVER_FROM_IO };                    /* values of `delivery_thread` */
+enum { ACKS_OPTION_ALL, ACKS_OPTION_LEADER, ACKS_OPTION_NONE }; /* Values of `acks`. */
+enum { RESET_EARLIEST, RESET_LATEST, RESET_ERROR };             /* Values of `reset`. */
+enum { AT_LEAST_ONCE, AT_MOST_ONCE };                           /* Values of `processing`. */
+enum { DELIVER_FROM_POLL, DELIVER_FROM_IO };                    /* Values of `delivery_thread`. */
 
 struct client_settings {
     char client_id[OPTION_TEXT_SIZE];
@@ -24,7 +24,7 @@ struct client_settings {
     int64_t retry_unknown;
     int64_t linger_ms;
     int64_t batch_bytes;
-    int64_t compression; /* enum batch_codec */
+    int64_t compression; /* A value of enum batch_codec. */
     int64_t in_flight;
     int64_t delivery_timeout_ms;
     int64_t buffer_bytes;
@@ -49,17 +49,17 @@ struct client_settings {
 
     flotilla_log_cb log_cb;
     void *log_data;
-    flotilla_partitioner_cb partitioner_cb; /* NULL: by key, else sticky */
+    flotilla_partitioner_cb partitioner_cb; /* NULL selects the default partitioner. */
     void *partitioner_data;
     flotilla_statistics_cb statistics_cb;
     void *statistics_data;
     int64_t statistics_interval_ms;
 };
 
-/* With a group, whether finished offsets are committed without being asked to. */
-bool client_settings_commit_by_themselves(const struct client_settings *settings);
+/* Returns true if the consumer has a group and commits its finished offsets automatically. */
+bool client_settings_auto_commit(const struct client_settings *settings);
 const char *client_settings_assignor(const struct client_settings *settings);
-/* Copies what is set, or the defaults when `options` is NULL. */
+/* Copies the settings from `options`, or the defaults if `options` is NULL. */
 void client_settings_from(struct client_settings *settings, const struct flotilla_options *options);
 
 #endif

@@ -1,9 +1,9 @@
-/* What a connection has to send, and the requests that wait for their answers. */
+/* Implements a connection's output queue and its table of requests that await a response. */
 #include "client/core/connection.h"
 
 enum { FIRST_SLOTS = 16 };
 
-/* A frame on its way out: head and header behind the struct, the payload elsewhere. */
+/* A queued frame. Its head and header are stored in `bytes`, and its payload is referenced. */
 struct core_out {
     TAILQ_ENTRY(core_out) link;
     struct core_wire *payload;
@@ -85,7 +85,7 @@ size_t core_output(struct core *core, uint32_t connection, struct core_slice *sl
     size_t count = 0;
     size_t skip = e->out_offset;
 
-    if (e->state != ENDPOINT_GREETING && e->state != ENDPOINT_READY)
+    if (e->state != ENDPOINT_HANDSHAKE && e->state != ENDPOINT_READY)
         return 0;
     for (struct core_out *out = TAILQ_FIRST(&e->out); out != NULL && count + 2 <= max;
          out = TAILQ_NEXT(out, link)) {
@@ -120,7 +120,7 @@ void core_output_reset(struct core_endpoint *e, int status)
     e->has_output = false;
 }
 
-void core_endpoint_forget(struct core_endpoint *e, const void *data)
+void core_endpoint_cancel_sent(struct core_endpoint *e, const void *data)
 {
     for (struct core_out *out = TAILQ_FIRST(&e->out); out != NULL; out = TAILQ_NEXT(out, link))
         if (out->data == data)
@@ -134,8 +134,8 @@ static struct core_request **request_slot(struct core_endpoint *e, uint64_t corr
     return &e->slots[correlation & (e->slot_count - 1)];
 }
 
-/* Requests are numbered one by one, so a power of two of slots that covers all outstanding numbers needs no
- * hash. */
+/* Doubles the request table. Correlation ids are consecutive, so a power-of-two table that spans all
+ * outstanding ids has no collisions. */
 static void request_slots_grow(struct core_endpoint *e)
 {
     size_t old_count = e->slot_count;
@@ -162,7 +162,7 @@ static uint64_t request_register(struct core_endpoint *e, struct core_request *r
     *request_slot(e, request->correlation) = request;
     e->outstanding++;
     e->core->totals.requests++;
-    core_endpoint_listen(e);
+    core_endpoint_watch_liveness(e);
     return request->correlation;
 }
 

@@ -1,17 +1,18 @@
+/* Implements the binary heap of timers. */
 #include "client/core/timer.h"
 #include <stdlib.h>
 
-static void place(struct core_timers *t, size_t at, struct core_timer *timer)
+static void heap_store(struct core_timers *t, size_t at, struct core_timer *timer)
 {
     t->heap[at] = timer;
-    timer->place = at;
+    timer->heap_index = at;
 }
 
 static void move_up(struct core_timers *t, size_t at, struct core_timer *timer)
 {
     for (; at > 1 && t->heap[at / 2]->at_ns > timer->at_ns; at /= 2)
-        place(t, at, t->heap[at / 2]);
-    place(t, at, timer);
+        heap_store(t, at, t->heap[at / 2]);
+    heap_store(t, at, timer);
 }
 
 static void move_down(struct core_timers *t, size_t at, struct core_timer *timer)
@@ -22,10 +23,10 @@ static void move_down(struct core_timers *t, size_t at, struct core_timer *timer
             child++;
         if (child > t->count || t->heap[child]->at_ns >= timer->at_ns)
             break;
-        place(t, at, t->heap[child]);
+        heap_store(t, at, t->heap[child]);
         at = child;
     }
-    place(t, at, timer);
+    heap_store(t, at, timer);
 }
 
 void core_timers_close(struct core_timers *timers)
@@ -34,7 +35,7 @@ void core_timers_close(struct core_timers *timers)
     *timers = (struct core_timers){NULL, 0, 0};
 }
 
-static void make_room(struct core_timers *t)
+static void heap_reserve(struct core_timers *t)
 {
     if (t->count + 1 < t->capacity)
         return;
@@ -46,21 +47,21 @@ static void make_room(struct core_timers *t)
 
 void core_timer_set(struct core_timers *timers, struct core_timer *timer, uint64_t at_ns)
 {
-    if (timer->place != 0 && timer->at_ns == at_ns)
+    if (timer->heap_index != 0 && timer->at_ns == at_ns)
         return;
     core_timer_clear(timers, timer);
-    make_room(timers);
+    heap_reserve(timers);
     timer->at_ns = at_ns;
     move_up(timers, ++timers->count, timer);
 }
 
 void core_timer_clear(struct core_timers *timers, struct core_timer *timer)
 {
-    size_t at = timer->place;
+    size_t at = timer->heap_index;
 
     if (at == 0)
         return;
-    timer->place = 0;
+    timer->heap_index = 0;
     struct core_timer *last = timers->heap[timers->count--];
     if (last == timer)
         return;

@@ -1,4 +1,4 @@
-/* Waiting on a condition until a time on the monotonic clock. */
+/* Provides condition variable waits with a deadline on the monotonic clock. */
 #ifndef CLIENT_CORE_WAIT_H
 #define CLIENT_CORE_WAIT_H
 
@@ -22,7 +22,8 @@ static inline void wait_condition_init(pthread_cond_t *condition)
     pthread_condattr_destroy(&monotonic);
 }
 
-/* Negative: never; 0: it has passed, which needs no look at the clock. */
+/* Returns the deadline for a timeout. A negative timeout never expires. A timeout of 0 has already expired
+ * and does not read the clock. */
 static inline struct wait_deadline wait_deadline_after(int64_t timeout_ms)
 {
     struct wait_deadline deadline = {.is_infinite = timeout_ms < 0};
@@ -39,7 +40,7 @@ static inline struct wait_deadline wait_deadline_after(int64_t timeout_ms)
     return deadline;
 }
 
-/* False once the deadline has passed. */
+/* Waits for the condition to be signaled. Returns false if the deadline has passed. */
 static inline bool wait_until(pthread_cond_t *condition, pthread_mutex_t *lock,
                               const struct wait_deadline *deadline)
 {

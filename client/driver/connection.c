@@ -1,3 +1,4 @@
+/* Implements the driver's TCP connections: name resolution, connecting, reading and writing. */
 #include "client/driver/connection.h"
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +8,7 @@ enum { MAX_SLICES = 64 };
 static void connection_begin(struct driver_connection *c, const struct sockaddr *address);
 static void lookup_end(struct driver_connection *c);
 
-/* ---- the end ---- */
+/* ---- closing ---- */
 
 static void connection_ended(struct driver_connection *c)
 {
@@ -108,7 +109,7 @@ static void on_connected(uv_connect_t *request, int status)
         uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read);
 }
 
-/* A failure ends in on_closed, never here. */
+/* Starts to connect to one address. Failures are always reported asynchronously, through on_closed. */
 static void connection_begin(struct driver_connection *c, const struct sockaddr *address)
 {
     uv_tcp_init(&c->driver->loop, &c->tcp);
@@ -153,16 +154,17 @@ static void on_resolved(uv_async_t *resolved)
     lookup_end(resolved->data);
 }
 
-/* Runs on the lookup's thread. */
+/* Wakes the event loop. Runs on the lookup's thread. */
 static void wake_loop(void *data)
 {
     uv_async_send(data);
 }
 
-/* Every outcome ends in on_lookup_closed. */
+/* Starts to resolve a host name. Both success and failure continue in on_lookup_closed. */
 static void lookup_start(struct driver_connection *c, const char *host, uint16_t port)
 {
-    uv_async_init(&c->driver->loop, &c->resolved, on_resolved); /* the loop has its descriptor already */
+    /* Cannot fail, because the loop has already created its async descriptor. */
+    uv_async_init(&c->driver->loop, &c->resolved, on_resolved);
     c->resolved.data = c;
     c->is_resolving = true;
     core_resolving(c->driver->core, c->number);
@@ -243,7 +245,8 @@ static size_t output_take(struct driver_connection *c, uv_buf_t bufs[MAX_SLICES]
     return count;
 }
 
-/* Sends what fits the socket's buffer; the rest is left to the loop, one write at a time. */
+/* Writes as much as fits in the socket buffer, and passes the rest to uv_write. At most one such write is in
+ * flight. */
 static void connection_flush(struct driver_connection *c)
 {
     uv_buf_t bufs[MAX_SLICES];

@@ -1,4 +1,4 @@
-/* Private to client/driver: the driver's state and its connections. */
+/* Defines the state of the driver and its connections. This header is private to client/driver. */
 #ifndef CLIENT_DRIVER_CONNECTION_H
 #define CLIENT_DRIVER_CONNECTION_H
 
@@ -13,25 +13,25 @@ struct driver_task {
     TAILQ_ENTRY(driver_task) link;
     void (*run)(struct core *core, void *data);
     void *data;
-    bool is_waited_for; /* lives on the waiter's stack */
+    bool is_waited_for; /* The task is on the stack of a thread that waits for it. */
     bool is_done;
 };
 
 struct driver_connection {
     struct driver *driver;
     uint32_t number;
-    bool is_busy;      /* from connect until its end was told to the core */
-    bool is_resolving; /* `resolved` is open or closing */
-    bool is_open;      /* the socket handle needs closing */
+    bool is_busy;      /* Set from `connect` until core_disconnected is called. */
+    bool is_resolving; /* The `resolved` handle is open or closing. */
+    bool is_open;      /* The `tcp` handle is open or closing. */
     bool is_connected;
     bool is_writing;
-    bool is_closing; /* the core wants no more of it */
+    bool is_closing; /* The core has requested the close. */
     bool has_output;
     int reason;
-    struct name_lookup *lookup; /* NULL: none is running */
+    struct name_lookup *lookup; /* The running name lookup, or NULL. */
     uv_async_t resolved;
-    struct addrinfo *addresses; /* to be freed */
-    struct addrinfo *address;   /* the one to be tried next */
+    struct addrinfo *addresses; /* The resolved addresses, which the connection owns. */
+    struct addrinfo *address;   /* The next address to try. */
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
@@ -44,14 +44,14 @@ struct driver {
     int wake_fd;
     uv_poll_t alarm;
     int alarm_fd;
-    uint64_t alarm_ns; /* 0: not set */
+    uint64_t alarm_ns; /* The deadline of alarm_fd, or 0 if it is not armed. */
     uv_prepare_t prepare;
     pthread_t thread;
-    unsigned char *canary; /* a page that the kernel empties in a forked process */
+    unsigned char *canary; /* A page that the kernel zeroes in a forked child, used to detect fork(). */
     struct core *core;
     struct driver_connection *connections[CORE_MAX_CONNECTIONS];
     bool has_output;
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t task_done;
     TAILQ_HEAD(, driver_task) tasks;
     TAILQ_HEAD(, driver_source) sources;

@@ -1,3 +1,4 @@
+/* Implements the driver's background thread, event loop and task queue. */
 #include "client/driver/uv.h"
 #include "client/driver/connection.h"
 #include "proto/util/thread.h"
@@ -8,10 +9,10 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-enum { CANARY_SIZE = 4096 }; /* at most a page */
+enum { CANARY_SIZE = 4096 }; /* Must not exceed one page. */
 
-/* An eventfd of our own: uv_async of libuv before 1.45 makes this thread spin, and then give up its
- * processor, until the application's thread has come back from the write that woke it. */
+/* Wakes the event loop through an eventfd. uv_async is avoided because, before libuv 1.45, it makes the loop
+ * thread spin and then yield until the waking thread has returned from its write. */
 static void driver_wake_loop(struct driver *driver)
 {
     static const uint64_t once = 1;
@@ -66,8 +67,9 @@ static void driver_on_alarm(uv_poll_t *poll, int status, int events)
     core_advance(driver->core, uv_hrtime());
 }
 
-/* A timer of libuv's counts in milliseconds and is up to one late, which is as long as a batch waits for
- * company. Waking once in vain costs less than a system call for each deadline that moves back. */
+/* Arms the timerfd for the core's deadline. libuv's timers can fire up to 1 ms late, which is about as long
+ * as a batch lingers. The alarm is only ever moved earlier, because one spurious wakeup is cheaper than a
+ * system call for each postponed deadline. */
 static void driver_set_alarm(struct driver *driver, uint64_t deadline_ns)
 {
     if (deadline_ns == UINT64_MAX || (driver->alarm_ns != 0 && driver->alarm_ns <= deadline_ns))
@@ -78,8 +80,8 @@ static void driver_set_alarm(struct driver *driver, uint64_t deadline_ns)
         driver->alarm_ns = deadline_ns;
 }
 
-/* Before the loop sleeps: sends what this turn produced, all of a connection in one call, and sets the alarm.
- */
+/* Runs before the loop blocks. Writes the output of this loop iteration, in one system call per connection if
+ * possible, and arms the alarm. */
 static void driver_on_prepare(uv_prepare_t *prepare)
 {
     struct driver *driver = prepare->data;
@@ -134,7 +136,7 @@ static int driver_watch_descriptors(struct driver *driver)
     return rc;
 }
 
-/* Once its handles are closing. */
+/* Runs the loop until its handles are closed, and frees it. uv_close must have been called on all handles. */
 static void driver_end_loop(struct driver *driver)
 {
     uv_run(&driver->loop, UV_RUN_DEFAULT);
@@ -170,7 +172,7 @@ static void driver_close_loop(struct driver *driver)
     uv_close((uv_handle_t *)&driver->prepare, NULL);
 }
 
-/* Without the page (an old kernel) nothing is noticed. */
+/* Allocates the page that detects fork(). On a kernel without MADV_WIPEONFORK, forks are not detected. */
 static void canary_create(struct driver *driver)
 {
     void *page = mmap(NULL, CANARY_SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -266,7 +268,7 @@ bool driver_is_own_thread(const struct driver *driver)
     return pthread_equal(driver->thread, pthread_self()) != 0;
 }
 
-/* ---- reaching the core ---- */
+/* ---- submitting work to the background thread ---- */
 
 static void task_submit(struct driver *driver, struct driver_task *task)
 {
@@ -315,7 +317,7 @@ void driver_wake(struct driver *driver, struct driver_source *source)
         driver_wake_loop(driver);
 }
 
-void driver_forget(struct driver *driver, struct driver_source *source)
+void driver_cancel_wake(struct driver *driver, struct driver_source *source)
 {
     pthread_mutex_lock(&driver->lock);
     if (source->is_woken)

@@ -1,5 +1,9 @@
-/* Runs a core on one background thread with libuv: sockets, name look-ups, the clock. Application threads
- * reach the core only through here. */
+/* The driver runs a client core on one background thread with libuv, and provides its sockets, name lookups
+ * and clock.
+ *
+ * struct driver (connection.h) holds the event loop and a mutex-protected queue of tasks. Only the background
+ * thread calls the core. Application threads reach the core through the functions below, and tasks run in the
+ * order of submission. */
 #ifndef CLIENT_DRIVER_UV_H
 #define CLIENT_DRIVER_UV_H
 
@@ -8,33 +12,33 @@
 
 struct driver;
 
-/* Something that is told again and again that it has work; embedded in its owner, so that waking allocates
- * nothing. */
+/* A recurring wakeup. It is embedded in its owner, so driver_wake does not allocate. */
 struct driver_source {
     TAILQ_ENTRY(driver_source) link; /* private */
     bool is_woken;                   /* private */
-    void (*run)(void *data);         /* on the background thread */
+    void (*run)(void *data);         /* Runs on the background thread. */
     void *data;
 };
 
-/* Starts the thread. Returns 0 or ERR_*. */
+/* Creates a driver and starts its thread. Returns 0 or an error. */
 int driver_create(struct driver **driver, const struct client_settings *settings);
-/* Ends all calls, closes the connections and joins the thread. Not from the thread itself. */
+/* Cancels all calls, closes the connections and joins the thread. Must not be called on the background
+ * thread. */
 void driver_destroy(struct driver *driver);
-bool driver_add_bootstrap(struct driver *driver, const char *host, uint16_t port); /* before anything else */
+/* Adds a bootstrap address before the first request. Returns false if core_add_bootstrap rejects it. */
+bool driver_add_bootstrap(struct driver *driver, const char *host, uint16_t port);
 
-/* Runs `run` on the background thread and waits for it; on the thread itself (in a callback) runs it at once.
- */
+/* Runs `run` on the background thread and waits for it. On the background thread, it calls `run` directly. */
 void driver_call(struct driver *driver, void (*run)(struct core *core, void *data), void *data);
-/* Runs `run` on the background thread some time soon. */
+/* Queues `run` for the background thread and returns without waiting. */
 void driver_post(struct driver *driver, void (*run)(struct core *core, void *data), void *data);
-/* Runs the source's `run` soon, once for any number of wakes. */
+/* Schedules the source's `run`. Several wakeups before it runs result in one call. */
 void driver_wake(struct driver *driver, struct driver_source *source);
-/* Makes sure that it will not run any more; on the background thread. */
-void driver_forget(struct driver *driver, struct driver_source *source);
+/* Cancels a pending wakeup of the source. Must be called on the background thread. */
+void driver_cancel_wake(struct driver *driver, struct driver_source *source);
 bool driver_is_own_thread(const struct driver *driver);
-/* This process was forked from the one that made the driver: there is no background thread here. Costs a
- * read. */
+/* Returns true in a forked child of the process that created the driver, where the background thread does not
+ * exist. The check is a single memory read. */
 bool driver_is_forked(const struct driver *driver);
 
 #endif

@@ -1,16 +1,16 @@
-/* 4. Effectively once: the effect of a record and its offset go into one transaction of a database, so a
- * record that comes again after a crash is recognised. Where the group stands is read from the database, not
- * from the cluster.
+/* Example 4: effectively-once processing. A record's effect and its offset are stored in one database
+ * transaction, so a crash cannot apply a record twice. The consumer resumes at the offsets in the database
+ * instead of those in the cluster.
  *
- *     accounts 127.0.0.1:9192 orders accounts.db 3000        stops after so many records in all */
+ *     accounts 127.0.0.1:9192 orders accounts.db 3000        stops after 3000 records in total */
 #include <flotilla.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-static int failed(const char *what, const char *why)
+static int failed(const char *context, const char *why)
 {
-    fprintf(stderr, "%s: %s\n", what, why);
+    fprintf(stderr, "%s: %s\n", context, why);
     return 1;
 }
 
@@ -28,7 +28,7 @@ static long number(sqlite3 *db, const char *sql, const char *topic, int partitio
     return result;
 }
 
-/* A partition that comes to us goes on where the database says. */
+/* Seeks each newly assigned partition to the offset stored in the database. */
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
 {
@@ -40,7 +40,7 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     }
 }
 
-/* Both or neither. */
+/* Stores a batch's effects and offsets in one transaction. Returns an SQLite result code. */
 static int apply(sqlite3 *db, struct flotilla_batch *batch, const char *topic)
 {
     const struct flotilla_record *r;
@@ -86,8 +86,8 @@ int main(int argc, char **argv)
 
     if (argc != 5)
         return failed("usage", "accounts host:port,... topic file.db count");
-    if (sqlite3_open(argv[3], &db) != SQLITE_OK ||
-        sqlite3_busy_timeout(db, 10000) != SQLITE_OK || /* a killed predecessor may still be ending */
+    /* A killed earlier instance may still hold the lock. */
+    if (sqlite3_open(argv[3], &db) != SQLITE_OK || sqlite3_busy_timeout(db, 10000) != SQLITE_OK ||
         sqlite3_exec(db,
                      "CREATE TABLE IF NOT EXISTS effects(topic TEXT, partition INT, record INT,"
                      " PRIMARY KEY(topic, partition, record));"
@@ -96,7 +96,8 @@ int main(int argc, char **argv)
                      NULL, NULL, NULL) != SQLITE_OK)
         return failed(argv[3], sqlite3_errmsg(db));
     flotilla_options_set(options, "group", "accounts", NULL, 0);
-    flotilla_options_set(options, "commit.interval.ms", "0", NULL, 0); /* the database does that */
+    /* The database stores the offsets. */
+    flotilla_options_set(options, "commit.interval.ms", "0", NULL, 0);
     const char *topic = argv[2];
     if (flotilla_client_create(&client, argv[1], NULL, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||

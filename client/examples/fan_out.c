@@ -1,7 +1,7 @@
-/* 6. Fan-out: four services read the same topic, each under a group of its own, so each sees every record and
- * none waits for another.
+/* Example 6: fan-out. Four services read the same topic in separate consumer groups, so each service receives
+ * every record and none waits for another.
  *
- *     fan_out 127.0.0.1:9192 orders 3000                     until each has seen so many */
+ *     fan_out 127.0.0.1:9192 orders 3000                     stops when each service has read 3000 records */
 #include <flotilla.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 enum { SERVICES = 4 };
 
 struct service {
-    const char *name; /* of its group */
+    const char *name; /* Also the name of the service's consumer group. */
     const char *topic;
     struct flotilla_client *client;
     long goal;
@@ -50,7 +50,7 @@ int main(int argc, char **argv)
 {
     static const char *const names[SERVICES] = {"billing", "inventory", "shipping", "email"};
     struct service services[SERVICES];
-    struct flotilla_client *client; /* may be shared */
+    struct flotilla_client *client; /* All threads share one client. */
     char error[512];
     int rc = 0;
 

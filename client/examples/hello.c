@@ -1,11 +1,11 @@
-/* 1. One record, sent and read as a member of a group:  flotilla topic create hello; hello 127.0.0.1:9192 */
+/* Example 1: produces one record and consumes it in a group. Run: flotilla topic create hello; hello */
 #include <flotilla.h>
 #include <stdio.h>
 
 int main(int argc, char **argv)
 {
     const char *bootstrap = argc > 1 ? argv[1] : "127.0.0.1:9192", *topic = "hello";
-    char error[256] = "nothing in time";
+    char error[256] = "timed out";
     struct flotilla_client *client = NULL;
     struct flotilla_producer *producer = NULL;
     struct flotilla_consumer *consumer = NULL;
@@ -22,7 +22,7 @@ int main(int argc, char **argv)
     const struct flotilla_record *record = batch != NULL ? flotilla_batch_next(batch) : NULL;
     printf("read: %.*s\n", record ? (int)record->value_size : 255, record ? (char *)record->value : error);
     flotilla_batch_release(batch);
-    flotilla_consumer_destroy(consumer); /* commits and leaves */
+    flotilla_consumer_destroy(consumer); /* Commits the offset and leaves the group. */
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
     flotilla_options_destroy(group);

@@ -1,8 +1,8 @@
-/* 7. Load levelling: requests come in bursts, a slow service works at its own pace, and the topic holds the
- * difference. The sender never waits for the service.
+/* Example 7: load levelling. Requests arrive in bursts, a slow service processes them at its own rate, and
+ * the topic buffers the backlog. The producer never waits for the service.
  *
  *     flotilla topic create jobs --partitions 1
- *     levelling 127.0.0.1:9192 5 200                         five bursts of 200 */
+ *     levelling 127.0.0.1:9192 5 200                         sends five bursts of 200 records */
 #define _POSIX_C_SOURCE 200809L
 #include <flotilla.h>
 #include <stdio.h>
@@ -25,7 +25,8 @@ static int burst(struct flotilla_producer *producer, long size)
     return flotilla_producer_flush(producer, 10000);
 }
 
-/* At most `limit`, a millisecond each. */
+/* Processes batches, at 1 ms per record, until `limit` records are done or no batch arrives. Returns the
+ * number of records. */
 static long work(struct flotilla_consumer *consumer, long limit)
 {
     long done = 0;

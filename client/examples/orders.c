@@ -1,6 +1,6 @@
-/* 2. Keyed orders: what belongs to one order has its number as the key, goes to one partition, and so keeps
- * its order, while different orders are spread over all partitions. Each record's fate is reported to a
- * callback.
+/* Example 2: keyed records. The order number is the key, so all events of one order go to one partition and
+ * stay in sequence, while different orders are spread over all partitions. A callback receives the result of
+ * each record.
  *
  *     flotilla topic create orders --partitions 6
  *     orders 127.0.0.1:9192 1000 */
@@ -17,17 +17,18 @@ struct totals {
     long unknown;
 };
 
-/* Called by flotilla_producer_poll and _flush, on this thread. */
+/* Counts delivery results. Runs on the main thread, inside flotilla_producer_poll and
+ * flotilla_producer_flush. */
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct totals *totals = data;
 
     if (d->status == 0)
-        totals->acknowledged++; /* it is on the disks of a majority of the replicas */
+        totals->acknowledged++; /* The record is on the disks of a majority of the replicas. */
     else if (flotilla_error_class_of(d->status) == FLOTILLA_CLASS_OUTCOME_UNKNOWN)
-        totals->unknown++; /* it may have been written: look before sending it again */
+        totals->unknown++; /* The record may have been written. Check before sending it again. */
     else
-        totals->failed++; /* it was certainly not written */
+        totals->failed++; /* The record was certainly not written. */
     if (d->status != 0)
         fprintf(stderr, "order %ld: %s\n", (long)(size_t)d->opaque, d->message);
 }

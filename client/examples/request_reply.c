@@ -1,9 +1,8 @@
-/* 5. Request and reply over two topics: a request carries a correlation id and the topic (and partition)
- * where its answer is expected; the service copies the id. Requests wait in the log while the service is
- * down.
+/* Example 5: request and reply over two topics. A request carries a correlation id, which the service copies
+ * into its reply. Requests wait in the log while the service is down.
  *
  *     flotilla topic create questions && flotilla topic create answers
- *     request_reply 127.0.0.1:9192 serve 3 &                 answers three questions
+ *     request_reply 127.0.0.1:9192 serve 3 &                 replies to three requests
  *     request_reply 127.0.0.1:9192 ask 20 22                 prints 42 */
 #include <flotilla.h>
 #include <stdio.h>
@@ -29,8 +28,8 @@ static const struct flotilla_header *id_of(const struct flotilla_record *r)
     return NULL;
 }
 
-/* The request counts as finished only after its answer is acknowledged. An answer whose fate is unknown is
- * sent again: who asked takes the first. */
+/* Replies to `count` requests. A request is finished only after its reply is acknowledged. A failed reply is
+ * sent again, which may duplicate it, so the requester must tolerate duplicates. Returns the exit status. */
 static int serve(struct flotilla_producer *producer, struct flotilla_consumer *consumer, long count)
 {
     const char *topic = "questions";
@@ -58,8 +57,8 @@ static int serve(struct flotilla_producer *producer, struct flotilla_consumer *c
     return 0;
 }
 
-/* Reads from a minute ago on, so that no answer is missed, whatever the clocks say; others' are passed over.
- */
+/* Sends a request and prints its reply. Reading starts one minute in the past to tolerate clock skew, and
+ * replies with other ids are skipped. Returns the exit status. */
 static int ask(struct flotilla_producer *producer, struct flotilla_consumer *consumer, const char *question)
 {
     char id[64], error[512];
@@ -88,7 +87,7 @@ static int ask(struct flotilla_producer *producer, struct flotilla_consumer *con
         if (end > 0)
             return 0;
     }
-    fprintf(stderr, "no answer\n");
+    fprintf(stderr, "no reply\n");
     return 1;
 }
 

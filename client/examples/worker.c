@@ -1,5 +1,6 @@
-/* 3. A worker of a group: start several, and they share the partitions; stop or kill one, and the others take
- * over. What is finished is committed by itself, so each record is processed at least once.
+/* Example 3: a worker in a consumer group. Several workers share the partitions; if one stops or is killed,
+ * the others take over. Finished records are committed automatically, so each record is processed at least
+ * once.
  *
  *     worker 127.0.0.1:9192 billing orders 'refunds.*'       (Ctrl-C to stop) */
 #include <flotilla.h>
@@ -15,11 +16,12 @@ static void on_signal(int number)
     stopped = 1;
 }
 
-/* Called by flotilla_consumer_poll and _destroy, on this thread. */
+/* Prints assignment changes. Runs on the main thread, inside flotilla_consumer_poll and
+ * flotilla_consumer_destroy. */
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
 {
-    static const char *const names[] = {"reading", "handing over", "lost"};
+    static const char *const names[] = {"reading", "releasing", "lost"};
 
     (void)data, (void)consumer;
     for (size_t i = 0; i < count; i++)
@@ -37,7 +39,7 @@ static long work(struct flotilla_consumer *consumer)
             fprintf(stderr, "%s\n", flotilla_batch_message(batch));
             stopped = 1;
         }
-        /* Asking for the next record says that the one before is finished. */
+        /* Requesting the next record marks the previous one as finished. */
         while (batch != NULL && (r = flotilla_batch_next(batch)) != NULL) {
             printf("%.*s\n", (int)r->value_size, r->value != NULL ? (const char *)r->value : "");
             done++;
@@ -79,7 +81,7 @@ int main(int argc, char **argv)
         return 1;
     }
     long done = work(consumer);
-    flotilla_consumer_destroy(consumer); /* commits what is finished, and leaves */
+    flotilla_consumer_destroy(consumer); /* Commits the finished records and leaves the group. */
     flotilla_client_destroy(client);
     flotilla_options_destroy(options);
     fprintf(stderr, "processed %ld\n", done);

@@ -550,8 +550,8 @@ struct flotilla_topics {
 /* A port on which a node accepts clients, with the address that the node advertises for it. */
 struct flotilla_listener_info {
     const char *name;
-    const char *protocol; /* "native", "kafka" or "http" */
-    const char *security; /* "plaintext" */
+    const char *protocol; /* One of "native", "kafka" and "http". */
+    const char *security; /* Always "plaintext". */
     const char *host;
     uint16_t port;
 };
@@ -573,7 +573,7 @@ struct flotilla_node_info {
     const char *software;
     /* Nonzero if the node responded to this client. `alive` is the view of the other nodes. */
     int answered;
-    const struct flotilla_listener_info *const *listeners; /* none if the node has not reported them */
+    const struct flotilla_listener_info *const *listeners; /* Empty if not reported yet. */
     size_t listener_count;
     uint32_t max_feature_level; /* The highest that the node supports; 0 if unknown. */
 };

@@ -308,7 +308,7 @@ expect 0 ' 200 ' get /livez
 # Nothing is left out of a list in silence, and who is missing is named.
 expect 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
 expect 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
-expect 3 'node 3 .* does not answer: connection refused' flotilla cluster log-level 3 info --timeout 1s
+expect 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
 expect 3 'binary/[0-9]+ .*has not come to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
 expect 3 'group pair has let nobody in' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
 flotilla local restart 2 --dir "$directory/c"
@@ -321,7 +321,7 @@ eval "$(flotilla local env --dir "$directory/c")"
 flotilla topic create astray --partitions 1 >/dev/null
 expect 1 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' flotilla produce astray --delivery-timeout 1s <<<x
 expect 124 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' timeout 5 flotilla consume astray
-expect 3 'finds no address for that name' flotilla topic list --bootstrap no..name --timeout 1s
+expect 3 'cannot resolve the host name' flotilla topic list --bootstrap no..name --timeout 1s
 flotilla local destroy --dir "$directory/c"
 [ ! -e "$directory/c" ] || fail "destroy left something behind"
 # In a directory with other files, these are left alone.

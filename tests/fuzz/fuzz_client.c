@@ -392,7 +392,8 @@ static void on_end(void *data, int status, const char *message)
 static void join(struct scene *s, const char *pattern)
 {
     static const char *const topics[] = {"orders"};
-    const struct core_join how = {.topics = topics, .topic_count = 1, .pattern = pattern, .tells = true};
+    const struct core_join how = {
+        .topics = topics, .topic_count = 1, .pattern = pattern, .queues_rebalances = true};
     core_consumer_join(s->consumer, &how);
 }
 

@@ -1,24 +1,27 @@
-/* Commits of a consumer, one after the other: an older one that is repeated must not undo a newer one. */
+/* Implements a consumer's offset commits. They run one at a time, so the retry of an older commit cannot
+ * overwrite a newer one. */
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
 
 struct core_commit_entry {
     uint8_t topic_id[CORE_TOPIC_ID_SIZE];
-    struct inbox_partition *shared; /* NULL: not read here */
+    struct inbox_partition *shared; /* NULL if this consumer does not read the partition. */
     uint32_t partition;
     int64_t offset;
 };
 
-/* A commit under way; may outlive its consumer. */
+/* A commit in flight. It may outlive its consumer. */
 struct core_commit_run {
     struct core_commit commit;
-    char *metadata; /* of the explicit one, or NULL */
+    char *metadata; /* Metadata of an explicit offset, or NULL. */
     char group[OPTION_TEXT_SIZE];
-    char member_id[CORE_MEMBER_ID_SIZE]; /* "": no member */
-    int64_t member_epoch; /* of the life in which it was read: in a later one the commit is refused */
+    char member_id[CORE_MEMBER_ID_SIZE]; /* Empty if the consumer is not a group member. */
+    /* The member epoch in which the records were read. The coordinator rejects the commit if the member has
+     * lost its membership since then. */
+    int64_t member_epoch;
     struct core_commit_entry *entries;
     size_t count;
-    bool needs_id; /* one entry, whose topic id comes with the call */
+    bool needs_id; /* The commit has a single entry, whose topic id the call resolves. */
 };
 
 static void commits_next(struct core_consumer *consumer);
@@ -54,7 +57,7 @@ static void pack_commit(void *data, const uint8_t *topic_id, struct bytes *out)
     free(offsets);
 }
 
-static void run_tell(struct core_commit_run *run, int status, const char *message)
+static void run_notify(struct core_commit_run *run, int status, const char *message)
 {
     if (run->commit.cb != NULL)
         run->commit.cb(run->commit.data, status, message);
@@ -63,7 +66,7 @@ static void run_tell(struct core_commit_run *run, int status, const char *messag
 
 static void run_end(struct core_commit_run *run, int status, const char *message)
 {
-    run_tell(run, status, message);
+    run_notify(run, status, message);
     free(run->entries);
     free(run->metadata);
     free(run);
@@ -113,7 +116,8 @@ static void add_finished(void *data, void *owner, int64_t offset)
     entry->offset = offset;
 }
 
-/* An offset is one of the log that is being read, also when another topic has got its name by now. */
+/* Returns true if the partition has a position in a log. Its offsets must then be committed under that log's
+ * topic id, even if the topic has since been re-created. */
 static bool is_being_read(const struct core_consumer_partition *p)
 {
     return p != NULL && p->position >= 0 && (p->state != CONSUMER_STOPPED || p->hold != HOLD_NONE);
@@ -152,7 +156,8 @@ static struct core_commit_run *run_create(struct core_consumer *consumer, const 
 
     run->commit = *commit;
     run->commit.consumer = consumer;
-    run->metadata = (char *)(uintptr_t)commit->metadata; /* the copy's is the run's from now on */
+    /* The run takes ownership of the copied string. */
+    run->metadata = (char *)(uintptr_t)commit->metadata;
     memcpy(run->group, consumer->settings.group, sizeof(run->group));
     snprintf(run->member_id, sizeof(run->member_id), "%s", core_member_id(consumer->member));
     if (commit->topic[0] != '\0') {
@@ -198,7 +203,7 @@ static void commits_next(struct core_consumer *consumer)
     }
 }
 
-/* Ends one that was never sent. */
+/* Fails and frees a commit that was never sent. */
 static void commit_drop(struct core_commit *commit, int status, const char *message)
 {
     if (commit->cb != NULL)
@@ -207,11 +212,11 @@ static void commit_drop(struct core_commit *commit, int status, const char *mess
     free(commit);
 }
 
-static void commits_watch(struct core_consumer *consumer, const struct core_commit *commit)
+static void commits_arm_timer(struct core_consumer *consumer, const struct core_commit *commit)
 {
     struct core_timer *timer = &consumer->commits_timer;
 
-    if (timer->place == 0 || commit->deadline_ns < timer->at_ns)
+    if (timer->heap_index == 0 || commit->deadline_ns < timer->at_ns)
         core_timer_set(&consumer->core->timers, timer, commit->deadline_ns);
 }
 
@@ -223,12 +228,12 @@ static void commits_expire(struct core *core, struct core_timer *timer)
     while (*at != NULL) {
         struct core_commit *commit = *at;
         if (commit->deadline_ns > core->now) {
-            commits_watch(consumer, commit);
+            commits_arm_timer(consumer, commit);
             at = &commit->next;
             continue;
         }
         *at = commit->next;
-        commit_drop(commit, ERR_TIMED_OUT, "an earlier commit is still under way");
+        commit_drop(commit, ERR_TIMED_OUT, "an earlier commit is still in flight");
     }
     consumer->commits_end = at;
 }
@@ -255,7 +260,7 @@ void core_consumer_commit_start(struct core_consumer *consumer, const struct cor
     *consumer->commits_end = copy;
     consumer->commits_end = &copy->next;
     if (consumer->committing != NULL)
-        commits_watch(consumer, copy);
+        commits_arm_timer(consumer, copy);
     else
         commits_next(consumer);
 }
@@ -271,7 +276,7 @@ void core_consumer_commits_cancel(struct core_consumer *consumer)
     struct core_commit *commit;
 
     if (consumer->committing != NULL) {
-        run_tell(consumer->committing, ERR_OUTCOME_UNKNOWN, "the consumer was destroyed meanwhile");
+        run_notify(consumer->committing, ERR_OUTCOME_UNKNOWN, "the consumer was destroyed during the commit");
         consumer->committing->commit.consumer = NULL;
     }
     consumer->committing = NULL;

@@ -1,4 +1,4 @@
-/* A consumer as a whole: its topics and their partitions. */
+/* Implements the lifecycle of a core consumer and its sets of topics and partitions. */
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
 
@@ -44,20 +44,23 @@ struct core_consumer_topic *core_consumer_topic_get(struct core_consumer *consum
     return t;
 }
 
-/* A partition that was added later holds nothing that was written before: it is read from its beginning on.
- */
+/* Starts reading the topic's partitions that are not started yet. A partition that was added after the
+ * subscription contains only newer records, so it is read from its beginning, unless the subscription starts
+ * at committed offsets. */
 static void topic_begin_partitions(struct core_consumer *consumer, struct core_consumer_topic *t)
 {
-    bool as_asked = t->begun == 0 || t->start == FLOTILLA_START_COMMITTED;
+    bool use_requested_start = t->begun == 0 || t->start == FLOTILLA_START_COMMITTED;
 
     for (; t->begun < t->topic->partition_count; t->begun++) {
         struct core_consumer_partition *p = core_consumer_partition_get(consumer, t->topic, t->begun);
         if (p != NULL)
-            core_consumer_partition_begin(p, as_asked ? t->start : FLOTILLA_START_BEGINNING, t->value);
+            core_consumer_partition_begin(p, use_requested_start ? t->start : FLOTILLA_START_BEGINNING,
+                                          t->value);
     }
 }
 
-/* Begins what can begin now that more may be known. */
+/* For a subscription to all partitions, starts the partitions that are now known, or reports that the topic
+ * is missing. */
 static void topic_check(struct core *core, struct core_consumer *consumer, struct core_consumer_topic *t)
 {
     int missing = core_topic_missing(core, t->topic);
@@ -82,7 +85,8 @@ void core_consumer_subscribe(struct core_consumer *consumer, const char *topic_n
     struct core_consumer_topic *t = core_consumer_topic_get(consumer, topic);
 
     if (!topic->known && topic->missing_since_ns != 0)
-        topic->missing_since_ns = core->now; /* somebody may have just created it: ask once more */
+        /* The topic may have just been created, so the grace period restarts. */
+        topic->missing_since_ns = core->now;
     if (partition >= 0) {
         struct core_consumer_partition *p = core_consumer_partition_get(consumer, topic, (uint32_t)partition);
         if (p != NULL)
@@ -111,7 +115,7 @@ void core_consumer_unsubscribe(struct core_consumer *consumer, const char *topic
     core_run(consumer->core);
 }
 
-/* ---- the consumer ---- */
+/* ---- consumer lifecycle ---- */
 
 struct core_consumer *core_consumer_create(struct core *core, const struct client_settings *settings,
                                            struct inbox *inbox)

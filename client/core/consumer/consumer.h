@@ -1,5 +1,10 @@
-/* Private to client/core/consumer: partitions that are read, and what the consumer as a whole does for them.
- */
+/* The core consumer reads partitions from their leaders and queues the batches in the inbox. This header is
+ * private to client/core/consumer.
+ *
+ * A struct core_consumer holds one struct core_consumer_partition for each partition that it has read. A
+ * partition finds its start offset, subscribes at its leader, and subscribes again after each leader change
+ * (enum core_consumer_state). Partitions keep their slot until the consumer is destroyed. A partition has at
+ * most one subscription, and a consumer has at most one commit in flight. */
 #ifndef CLIENT_CORE_CONSUMER_CONSUMER_H
 #define CLIENT_CORE_CONSUMER_CONSUMER_H
 
@@ -7,67 +12,67 @@
 
 enum core_consumer_state {
     CONSUMER_STOPPED,
-    CONSUMER_FINDING,     /* the offset to begin at is being asked for */
-    CONSUMER_SUBSCRIBING, /* `position` is known; a leader is needed */
-    CONSUMER_STREAMING,   /* subscribed at `endpoint`, or the answer is under way */
+    CONSUMER_FINDING,     /* The start offset is being resolved. */
+    CONSUMER_SUBSCRIBING, /* `position` is known, and the partition waits for a leader. */
+    CONSUMER_STREAMING,   /* SUBSCRIBE has been sent to `endpoint`. */
 };
 
-/* What a group's member has of a partition. */
+/* A group member's ownership of a partition. */
 enum core_hold {
     HOLD_NONE,
     HOLD_OWNED,
-    HOLD_REVOKING,  /* the application finishes what it was given */
-    HOLD_COMMITTING /* and that is being committed */
+    HOLD_REVOKING,  /* The partition is revoked, and the application is finishing its batches. */
+    HOLD_COMMITTING /* The revoked partition's final offset is being committed. */
 };
 
 struct core_consumer_partition;
 struct core_member;
 
-/* A question for an offset that may outlive the partition's interest in it. */
+/* A LIST_OFFSET call in flight. It may outlive the partition that started it. */
 struct core_consumer_find {
-    struct core_consumer_partition *partition; /* NULL: nobody wants it any more */
+    struct core_consumer_partition *partition; /* NULL if the result is no longer needed. */
     uint32_t index;
     int64_t timestamp_ms;
 };
 
-enum { CONSUMER_SLOTS = 1 << 20 }; /* partitions that one consumer can have */
+enum { CONSUMER_SLOTS = 1 << 20 }; /* Maximum number of partitions per consumer. */
 
 struct core_consumer_partition {
     struct core_work work;
     struct core_timer timer;
-    struct core_request request;  /* SUBSCRIBE */
-    struct core_request farewell; /* UNSUBSCRIBE */
+    struct core_request request;     /* The SUBSCRIBE request. */
+    struct core_request unsubscribe; /* The UNSUBSCRIBE request. */
     struct core_consumer *consumer;
     struct core_topic *topic;
     uint32_t index;
-    uint64_t slot; /* in consumer->partitions */
+    uint64_t slot; /* Index in consumer->partitions. */
     struct inbox_partition *shared;
     enum core_consumer_state state;
     enum flotilla_start start;
     int64_t value;
     uint64_t begun_ns;
-    struct core_consumer_find *find; /* under way */
-    uint64_t asked;       /* number of the question for the group's offsets that covers it; 0: none */
-    enum core_hold hold;  /* of a group's member */
-    bool is_assigned;     /* in the group's latest word */
-    int64_t position;     /* the next offset to come from the node */
-    bool is_overtaken;    /* by retention: a leader's log began behind the position */
-    bool is_new_to_group; /* which has no committed offset here */
-    uint8_t log_id[CORE_TOPIC_ID_SIZE]; /* of the topic that `position` is an offset of */
+    struct core_consumer_find *find; /* The LIST_OFFSET call in flight, or NULL. */
+    uint64_t fetch_number;           /* Number of the FETCH_OFFSETS call that covers this partition, or 0. */
+    enum core_hold hold;             /* HOLD_NONE unless the consumer is a group member. */
+    bool is_assigned;                /* The coordinator's latest assignment includes this partition. */
+    int64_t position;                /* The next offset expected from the leader. */
+    bool is_before_log_start;        /* Retention has moved a leader's log start offset past `position`. */
+    bool is_new_to_group;            /* The group has no committed offset for this partition. */
+    uint8_t log_id[CORE_TOPIC_ID_SIZE]; /* Id of the topic to which `position` refers. */
     int64_t high_watermark;
     int64_t end_reported_at;
-    struct core_endpoint *endpoint; /* of the stream; NULL: none */
-    uint64_t subscription;          /* its id; 0: none yet */
+    struct core_endpoint *endpoint; /* The endpoint of the subscription, or NULL. */
+    uint64_t subscription;          /* The subscription id, or 0 before the first subscription. */
     int64_t window;
-    int64_t credit; /* what the node may still push; below 0 when a batch went over it */
+    int64_t credit; /* Bytes that the leader may still push. Negative if a batch exceeded the credit. */
     unsigned corrupt;
     uint64_t failing_since_ns;
     uint64_t retry_ns;
 };
 
-/* A question for a group's offsets that may outlive the consumer. */
+/* A FETCH_OFFSETS call in flight. It may outlive the consumer. */
 struct core_consumer_fetch {
-    struct core_consumer *consumer; /* NULL: destroyed */
+    struct core_consumer *consumer; /* NULL after the consumer is destroyed. */
     struct core_consumer_topic *topic;
     uint64_t number;
     char group[OPTION_TEXT_SIZE];
@@ -76,11 +81,11 @@ struct core_consumer_fetch {
 struct core_consumer_topic {
     TAILQ_ENTRY(core_consumer_topic) link;
     struct core_topic *topic;
-    bool all; /* all partitions, also those that are added later */
+    bool all; /* The subscription covers all partitions, including future ones. */
     enum flotilla_start start;
     int64_t value;
-    uint32_t begun;                    /* partitions, with `all` */
-    struct core_consumer_fetch *fetch; /* of the group's offsets, under way */
+    uint32_t begun;                    /* With `all`, the number of partitions that have been started. */
+    struct core_consumer_fetch *fetch; /* The FETCH_OFFSETS call in flight, or NULL. */
 };
 
 TAILQ_HEAD(core_consumer_topic_list, core_consumer_topic);
@@ -93,12 +98,13 @@ struct core_consumer {
     struct core_consumer_topic_list topics;
     struct core_consumer_partition **partitions;
     uint64_t partition_count;
-    struct core_commit *commits; /* waiting, in order */
+    struct core_commit *commits; /* Queued commits, oldest first. */
     struct core_commit **commits_end;
-    struct core_timer commits_timer;    /* when the first of them has waited long enough */
-    uint64_t fetches;                   /* of the group's offsets, so far */
-    struct core_member *member;         /* NULL: never joined */
-    struct core_commit_run *committing; /* under way: one at a time, so that offsets never go back */
+    struct core_timer commits_timer; /* Fires at the earliest deadline of the queued commits. */
+    uint64_t fetches;                /* Number of FETCH_OFFSETS calls started so far. */
+    struct core_member *member;      /* NULL if the consumer has never joined a group. */
+    /* The commit in flight, or NULL. Allowing only one keeps commits in order. */
+    struct core_commit_run *committing;
 };
 
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,
@@ -107,31 +113,36 @@ void core_consumer_partition_destroy(struct core_consumer_partition *p);
 void core_consumer_partition_begin(struct core_consumer_partition *p, enum flotilla_start start,
                                    int64_t value);
 void core_consumer_partition_end(struct core_consumer_partition *p);
-/* Like an end, but what the application was given may still be finished and committed. */
+/* Stops reading, but lets the application finish and commit the batches that it already holds. */
 void core_consumer_partition_drain(struct core_consumer_partition *p);
-/* Finds or adds; NULL when there are too many. */
+/* Returns a partition, creating it if necessary. Returns NULL if the consumer has CONSUMER_SLOTS
+ * partitions. */
 struct core_consumer_partition *core_consumer_partition_get(struct core_consumer *consumer,
                                                             struct core_topic *topic, uint32_t index);
 void core_consumer_push_topic_error(struct core_consumer *consumer, const char *topic, int status,
                                     const char *why);
-/* An error of the consumer as a whole. */
+/* Queues an error event that concerns the whole consumer instead of one topic. */
 void core_consumer_push_group_error(struct core_consumer *consumer, int status, const char *message);
-/* Asks for the group's offsets of a topic, once for all its partitions, which are told by the next two. */
+/* Fetches the group's committed offsets for all partitions of a topic in one call. Each partition gets its
+ * result through one of the next two functions. */
 void core_consumer_find_committed(struct core_consumer *consumer, struct core_topic *topic);
-void core_consumer_committed_found(struct core_consumer_partition *p, int64_t offset); /* -1: none */
+/* `offset` is -1 if the group has no committed offset. */
+void core_consumer_committed_found(struct core_consumer_partition *p, int64_t offset);
 void core_consumer_stop_committed(struct core_consumer_partition *p, int status, const char *why);
 struct core_consumer_partition *core_consumer_partition_find(struct core_consumer *consumer,
                                                              const struct core_topic *topic, uint32_t index);
 struct core_consumer_topic *core_consumer_topic_get(struct core_consumer *consumer, struct core_topic *topic);
-/* The partition is not read any more until the application subscribes again. */
+/* Stops reading a partition and queues an error event. Reading resumes only if the application subscribes
+ * again. */
 void core_consumer_partition_stop(struct core_consumer_partition *p, int status, const char *why);
-/* `log_start_offset` is as the node tells it. */
+/* Handles a failed subscription by resetting the offset, retrying or stopping. `log_start_offset` is the
+ * value that the node reported. */
 void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_t from_node,
                                       const Flotilla__Status *status, int64_t log_start_offset);
 
 /* stream.c */
 void core_consumer_stream_begin(struct core_consumer_partition *p, struct core_endpoint *e);
-void core_consumer_stream_end(struct core_consumer_partition *p, bool tell_node);
+void core_consumer_stream_end(struct core_consumer_partition *p, bool send_unsubscribe);
 void core_consumer_give_credit(struct core_consumer_partition *p);
 void core_consumer_on_subscribe(struct core *core, struct core_request *request, int status,
                                 const struct core_frame *frame);

@@ -1,9 +1,11 @@
+/* Implements the inbox, which passes batches and rebalance events to application threads; see inbox.h. */
 #include "client/core/consumer/inbox.h"
 #include "client/core/notify.h"
 #include "client/core/wait.h"
 
-/* A partition that is read empty gives back what a large batch could need. */
-enum { TELL_WHEN_EMPTY_BYTES = 64 * 1024 };
+/* A partition that holds no more data wakes the core after releasing this much, so the leader gets enough
+ * credit for a large batch. */
+enum { WAKE_WHEN_EMPTY_BYTES = 64 * 1024 };
 
 struct inbox_partition {
     TAILQ_ENTRY(inbox_partition) link;
@@ -14,38 +16,40 @@ struct inbox_partition {
     void *owner;
     uint64_t generation;
     bool paused;
-    bool is_ready;    /* in the ready list: has batches and is not paused */
-    bool is_released; /* in the released list */
+    bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
+    bool is_released; /* In the released list. */
     bool is_draining;
-    unsigned telling; /* revocations that the application has not been told of to the end */
+    unsigned
+        pending_callbacks; /* Number of revocation events that the application has not finished handling. */
     struct flotilla_batch_list queued;
-    struct flotilla_batch_list handed_out; /* of this generation, in the order of their offsets */
+    /* Batches of this generation that the application holds, in offset order. */
+    struct flotilla_batch_list handed_out;
     size_t held_bytes;
-    size_t released_bytes; /* since the core was last told */
-    size_t tell_bytes;     /* it wants to be told from so many on */
-    int64_t found;         /* where reading began; -1: not known */
-    int64_t position;      /* behind what was handed out */
+    size_t released_bytes; /* Bytes released since the last inbox_collect. */
+    size_t wake_bytes;     /* The core is woken when released_bytes reaches this value. */
+    int64_t start_offset;  /* The offset at which reading began, or -1. */
+    int64_t position;      /* The offset after the last batch given to the application. */
     int64_t high_watermark;
-    int64_t released_to; /* behind what was released; -1: nothing yet */
-    int64_t committing;  /* taken for a commit, or committed */
+    int64_t released_to; /* The highest finished offset of the released batches, or -1. */
+    int64_t committing;  /* The highest offset that is committed or being committed. */
     int64_t committed;
 };
 TAILQ_HEAD(inbox_partition_list, inbox_partition);
 
 struct inbox {
     struct inbox_hooks hooks;
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t changed;
     struct inbox_partition_list partitions;
-    TAILQ_HEAD(, inbox_partition) ready; /* the one that was served goes to the end */
+    TAILQ_HEAD(, inbox_partition) ready; /* Partitions with batches, served round-robin. */
     TAILQ_HEAD(, inbox_partition) released;
     TAILQ_HEAD(, inbox_rebalance) rebalances;
     struct notify notify;
-    unsigned pollers; /* threads in inbox_poll */
-    bool was_polled;  /* since the core asked */
-    unsigned telling; /* threads that tell the application of a rebalance */
+    unsigned pollers;           /* Number of threads in inbox_poll. */
+    bool was_polled;            /* The application has polled since the last inbox_was_polled. */
+    unsigned pending_callbacks; /* Number of threads that are running a rebalance callback. */
     unsigned finish_waiters;
-    bool is_poll_awaited; /* the core wants to be woken by the next */
+    bool wake_on_poll; /* The next poll must wake the core. */
 };
 
 struct inbox *inbox_create(const struct inbox_hooks *hooks)
@@ -123,7 +127,7 @@ static struct inbox_partition *partition_create(struct inbox *inbox, const char 
 
     snprintf(p->topic, sizeof(p->topic), "%s", topic);
     p->index = index;
-    p->found = p->position = p->high_watermark = p->released_to = p->committing = p->committed = -1;
+    p->start_offset = p->position = p->high_watermark = p->released_to = p->committing = p->committed = -1;
     TAILQ_INIT(&p->queued);
     TAILQ_INIT(&p->handed_out);
     TAILQ_INSERT_TAIL(&inbox->partitions, p, link);
@@ -150,7 +154,7 @@ void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, v
 void inbox_partition_set_window(struct inbox *inbox, struct inbox_partition *p, size_t window)
 {
     pthread_mutex_lock(&inbox->lock);
-    p->tell_bytes = window / 4;
+    p->wake_bytes = window / 4;
     pthread_mutex_unlock(&inbox->lock);
 }
 
@@ -164,12 +168,12 @@ int32_t inbox_partition_index(const struct inbox_partition *p)
     return p->index;
 }
 
-/* ---- the ready list ---- */
+/* ---- ready list ---- */
 
 static void notify_update(struct inbox *inbox)
 {
-    notify_set(&inbox->notify,
-               !TAILQ_EMPTY(&inbox->rebalances) || (!TAILQ_EMPTY(&inbox->ready) && inbox->telling == 0));
+    notify_set(&inbox->notify, !TAILQ_EMPTY(&inbox->rebalances) ||
+                                   (!TAILQ_EMPTY(&inbox->ready) && inbox->pending_callbacks == 0));
 }
 
 static void ready_update(struct inbox *inbox, struct inbox_partition *p)
@@ -210,7 +214,7 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
     drop_queued(inbox, p);
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
         TAILQ_REMOVE(&p->handed_out, batch, link);
-    p->found = p->position = position;
+    p->start_offset = p->position = position;
     p->released_to = p->committing = -1;
     if (inbox->finish_waiters > 0)
         pthread_cond_broadcast(&inbox->changed);
@@ -221,7 +225,8 @@ void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *
 {
     pthread_mutex_lock(&inbox->lock);
     p->released_to = offset;
-    p->committed = -1; /* what there was of another topic of that name, or has expired */
+    /* Any earlier value has expired or belongs to a deleted topic of the same name. */
+    p->committed = -1;
     pthread_mutex_unlock(&inbox->lock);
 }
 
@@ -235,7 +240,7 @@ void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p)
 
 static bool is_drained(const struct inbox_partition *p)
 {
-    return TAILQ_EMPTY(&p->handed_out) && p->telling == 0;
+    return TAILQ_EMPTY(&p->handed_out) && p->pending_callbacks == 0;
 }
 
 bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partition *p)
@@ -306,9 +311,10 @@ void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner
     pthread_mutex_unlock(&inbox->lock);
 }
 
-/* ---- what is finished ---- */
+/* ---- finished offsets ---- */
 
-/* Batches may be released in any order; what is finished ends where the first that is still out stands. */
+/* Returns the offset before which all records are finished, or -1. Batches may be released in any order, so
+ * the oldest batch that the application still holds determines it. */
 static int64_t partition_finished(const struct inbox_partition *p)
 {
     const struct flotilla_batch *first = TAILQ_FIRST(&p->handed_out);
@@ -346,24 +352,24 @@ void inbox_untake_finished(struct inbox *inbox)
 
 bool inbox_has_finished(struct inbox *inbox)
 {
-    bool found = false;
+    bool start_offset = false;
 
     pthread_mutex_lock(&inbox->lock);
-    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL && !found;
+    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL && !start_offset;
          p = TAILQ_NEXT(p, link))
-        found = partition_has_finished(p);
+        start_offset = partition_has_finished(p);
     pthread_mutex_unlock(&inbox->lock);
-    return found;
+    return start_offset;
 }
 
-/* ---- the application's side ---- */
+/* ---- application threads ---- */
 
 static struct flotilla_batch *take_next(struct inbox *inbox)
 {
     struct inbox_partition *p = TAILQ_FIRST(&inbox->ready);
 
-    /* Of what the application is being told, its callback may seek away. */
-    if (p == NULL || !TAILQ_EMPTY(&inbox->rebalances) || inbox->telling > 0)
+    /* Batches are withheld during a rebalance event, because its callback may seek. */
+    if (p == NULL || !TAILQ_EMPTY(&inbox->rebalances) || inbox->pending_callbacks > 0)
         return NULL;
     struct flotilla_batch *batch = TAILQ_FIRST(&p->queued);
     TAILQ_REMOVE(&p->queued, batch, link);
@@ -385,8 +391,8 @@ struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms)
 
     pthread_mutex_lock(&inbox->lock);
     inbox->pollers++;
-    if (inbox->is_poll_awaited) {
-        inbox->is_poll_awaited = false;
+    if (inbox->wake_on_poll) {
+        inbox->wake_on_poll = false;
         pthread_mutex_unlock(&inbox->lock);
         inbox->hooks.wake(inbox->hooks.data);
         pthread_mutex_lock(&inbox->lock);
@@ -414,7 +420,7 @@ void inbox_release(struct flotilla_batch *batch)
     struct inbox_partition *p = batch->partition;
     bool wake = false;
 
-    if (batch->record.topic != NULL) /* the last one that was returned is finished as well */
+    if (batch->record.topic != NULL) /* Releasing also finishes the last returned record. */
         atomic_store(&batch->finished, batch->record.offset + 1);
     pthread_mutex_lock(&inbox->lock);
     p->held_bytes -= batch->size;
@@ -425,8 +431,8 @@ void inbox_release(struct flotilla_batch *batch)
             p->released_to = finished;
     }
     p->released_bytes += batch->size;
-    if (!p->is_released && (p->released_bytes >= p->tell_bytes ||
-                            (p->held_bytes == 0 && p->released_bytes >= TELL_WHEN_EMPTY_BYTES))) {
+    if (!p->is_released && (p->released_bytes >= p->wake_bytes ||
+                            (p->held_bytes == 0 && p->released_bytes >= WAKE_WHEN_EMPTY_BYTES))) {
         wake = TAILQ_EMPTY(&inbox->released);
         p->is_released = true;
         TAILQ_INSERT_TAIL(&inbox->released, p, released_link);
@@ -475,7 +481,7 @@ void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
     pthread_mutex_lock(&inbox->lock);
     for (size_t i = 0; i < count; i++) {
         r->partitions[i] = partitions[i];
-        partitions[i]->telling += event == FLOTILLA_REVOKED;
+        partitions[i]->pending_callbacks += event == FLOTILLA_REVOKED;
     }
     TAILQ_INSERT_TAIL(&inbox->rebalances, r, link);
     pthread_cond_broadcast(&inbox->changed);
@@ -494,7 +500,7 @@ struct inbox_rebalance *inbox_take_rebalance(struct inbox *inbox, int timeout_ms
             break;
     if (r != NULL) {
         TAILQ_REMOVE(&inbox->rebalances, r, link);
-        inbox->telling++;
+        inbox->pending_callbacks++;
     }
     notify_update(inbox);
     pthread_mutex_unlock(&inbox->lock);
@@ -507,8 +513,8 @@ void inbox_end_rebalance(struct inbox *inbox, struct inbox_rebalance *r)
 
     pthread_mutex_lock(&inbox->lock);
     for (size_t i = 0; i < r->count; i++)
-        r->partitions[i]->telling -= is_revocation;
-    if (--inbox->telling == 0)
+        r->partitions[i]->pending_callbacks -= is_revocation;
+    if (--inbox->pending_callbacks == 0)
         pthread_cond_broadcast(&inbox->changed);
     notify_update(inbox);
     pthread_mutex_unlock(&inbox->lock);
@@ -529,11 +535,11 @@ bool inbox_was_polled(struct inbox *inbox)
 void inbox_wake_on_poll(struct inbox *inbox)
 {
     pthread_mutex_lock(&inbox->lock);
-    inbox->is_poll_awaited = true;
+    inbox->wake_on_poll = true;
     pthread_mutex_unlock(&inbox->lock);
 }
 
-/* ---- reading one's own writes ---- */
+/* ---- waiting for finished offsets ---- */
 
 bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, int64_t offset,
                          int timeout_ms)
@@ -545,7 +551,7 @@ bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, 
     inbox->finish_waiters++;
     for (;;) {
         const struct inbox_partition *p = partition_find(inbox, topic, index);
-        done = p != NULL && (partition_finished(p) >= offset || p->found >= offset);
+        done = p != NULL && (partition_finished(p) >= offset || p->start_offset >= offset);
         if (done || timeout_ms == 0 || !wait_until(&inbox->changed, &inbox->lock, &deadline))
             break;
     }

@@ -1,8 +1,12 @@
-/* Where the core leaves received batches and application threads fetch them; what the application finished
- * flows back from here as credit and as offsets to commit. The only part of a consumer that several threads
- * touch.
+/* The inbox passes received batches from the client core to application threads. In the other direction, it
+ * tracks released batches, from which the core derives flow control credit and the offsets to commit. It is
+ * the only part of a consumer that threads share, and one mutex protects it.
  *
- * Functions are marked [app] for application threads, [io] for the thread that runs the core. */
+ * Each partition has a queue of batches and a list of the batches that the application holds. A partition's
+ * finished offset never passes an unfinished record of a held batch. No batch is returned while a rebalance
+ * event is pending or its callback is running.
+ *
+ * Functions marked [app] run on application threads. Functions marked [io] run on the core's thread. */
 #ifndef CLIENT_CORE_CONSUMER_INBOX_H
 #define CLIENT_CORE_CONSUMER_INBOX_H
 
@@ -13,23 +17,24 @@
 struct inbox;
 struct inbox_partition;
 
-/* One record batch in a received frame, or an event. */
+/* One record batch inside a received frame, or an end or error event. */
 struct flotilla_batch {
     TAILQ_ENTRY(flotilla_batch) link;
     struct inbox *inbox;
     struct inbox_partition *partition;
-    uint64_t generation; /* of the partition's position: stale after a seek */
+    /* The partition's generation when the batch was queued. A seek makes it stale. */
+    uint64_t generation;
     enum flotilla_batch_kind kind;
     int status;
-    char *message; /* of an error */
+    char *message; /* The error message, or NULL. */
     struct core_buffer *buffer;
     const unsigned char *data;
     size_t size;
-    int64_t first_offset; /* the first one to be returned */
+    int64_t first_offset; /* Offset of the first record to return. */
     int64_t next_offset;
     int64_t high_watermark;
     int32_t leader_epoch;
-    atomic_llong finished; /* the offset behind the last finished record */
+    atomic_llong finished; /* The offset after the last finished record. */
 
     struct batch_reader reader;
     bool is_reading;
@@ -41,48 +46,53 @@ TAILQ_HEAD(flotilla_batch_list, flotilla_batch);
 
 struct inbox_hooks {
     void *data;
-    void (*wake)(void *data); /* credit may be given or offsets committed; called without the lock */
+    /* Wakes the core to grant credit or commit offsets. Called without the lock. */
+    void (*wake)(void *data);
 };
 
 struct inbox *inbox_create(const struct inbox_hooks *hooks);
-void inbox_destroy(struct inbox *inbox); /* no batch is with the application */
+void inbox_destroy(struct inbox *inbox); /* The application must have released all batches. */
 
-/* [io] The same partition again gives the same struct. `index` -1 stands for a whole topic (errors). */
+/* [io] Returns a partition's state, creating it if necessary. An `index` of -1 carries errors that affect the
+ * whole topic. */
 struct inbox_partition *inbox_partition_get(struct inbox *inbox, const char *topic, int32_t index);
-/* [io] Drops what is queued; batches that the application still has no longer count. Position -1: not known
- * yet. */
+/* [io] Moves a partition to `position`, or -1 if it is not known yet. Queued batches are dropped, and batches
+ * that the application holds no longer advance the finished offset. */
 void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64_t position);
-/* [io] Reading begins at `offset`; nothing is committed, and that is to be, like what is finished. */
+/* [io] Marks all records before `offset` as finished, so the next commit stores the start offset of a
+ * partition that has no committed offset. */
 void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
 void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, void *owner); /* [io] */
-/* [io] The core wants to be woken when a quarter of this was released. */
+/* [io] Sets the prefetch window in bytes. The core is woken whenever a quarter of it has been released. */
 void inbox_partition_set_window(struct inbox *inbox, struct inbox_partition *p, size_t window);
-/* [io] Appends one; takes the batch over. A new batch has one reference to `buffer` (NULL for events). */
+/* [io] Creates a batch with a reference to `buffer`, which is NULL for an event. inbox_push queues the batch
+ * and takes ownership of it. */
 struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer);
 void inbox_push(struct inbox *inbox, struct inbox_partition *p, struct flotilla_batch *batch);
 void inbox_set_high_watermark(struct inbox *inbox, struct inbox_partition *p,
                               int64_t high_watermark);                                    /* [io] */
 void inbox_set_committed(struct inbox *inbox, struct inbox_partition *p, int64_t offset); /* [io] */
-/* [io] Bytes of a partition that are queued or with the application. */
+/* [io] Returns the bytes of a partition that are queued or held by the application. */
 size_t inbox_held(struct inbox *inbox, struct inbox_partition *p);
-/* [io] Owners of partitions whose held bytes fell since the last call. */
+/* [io] Calls `released` for the owner of each partition that has released enough bytes to grant credit. The
+ * callback runs with the lock held. */
 void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner), void *data);
-/* [io] Owners of partitions with something finished that is not being committed yet; marks it as being
- * committed. */
+/* [io] Calls `finished`, with the lock held, for each partition with a new finished offset, and marks that
+ * offset as being committed. */
 void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset),
                          void *data);
-/* [io] The commit failed: what it held is taken again by the next. */
+/* [io] Reverts inbox_take_finished after a failed commit, so the next commit includes those offsets. */
 void inbox_untake_finished(struct inbox *inbox);
-bool inbox_has_finished(struct inbox *inbox); /* [app] something to commit */
+bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is an offset to commit. */
 
-/* [io] A partition that is to be let go: what the application has not been given is dropped; what it has is
- * finished as ever and may be committed. */
+/* [io] Drops the queued batches of a revoked partition. The application can still finish and commit the
+ * batches that it holds. */
 void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p);
-/* [io] Nothing of it is with the application, and the application knows that it is revoked. The core is woken
- * when that becomes true of a partition that is being drained. */
+/* [io] Returns true if the application holds no batch of the partition and has handled its revocation event.
+ * The core is woken when a draining partition reaches this state. */
 bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partition *p);
 
-/* What the application is to be told about its share of a group, before it gets the next batch. */
+/* A change of the member's assignment, which the application must handle before it gets the next batch. */
 struct inbox_rebalance {
     TAILQ_ENTRY(inbox_rebalance) link; /* private */
     enum flotilla_rebalance event;
@@ -91,27 +101,29 @@ struct inbox_rebalance {
 };
 void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
                           struct inbox_partition *const *partitions, size_t count); /* [io] */
-/* [app] Waits up to timeout_ms; NULL: nothing to tell. To be ended with inbox_end_rebalance. */
+/* [app] Returns the next rebalance event, or NULL if none arrives within timeout_ms. The caller must pass the
+ * event to inbox_end_rebalance. */
 struct inbox_rebalance *inbox_take_rebalance(struct inbox *inbox, int timeout_ms);
 void inbox_end_rebalance(struct inbox *inbox, struct inbox_rebalance *rebalance);
 
-/* [io] Whether the application polled since the last call, or is at it. */
+/* [io] Returns true if the application is polling now or has polled since the last call. */
 bool inbox_was_polled(struct inbox *inbox);
-void inbox_wake_on_poll(struct inbox *inbox); /* [io] once, with the next poll */
-/* [app] Waits until everything before `offset` is finished. False after timeout_ms. */
+void inbox_wake_on_poll(struct inbox *inbox); /* [io] Makes the next poll wake the core, once. */
+/* [app] Waits until all records before `offset` are finished. Returns false on timeout. */
 bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, int64_t offset,
                          int timeout_ms);
 
-int inbox_fd(struct inbox *inbox); /* [app] see flotilla_consumer_fd */
-/* [app] NULL: nothing came, or there is a rebalance to be told first. */
+int inbox_fd(struct inbox *inbox); /* [app] See flotilla_consumer_fd. */
+/* [app] Returns the next batch. Returns NULL on timeout, or if a rebalance event must be handled first. */
 struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms);
 void inbox_release(struct flotilla_batch *batch); /* [app] */
-/* [app] The partition has not been moved, given up or taken away since. */
+/* [app] Returns true unless the partition was repositioned, unsubscribed or lost after the batch was
+ * queued. */
 bool inbox_batch_is_current(struct flotilla_batch *batch);
-/* [app, io] False: no such partition. */
+/* [app, io] Pauses or resumes a partition. Returns false if the partition is not known. */
 bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool paused);
 struct inbox_progress {
-    int64_t position; /* all -1: not known */
+    int64_t position; /* Each field is -1 if its value is not known. */
     int64_t high_watermark;
     int64_t committed;
 };

@@ -1,9 +1,10 @@
-/* Membership of a group: joining, heartbeats, leaving, and coming back after a lost connection or with a new
- * coordinator, which the partitions that are owned do not notice. */
+/* Implements the group membership protocol: join, heartbeat and leave. After a lost connection or a
+ * coordinator change, the member rejoins without interrupting the partitions that it owns. */
 #include "client/core/consumer/member.h"
 
 enum {
-    STUCK_MS = 300, /* without an answer for so long, the nodes are asked who the coordinator is */
+    /* After this long without a response, metadata is refreshed to detect a new coordinator. */
+    STALL_MS = 300,
     LEAVE_TIMEOUT_MS = 5000,
 };
 
@@ -17,9 +18,9 @@ static const struct client_settings *settings_of(const struct core_member *m)
     return &m->consumer->settings;
 }
 
-/* ---- beginnings and ends ---- */
+/* ---- starting and ending a membership ---- */
 
-/* A random UUID (RFC 4122, version 4). */
+/* Generates a random UUID (RFC 4122, version 4) as the member id. */
 static void member_choose_id(struct core_member *m)
 {
     uint64_t high = core_random(core_of(m)), low = core_random(core_of(m));
@@ -34,8 +35,8 @@ void core_member_begin(struct core_member *m)
     member_choose_id(m);
     m->state = MEMBER_JOINING;
     m->epoch = 0;
-    m->target_count = 0; /* what it was given before it left */
-    m->has_news = m->is_stable = false;
+    m->target_count = 0; /* Discards the assignment of the previous membership. */
+    m->targets_changed = m->is_stable = false;
     m->failing_since_ns = m->retry_ns = 0;
     m->polled_ns = core_of(m)->now;
 }
@@ -57,7 +58,7 @@ static void member_lose(struct core_member *m, const char *why)
     core_member_detach(m);
     m->epoch = 0;
     m->is_stable = false;
-    core_member_share_lost(m);
+    core_member_drop_partitions(m);
 }
 
 void core_member_leave_end(struct core_member *m, int status, const char *message)
@@ -69,7 +70,7 @@ void core_member_leave_end(struct core_member *m, int status, const char *messag
         m->leave.cb(m->leave.data, status, message);
 }
 
-/* Only the application can bring it back. */
+/* Ends the membership with an error event. The member rejoins only if the application joins again. */
 static void member_fail(struct core_member *m, int status, const char *why)
 {
     char message[2 * CORE_MESSAGE_SIZE];
@@ -84,8 +85,8 @@ static void member_fail(struct core_member *m, int status, const char *why)
 
 /* ---- leaving ---- */
 
-/* Goes its way without the member. */
-struct member_farewell {
+/* A LEAVE_GROUP call in flight. It may outlive the member. */
+struct leave_call {
     struct core_leave leave;
     char group[OPTION_TEXT_SIZE];
     char member_id[CORE_MEMBER_ID_SIZE];
@@ -93,30 +94,30 @@ struct member_farewell {
 
 static void pack_leave(void *data, const uint8_t *topic_id, struct bytes *out)
 {
-    const struct member_farewell *farewell = data;
+    const struct leave_call *pending = data;
     Flotilla__LeaveGroupRequest m = FLOTILLA__LEAVE_GROUP_REQUEST__INIT;
 
     (void)topic_id;
-    m.group = (char *)farewell->group;
-    m.member_id = (char *)farewell->member_id;
+    m.group = (char *)pending->group;
+    m.member_id = (char *)pending->member_id;
     protobuf_c_message_pack(&m.base, bytes_extend(out, protobuf_c_message_get_packed_size(&m.base)));
 }
 
 static void on_leave(void *data, int status, const char *message, const uint8_t *header, size_t size,
                      bool maybe_applied)
 {
-    struct member_farewell *farewell = data;
+    struct leave_call *pending = data;
     bool is_gone = status == ERR_UNKNOWN_MEMBER || status == ERR_FENCED_MEMBER || status == ERR_UNKNOWN_GROUP;
 
     (void)header, (void)size, (void)maybe_applied;
-    if (farewell->leave.cb != NULL)
-        farewell->leave.cb(farewell->leave.data, is_gone ? 0 : status, is_gone ? "" : message);
-    free(farewell);
+    if (pending->leave.cb != NULL)
+        pending->leave.cb(pending->leave.data, is_gone ? 0 : status, is_gone ? "" : message);
+    free(pending);
 }
 
-static void member_say_farewell(struct core_member *m, const struct core_leave *leave)
+static void member_send_leave(struct core_member *m, const struct core_leave *leave)
 {
-    struct member_farewell *farewell = core_alloc(sizeof(*farewell));
+    struct leave_call *pending = core_alloc(sizeof(*pending));
     struct core_call_options call = {
         .target = CORE_COORDINATOR,
         .group = settings_of(m)->group,
@@ -124,17 +125,17 @@ static void member_say_farewell(struct core_member *m, const struct core_leave *
         .timeout_ns = leave->timeout_ns,
         .pack = pack_leave,
         .cb = on_leave,
-        .data = farewell,
+        .data = pending,
     };
 
-    farewell->leave = *leave;
-    memcpy(farewell->group, settings_of(m)->group, sizeof(farewell->group));
-    memcpy(farewell->member_id, m->id, sizeof(farewell->member_id));
+    pending->leave = *leave;
+    memcpy(pending->group, settings_of(m)->group, sizeof(pending->group));
+    memcpy(pending->member_id, m->id, sizeof(pending->member_id));
     core_call_start(core_of(m), &call);
 }
 
-/* Nothing is owned any more, or time is up. */
-static void member_depart(struct core_member *m)
+/* Leaves the group, once the member owns no partitions or the leave deadline has passed. */
+static void member_finish_leave(struct core_member *m)
 {
     bool was_known = m->epoch > 0 || m->endpoint != NULL;
     uint64_t now = core_of(m)->now;
@@ -153,7 +154,7 @@ static void member_depart(struct core_member *m)
     m->leave.timeout_ns = m->leave_deadline_ns > now + LEAVE_TIMEOUT_MS * CORE_MS / 10
                               ? m->leave_deadline_ns - now
                               : LEAVE_TIMEOUT_MS * CORE_MS / 10;
-    member_say_farewell(m, &m->leave);
+    member_send_leave(m, &m->leave);
 }
 
 void core_consumer_leave(struct core_consumer *consumer, const struct core_leave *leave)
@@ -161,24 +162,24 @@ void core_consumer_leave(struct core_consumer *consumer, const struct core_leave
     struct core_member *m = consumer->member;
     struct core *core = consumer->core;
 
-    if (m == NULL || m->state == MEMBER_OUT || m->state == MEMBER_AWAY) {
+    if (m == NULL || m->state == MEMBER_OUT || m->state == MEMBER_POLL_EXPIRED) {
         if (m != NULL)
             m->state = MEMBER_OUT;
         leave->cb(leave->data, 0, "");
         return;
     }
-    core_member_leave_end(m, ERR_CANCELED, "another call leaves the group as well");
+    core_member_leave_end(m, ERR_CANCELED, "superseded by another call to leave the group");
     m->is_leaving = true;
     m->leave = *leave;
     m->leave_deadline_ns = core->now + leave->timeout_ns;
-    m->has_news = true;
+    m->targets_changed = true;
     core_work_queue(core, &m->work);
     core_run(core);
 }
 
-/* ---- the application must poll ---- */
+/* ---- max.poll.interval.ms ---- */
 
-static void member_go_away(struct core_member *m)
+static void member_on_poll_timeout(struct core_member *m)
 {
     const struct core_leave leave = {.timeout_ns = LEAVE_TIMEOUT_MS * CORE_MS};
     char why[CORE_MESSAGE_SIZE];
@@ -187,9 +188,9 @@ static void member_go_away(struct core_member *m)
     snprintf(why, sizeof(why), "the application did not poll for max.poll.interval.ms=%lld",
              (long long)settings_of(m)->max_poll_interval_ms);
     member_lose(m, why);
-    m->state = MEMBER_AWAY;
+    m->state = MEMBER_POLL_EXPIRED;
     if (was_known)
-        member_say_farewell(m, &leave);
+        member_send_leave(m, &leave);
     inbox_wake_on_poll(m->consumer->inbox);
 }
 
@@ -204,23 +205,23 @@ static void member_check_polls(struct core_member *m)
 
     if (inbox_was_polled(m->consumer->inbox) || m->is_leaving) {
         m->polled_ns = core->now;
-        if (m->state == MEMBER_AWAY)
+        if (m->state == MEMBER_POLL_EXPIRED)
             core_member_begin(m);
-    } else if (m->state != MEMBER_AWAY && core->now >= member_poll_deadline(m)) {
-        member_go_away(m);
+    } else if (m->state != MEMBER_POLL_EXPIRED && core->now >= member_poll_deadline(m)) {
+        member_on_poll_timeout(m);
     }
 }
 
 /* ---- errors ---- */
 
-static void member_back_off(struct core_member *m, bool at_once)
+static void member_back_off(struct core_member *m, bool immediately)
 {
     struct core *core = core_of(m);
 
     if (m->failing_since_ns == 0)
         m->failing_since_ns = core->now;
-    m->retry_ns = at_once ? core->now : core->now + core_pause(core, m->failing_since_ns);
-    m->turn++;
+    m->retry_ns = immediately ? core->now : core->now + core_backoff_ns(core, m->failing_since_ns);
+    m->rotation++;
     core_work_queue(core, &m->work);
 }
 
@@ -245,8 +246,8 @@ static void member_on_error(struct core_member *m, const Flotilla__Status *statu
     }
 }
 
-/* NULL: the answer is good. */
-static const Flotilla__Status *answer_error(struct core *core, const struct core_frame *frame)
+/* Returns the Status of a failed response, or NULL if the response reports success. */
+static const Flotilla__Status *response_error(struct core *core, const struct core_frame *frame)
 {
     const Flotilla__Status *status = core_status_unpack(core, frame->header, frame->head.header_length);
 
@@ -255,9 +256,9 @@ static const Flotilla__Status *answer_error(struct core *core, const struct core
 
 /* ---- joining ---- */
 
-/* On a grid, so that many members of one client are heard in one write instead of waking both sides for each.
- */
-static uint64_t member_next_beat(const struct core_member *m)
+/* Returns the time of the next heartbeat. It is aligned to an eighth of the interval, so the heartbeats of a
+ * client's members share one write and one wakeup. */
+static uint64_t member_next_heartbeat_ns(const struct core_member *m)
 {
     uint64_t grid = m->interval_ns / 8 + 1;
 
@@ -274,7 +275,7 @@ static void member_join(struct core_member *m)
     if (m->join.endpoint != NULL || core->now < m->retry_ns)
         return;
     struct core_endpoint *e =
-        core_coordinator_endpoint(core, s->group, m->turn, &m->coordinator, &m->coordinator_partition);
+        core_coordinator_endpoint(core, s->group, m->rotation, &m->coordinator, &m->coordinator_partition);
     if (e == NULL)
         return;
     join.group = (char *)s->group;
@@ -292,8 +293,8 @@ static void member_join(struct core_member *m)
     if (m->epoch > 0)
         join.owned = owned = core_member_owned(m, &join.n_owned);
     m->endpoint = e;
-    m->asked_ns = core->now;
-    m->reports = false;
+    m->requested_ns = core->now;
+    m->must_report_owned = false;
     core_endpoint_request(e, &m->join, FRAME_JOIN_GROUP, &join.base, NULL);
     free(owned);
 }
@@ -305,12 +306,12 @@ static void on_join(struct core *core, struct core_request *request, int status,
 
     core_work_queue(core, &m->work);
     if (status != 0)
-        return; /* the connection went; member_check_coordinator sees it */
-    Flotilla__JoinGroupResponse *answer = flotilla__join_group_response__unpack(
+        return; /* The connection was lost, which member_check_coordinator handles. */
+    Flotilla__JoinGroupResponse *response = flotilla__join_group_response__unpack(
         arena_allocator(&core->arena), frame->head.header_length, frame->header);
-    const Flotilla__Status *error = answer_error(core, frame);
-    if (answer == NULL) {
-        core_endpoint_fail(m->endpoint, ERR_PROTOCOL, "malformed answer to a join");
+    const Flotilla__Status *error = response_error(core, frame);
+    if (response == NULL) {
+        core_endpoint_fail(m->endpoint, ERR_PROTOCOL, "malformed join response");
         return;
     }
     if (error != NULL) {
@@ -319,14 +320,14 @@ static void on_join(struct core *core, struct core_request *request, int status,
     }
     bool is_new = m->epoch == 0;
     if (is_new)
-        m->epoch = answer->member_epoch;
+        m->epoch = response->member_epoch;
     m->state = MEMBER_IN;
     m->failing_since_ns = 0;
-    m->heard_ns = m->asked_ns;
-    m->interval_ns = answer->heartbeat_interval_ms > 0
-                         ? (uint64_t)answer->heartbeat_interval_ms * CORE_MS
+    m->lease_start_ns = m->requested_ns;
+    m->interval_ns = response->heartbeat_interval_ms > 0
+                         ? (uint64_t)response->heartbeat_interval_ms * CORE_MS
                          : (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS / 4;
-    m->beat_ns = member_next_beat(m);
+    m->heartbeat_ns = member_next_heartbeat_ns(m);
     core_log(core, FLOTILLA_LOG_INFO, "msg=\"%s\" group=%s member=%s epoch=%lld node=%u",
              is_new ? "joined" : "joined again", settings_of(m)->group, m->id, (long long)m->epoch,
              m->endpoint->node_id);
@@ -334,25 +335,26 @@ static void on_join(struct core *core, struct core_request *request, int status,
 
 /* ---- heartbeats ---- */
 
-static void member_beat(struct core_member *m)
+static void member_send_heartbeat(struct core_member *m)
 {
     struct core *core = core_of(m);
-    Flotilla__GroupHeartbeatRequest beat = FLOTILLA__GROUP_HEARTBEAT_REQUEST__INIT;
+    Flotilla__GroupHeartbeatRequest heartbeat = FLOTILLA__GROUP_HEARTBEAT_REQUEST__INIT;
     Flotilla__GroupPartitions **owned = NULL;
 
-    if (!m->reports && (core->now < m->beat_ns || m->heartbeat.endpoint != NULL))
+    if (!m->must_report_owned && (core->now < m->heartbeat_ns || m->heartbeat.endpoint != NULL))
         return;
-    core_request_abandon(&m->heartbeat); /* what is owned must not wait for the answer to an older one */
-    beat.group = (char *)settings_of(m)->group;
-    beat.member_id = m->id;
-    beat.member_epoch = m->epoch;
-    beat.reports_owned = m->reports;
-    if (m->reports)
-        beat.owned = owned = core_member_owned(m, &beat.n_owned);
-    m->reports = false;
-    m->asked_ns = core->now;
-    m->beat_ns = member_next_beat(m);
-    core_endpoint_request(m->endpoint, &m->heartbeat, FRAME_GROUP_HEARTBEAT, &beat.base, NULL);
+    /* An ownership report must not wait for the response to an earlier heartbeat. */
+    core_request_abandon(&m->heartbeat);
+    heartbeat.group = (char *)settings_of(m)->group;
+    heartbeat.member_id = m->id;
+    heartbeat.member_epoch = m->epoch;
+    heartbeat.reports_owned = m->must_report_owned;
+    if (m->must_report_owned)
+        heartbeat.owned = owned = core_member_owned(m, &heartbeat.n_owned);
+    m->must_report_owned = false;
+    m->requested_ns = core->now;
+    m->heartbeat_ns = member_next_heartbeat_ns(m);
+    core_endpoint_request(m->endpoint, &m->heartbeat, FRAME_GROUP_HEARTBEAT, &heartbeat.base, NULL);
     free(owned);
 }
 
@@ -364,11 +366,11 @@ static void on_heartbeat(struct core *core, struct core_request *request, int st
     core_work_queue(core, &m->work);
     if (status != 0)
         return;
-    const Flotilla__Status *error = answer_error(core, frame);
+    const Flotilla__Status *error = response_error(core, frame);
     if (error != NULL)
         member_on_error(m, error);
     else
-        m->heard_ns = m->asked_ns;
+        m->lease_start_ns = m->requested_ns;
 }
 
 /* ---- assignments ---- */
@@ -404,22 +406,24 @@ void core_member_on_assignment(struct core_endpoint *e, const struct core_frame 
     core_member_set_targets(m, push->assigned, push->n_assigned);
 }
 
-/* ---- a member's turn ---- */
+/* ---- state machine ---- */
 
-/* The lease ends by itself on both sides: whoever was not heard of for the session's time owns nothing. */
+/* Drops the membership if no join or heartbeat has succeeded within the session timeout. The coordinator
+ * expires the same lease independently. */
 static void member_check_lease(struct core_member *m)
 {
     char why[CORE_MESSAGE_SIZE];
-    uint64_t silence = core_of(m)->now - m->heard_ns;
+    uint64_t elapsed_ns = core_of(m)->now - m->lease_start_ns;
 
-    if (m->epoch == 0 || silence < (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS)
+    if (m->epoch == 0 || elapsed_ns < (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS)
         return;
     snprintf(why, sizeof(why), "no contact with the coordinator for %llu ms (session.timeout.ms=%lld)",
-             (unsigned long long)(silence / CORE_MS), (long long)settings_of(m)->session_timeout_ms);
+             (unsigned long long)(elapsed_ns / CORE_MS), (long long)settings_of(m)->session_timeout_ms);
     member_lose(m, why);
 }
 
-/* The connection went, or somebody else coordinates now: the same member joins there. */
+/* Detaches the member if its connection was lost or the coordinator has moved. The member then rejoins with
+ * the same id. */
 static void member_check_coordinator(struct core_member *m)
 {
     struct core_endpoint *e = m->endpoint;
@@ -431,20 +435,20 @@ static void member_check_coordinator(struct core_member *m)
         const struct core_leader *leader = t != NULL && m->coordinator_partition < t->partition_count
                                                ? &t->leaders[m->coordinator_partition]
                                                : NULL;
-        if (leader == NULL || leader->node_id == 0 || leader->doubted || leader->node_id == e->node_id)
+        if (leader == NULL || leader->node_id == 0 || leader->is_stale || leader->node_id == e->node_id)
             return;
     }
     core_member_detach(m);
 }
 
-static bool member_is_asking(const struct core_member *m)
+static bool member_awaits_response(const struct core_member *m)
 {
     return m->join.endpoint != NULL || m->heartbeat.endpoint != NULL;
 }
 
-static void member_check_silence(struct core_member *m)
+static void member_check_stalled(struct core_member *m)
 {
-    if (member_is_asking(m) && core_of(m)->now >= m->asked_ns + STUCK_MS * CORE_MS)
+    if (member_awaits_response(m) && core_of(m)->now >= m->requested_ns + STALL_MS * CORE_MS)
         core_metadata_need(core_of(m));
 }
 
@@ -454,23 +458,23 @@ static void earlier(uint64_t *next, uint64_t at)
         *next = at;
 }
 
-static uint64_t member_next(const struct core_member *m)
+static uint64_t member_next_deadline_ns(const struct core_member *m)
 {
     uint64_t now = core_of(m)->now;
     uint64_t next = member_poll_deadline(m);
 
-    if (m->state == MEMBER_AWAY)
+    if (m->state == MEMBER_POLL_EXPIRED)
         return UINT64_MAX;
     if (m->epoch > 0)
-        earlier(&next, m->heard_ns + (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS);
+        earlier(&next, m->lease_start_ns + (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS);
     if (m->is_leaving)
         earlier(&next, m->leave_deadline_ns);
     if (m->retry_ns > now)
         earlier(&next, m->retry_ns);
-    if (member_is_asking(m))
-        earlier(&next, now + STUCK_MS * CORE_MS);
+    if (member_awaits_response(m))
+        earlier(&next, now + STALL_MS * CORE_MS);
     else if (m->state == MEMBER_IN)
-        earlier(&next, m->beat_ns);
+        earlier(&next, m->heartbeat_ns);
     return next;
 }
 
@@ -482,18 +486,18 @@ static void member_run(struct core *core, struct core_work *work)
         return;
     member_check_polls(m);
     member_check_lease(m);
-    core_member_share(m);
+    core_member_reconcile(m);
     if (m->is_leaving && (core_member_owns_nothing(m) || core->now >= m->leave_deadline_ns)) {
-        member_depart(m);
+        member_finish_leave(m);
         return;
     }
     member_check_coordinator(m);
     if (m->state == MEMBER_JOINING)
         member_join(m);
     if (m->state == MEMBER_IN)
-        member_beat(m);
-    member_check_silence(m);
-    uint64_t next = member_next(m);
+        member_send_heartbeat(m);
+    member_check_stalled(m);
+    uint64_t next = member_next_deadline_ns(m);
     if (next == UINT64_MAX)
         core_timer_clear(&core->timers, &m->timer);
     else

@@ -1,15 +1,20 @@
-/* Private to this folder: a member of a group whose coordinator assigns the partitions.
- * member.c keeps the membership (join, heartbeats, leave), member_share.c what the member owns. */
+/* A member joins a consumer group and reads the partitions that the coordinator assigns to it. This header is
+ * private to client/core/consumer.
+ *
+ * struct core_member holds the membership state and the target assignment. member.c implements the protocol
+ * (join, heartbeat, leave), member_assignment.c applies assignments, and member_consumer.c connects the
+ * member to its consumer. A member owns partitions only while its session lease is valid, and it releases a
+ * revoked partition only after the application has finished that partition's batches. */
 #ifndef CLIENT_CORE_CONSUMER_MEMBER_H
 #define CLIENT_CORE_CONSUMER_MEMBER_H
 
 #include "client/core/consumer/consumer.h"
 
 enum core_member_state {
-    MEMBER_OUT,     /* not joined, or left, or refused for good */
-    MEMBER_JOINING, /* JOIN_GROUP is to be sent or under way; what is owned flows on */
-    MEMBER_IN,      /* joined over `endpoint` */
-    MEMBER_AWAY,    /* left because the application does not poll; the next poll brings it back */
+    MEMBER_OUT,          /* The member has not joined, has left, or was rejected permanently. */
+    MEMBER_JOINING,      /* JOIN_GROUP is due or in flight. Owned partitions continue to be read. */
+    MEMBER_IN,           /* The member has joined through `endpoint`. */
+    MEMBER_POLL_EXPIRED, /* The member left because the application stopped polling. The next poll rejoins. */
 };
 
 struct core_member_target {
@@ -25,57 +30,62 @@ struct core_member {
     struct core_consumer *consumer;
     enum core_member_state state;
     char id[CORE_MEMBER_ID_SIZE];
-    int64_t epoch; /* of the last push that was handled; 0: owns nothing */
+    int64_t epoch; /* Epoch of the last handled assignment, or 0 without a membership. */
     char **topics;
     size_t topic_count;
     char *pattern;
-    bool tells; /* the application wants to hear of rebalances */
+    bool queues_rebalances; /* Rebalance events are queued for the application. */
 
-    struct core_endpoint *endpoint; /* where JOIN_GROUP was sent; pushes count from there only */
-    struct core_topic *coordinator; /* whose leader that is; NULL: it does not exist yet */
+    /* The endpoint that received JOIN_GROUP. Assignments from other endpoints are ignored. */
+    struct core_endpoint *endpoint;
+    struct core_topic *coordinator; /* The offsets topic, or NULL if it is not known yet. */
     uint32_t coordinator_partition;
     uint64_t failing_since_ns;
     uint64_t retry_ns;
-    unsigned turn;
-    uint64_t interval_ns; /* of heartbeats */
-    uint64_t beat_ns;     /* when the next is due */
-    uint64_t asked_ns;    /* when the last join or heartbeat was sent */
-    uint64_t heard_ns;    /* when the last one that was answered was sent: the lease counts from there */
-    uint64_t polled_ns;   /* when the application was last seen polling */
+    unsigned rotation;
+    uint64_t interval_ns;  /* The heartbeat interval. */
+    uint64_t heartbeat_ns; /* When the next heartbeat is due. */
+    uint64_t requested_ns; /* When the last join or heartbeat was sent. */
+    /* When the last successful join or heartbeat was sent. The session lease starts then. */
+    uint64_t lease_start_ns;
+    uint64_t polled_ns; /* When the application was last seen polling. */
 
-    struct core_member_target *targets; /* the coordinator's latest word */
+    struct core_member_target *targets; /* The coordinator's latest assignment. */
     size_t target_count;
     bool is_stable;
-    bool has_news;      /* targets that are not acted upon yet, also for want of a topic's name */
-    bool reports;       /* what is owned is to be told with the next heartbeat */
-    bool is_committing; /* for the partitions in HOLD_COMMITTING */
+    /* `targets` is not fully applied yet, for example because a topic id is unresolved. */
+    bool targets_changed;
+    bool must_report_owned; /* The next heartbeat must report the owned partitions. */
+    bool is_committing;     /* The final commit of the HOLD_COMMITTING partitions is pending. */
 
     bool is_leaving;
     struct core_leave leave;
     uint64_t leave_deadline_ns;
 };
 
-void core_member_destroy(struct core_member *m);         /* NULL is fine, and with the next three */
-void core_member_wake(struct core_member *m);            /* something changed that may concern it */
-const char *core_member_id(const struct core_member *m); /* "" */
-int64_t core_member_epoch(const struct core_member *m);  /* 0 */
+void core_member_destroy(struct core_member *m);         /* This function and the next three accept NULL. */
+void core_member_wake(struct core_member *m);            /* Queues the member's work item. */
+const char *core_member_id(const struct core_member *m); /* Returns "" for NULL. */
+int64_t core_member_epoch(const struct core_member *m);  /* Returns 0 for NULL. */
 
 /* member.c */
-void core_member_init(struct core_member *m, struct core_consumer *consumer); /* not a member yet */
-void core_member_begin(struct core_member *m);                                /* joins, as somebody new */
-/* Is bound to no connection any more; joins again over the next. */
+/* Initializes the member in state MEMBER_OUT. */
+void core_member_init(struct core_member *m, struct core_consumer *consumer);
+void core_member_begin(struct core_member *m); /* Starts to join with a new member id. */
+/* Detaches the member from its coordinator connection, so it rejoins on the next one. */
 void core_member_detach(struct core_member *m);
-/* Tells who waits for the end of a leave, if anybody does. */
+/* Completes a pending leave by calling its callback. Does nothing if the member is not leaving. */
 void core_member_leave_end(struct core_member *m, int status, const char *message);
 
-/* member_share.c */
+/* member_assignment.c */
 void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *const *assigned, size_t count);
-/* Begins what is newly assigned, and lets go of what is not assigned any more, as far as can be done now. */
-void core_member_share(struct core_member *m);
+/* Starts newly assigned partitions, revokes unassigned ones, and releases revoked partitions that are
+ * drained. */
+void core_member_reconcile(struct core_member *m);
 bool core_member_owns_nothing(const struct core_member *m);
-/* Everything is gone, without a commit. */
-void core_member_share_lost(struct core_member *m);
-/* What the member owns, in one block that the caller frees. */
+/* Drops all partitions without a commit and reports them as lost. */
+void core_member_drop_partitions(struct core_member *m);
+/* Returns the owned partitions, grouped by topic, in one block that the caller frees. */
 Flotilla__GroupPartitions **core_member_owned(const struct core_member *m, size_t *count);
 
 #endif

@@ -1,4 +1,5 @@
-/* A member as its consumer sees it: what it is to read, what it has, and when it comes and goes. */
+/* Implements the consumer's interface to its group member: setting the subscription, querying ownership, and
+ * creating and destroying the member. */
 #include "client/core/consumer/member.h"
 
 static struct core *core_of(const struct core_member *m)
@@ -6,7 +7,7 @@ static struct core *core_of(const struct core_member *m)
     return m->consumer->core;
 }
 
-static void member_forget_topics(struct core_member *m)
+static void member_free_topics(struct core_member *m)
 {
     for (size_t i = 0; i < m->topic_count; i++)
         free(m->topics[i]);
@@ -26,11 +27,12 @@ static char *copy_text(const char *text)
 
 static void member_set_topics(struct core_member *m, const struct core_join *join)
 {
-    member_forget_topics(m);
+    member_free_topics(m);
     m->topics = core_alloc((join->topic_count + 1) * sizeof(char *));
     for (; m->topic_count < join->topic_count; m->topic_count++) {
         m->topics[m->topic_count] = copy_text(join->topics[m->topic_count]);
-        core_topic_get(core_of(m), m->topics[m->topic_count]); /* so that its id is known when it comes */
+        /* Caches the topic, so its id is known when an assignment arrives. */
+        core_topic_get(core_of(m), m->topics[m->topic_count]);
     }
     m->pattern = copy_text(join->pattern != NULL ? join->pattern : "");
 }
@@ -49,12 +51,13 @@ void core_consumer_join(struct core_consumer *consumer, const struct core_join *
         consumer->member = member_create(consumer);
     struct core_member *m = consumer->member;
     member_set_topics(m, join);
-    /* An application that commits by itself has done so once it polls again: only then a partition moves. */
-    m->tells = join->tells || !client_settings_commit_by_themselves(&consumer->settings);
-    if (m->state == MEMBER_OUT || m->state == MEMBER_AWAY)
+    /* With manual commits, revocation events are always queued. A partition then moves only at the next poll,
+     * after the application has committed. */
+    m->queues_rebalances = join->queues_rebalances || !client_settings_auto_commit(&consumer->settings);
+    if (m->state == MEMBER_OUT || m->state == MEMBER_POLL_EXPIRED)
         core_member_begin(m);
     else
-        core_member_detach(m); /* joins again with the new topics */
+        core_member_detach(m); /* Rejoins with the new topics. */
     core_work_queue(consumer->core, &m->work);
     core_run(consumer->core);
 }
@@ -90,7 +93,7 @@ void core_member_destroy(struct core_member *m)
     core_request_abandon(&m->heartbeat);
     core_timer_clear(&core_of(m)->timers, &m->timer);
     core_work_cancel(core_of(m), &m->work);
-    member_forget_topics(m);
+    member_free_topics(m);
     free(m->targets);
     free(m);
 }

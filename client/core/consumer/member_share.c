@@ -1,6 +1,6 @@
-/* What a group's member owns. Partitions that stay are never touched. A new one begins at the committed
- * offset; a revoked one gets no further batches, and is let go of once the application has finished those
- * that it has and that is committed. */
+/* Applies the coordinator's assignments to a member's partitions. Partitions that stay assigned are not
+ * interrupted. A new partition starts at the committed offset. A revoked partition delivers no more batches,
+ * and is released once the application has finished its batches and their offset is committed. */
 #include "client/core/consumer/member.h"
 
 static struct core *core_of(const struct core_member *m)
@@ -8,7 +8,7 @@ static struct core *core_of(const struct core_member *m)
     return m->consumer->core;
 }
 
-/* ---- the coordinator's word ---- */
+/* ---- target assignment ---- */
 
 void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *const *assigned, size_t count)
 {
@@ -28,22 +28,24 @@ void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *c
             t->partition = assigned[i]->partitions[j];
         }
     }
-    m->has_news = true;
-    m->reports = true;
+    m->targets_changed = true;
+    m->must_report_owned = true;
 }
 
 bool core_members_want_topic(struct core *core, const ProtobufCBinaryData *id)
 {
     for (struct core_consumer *c = TAILQ_FIRST(&core->consumers); c != NULL; c = TAILQ_NEXT(c, link))
-        for (size_t i = 0; c->member != NULL && c->member->has_news && i < c->member->target_count; i++)
+        for (size_t i = 0; c->member != NULL && c->member->targets_changed && i < c->member->target_count;
+             i++)
             if (id->len == CORE_TOPIC_ID_SIZE &&
                 memcmp(c->member->targets[i].topic_id, id->data, CORE_TOPIC_ID_SIZE) == 0)
                 return true;
     return false;
 }
 
-/* Marks what is assigned. False when a topic's name is still to be asked for. */
-static bool share_mark(struct core_member *m)
+/* Sets is_assigned on the partitions of the target assignment. Returns false if a topic id is not resolved
+ * yet. */
+static bool assignment_mark(struct core_member *m)
 {
     struct core_consumer *consumer = m->consumer;
     bool complete = true;
@@ -62,14 +64,14 @@ static bool share_mark(struct core_member *m)
     return complete;
 }
 
-/* ---- taking and letting go ---- */
+/* ---- acquiring and releasing partitions ---- */
 
-struct share_change {
+struct assignment_change {
     struct inbox_partition **partitions;
     size_t count;
 };
 
-static void change_add(struct share_change *change, const struct core_consumer_partition *p)
+static void change_add(struct assignment_change *change, const struct core_consumer_partition *p)
 {
     change->partitions = realloc(change->partitions, (change->count + 1) * sizeof(struct inbox_partition *));
     if (change->partitions == NULL)
@@ -77,7 +79,8 @@ static void change_add(struct share_change *change, const struct core_consumer_p
     change->partitions[change->count++] = p->shared;
 }
 
-static void change_tell(struct core_member *m, struct share_change *change, enum flotilla_rebalance event)
+static void change_report(struct core_member *m, struct assignment_change *change,
+                          enum flotilla_rebalance event)
 {
     static const char *const names[] = {"assigned", "revoked", "lost"};
 
@@ -85,16 +88,17 @@ static void change_tell(struct core_member *m, struct share_change *change, enum
         core_log(core_of(m), event == FLOTILLA_LOST ? FLOTILLA_LOG_WARNING : FLOTILLA_LOG_INFO,
                  "msg=\"partitions %s\" group=%s member=%s epoch=%lld partitions=%zu", names[event],
                  m->consumer->settings.group, m->id, (long long)m->epoch, change->count);
-        if (m->tells)
+        if (m->queues_rebalances)
             inbox_push_rebalance(m->consumer->inbox, event, change->partitions, change->count);
     }
     free(change->partitions);
 }
 
-/* Revocations are told before the partitions are asked whether they are drained. */
-static void share_revoke(struct core_member *m)
+/* Starts to drain the owned partitions that are no longer assigned. This must run before the check for
+ * drained partitions, so the application sees the revocation first. */
+static void assignment_revoke(struct core_member *m)
 {
-    struct share_change revoked = {NULL, 0};
+    struct assignment_change revoked = {NULL, 0};
 
     for (uint64_t i = 0; i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
@@ -104,27 +108,27 @@ static void share_revoke(struct core_member *m)
         core_consumer_partition_drain(p);
         change_add(&revoked, p);
     }
-    change_tell(m, &revoked, FLOTILLA_REVOKED);
+    change_report(m, &revoked, FLOTILLA_REVOKED);
 }
 
-static void share_take(struct core_member *m)
+static void assignment_acquire(struct core_member *m)
 {
-    struct share_change assigned = {NULL, 0};
+    struct assignment_change assigned = {NULL, 0};
 
     for (uint64_t i = 0; i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
         if (p->hold != HOLD_NONE || !p->is_assigned)
             continue;
         p->hold = HOLD_OWNED;
-        m->reports = true;
+        m->must_report_owned = true;
         inbox_pause(m->consumer->inbox, p->topic->name, (int32_t)p->index, false);
         core_consumer_partition_begin(p, FLOTILLA_START_COMMITTED, 0);
         change_add(&assigned, p);
     }
-    change_tell(m, &assigned, FLOTILLA_ASSIGNED);
+    change_report(m, &assigned, FLOTILLA_ASSIGNED);
 }
 
-static void share_release(struct core_member *m)
+static void assignment_release(struct core_member *m)
 {
     for (uint64_t i = 0; i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
@@ -132,10 +136,10 @@ static void share_release(struct core_member *m)
             continue;
         p->hold = HOLD_NONE;
         core_consumer_partition_end(p);
-        m->reports = true;
-        m->has_news = true; /* it may be assigned again by now */
+        m->must_report_owned = true;
+        m->targets_changed = true; /* The partition may have been assigned again in the meantime. */
     }
-    if (m->has_news)
+    if (m->targets_changed)
         core_work_queue(core_of(m), &m->work);
 }
 
@@ -146,13 +150,14 @@ static void on_last_commit(void *data, int status, const char *message)
     m->is_committing = false;
     if (status != 0)
         core_log(core_of(m), FLOTILLA_LOG_WARNING,
-                 "msg=\"revoked partitions were not committed: their next owner repeats what was finished\" "
+                 "msg=\"revoked partitions were not committed: their next owner processes the finished "
+                 "records again\" "
                  "group=%s error=%s reason=\"%s\"",
                  m->consumer->settings.group, error_name(status), message);
-    share_release(m);
+    assignment_release(m);
 }
 
-static void share_let_go(struct core_member *m)
+static void assignment_commit_drained(struct core_member *m)
 {
     struct core_commit commit = {
         .timeout_ns = (uint64_t)m->consumer->settings.revocation_timeout_ms * CORE_MS,
@@ -170,33 +175,33 @@ static void share_let_go(struct core_member *m)
     }
     if (!any)
         return;
-    if (!client_settings_commit_by_themselves(&m->consumer->settings)) {
-        share_release(m);
+    if (!client_settings_auto_commit(&m->consumer->settings)) {
+        assignment_release(m);
         return;
     }
     m->is_committing = true;
     core_consumer_commit_start(m->consumer, &commit);
 }
 
-static void share_apply(struct core_member *m)
+static void assignment_apply(struct core_member *m)
 {
-    m->has_news = !share_mark(m);
-    share_revoke(m);
-    share_take(m);
-    if (m->has_news)
+    m->targets_changed = !assignment_mark(m);
+    assignment_revoke(m);
+    assignment_acquire(m);
+    if (m->targets_changed)
         core_metadata_need_all(core_of(m));
 }
 
-void core_member_share(struct core_member *m)
+void core_member_reconcile(struct core_member *m)
 {
-    if (m->has_news)
-        share_apply(m);
-    share_let_go(m);
+    if (m->targets_changed)
+        assignment_apply(m);
+    assignment_commit_drained(m);
 }
 
-void core_member_share_lost(struct core_member *m)
+void core_member_drop_partitions(struct core_member *m)
 {
-    struct share_change lost = {NULL, 0};
+    struct assignment_change lost = {NULL, 0};
 
     for (uint64_t i = 0; i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
@@ -208,11 +213,11 @@ void core_member_share_lost(struct core_member *m)
         change_add(&lost, p);
     }
     m->target_count = 0;
-    m->has_news = false;
-    change_tell(m, &lost, FLOTILLA_LOST);
+    m->targets_changed = false;
+    change_report(m, &lost, FLOTILLA_LOST);
 }
 
-/* ---- telling the coordinator ---- */
+/* ---- reporting ownership ---- */
 
 bool core_member_owns_nothing(const struct core_member *m)
 {

@@ -1,4 +1,4 @@
-/* Where a consumer's group stands in a topic: asked once for all partitions that begin there. */
+/* Fetches a group's committed offsets, with one call for all partitions of a topic that start at them. */
 #include "client/core/consumer/consumer.h"
 
 enum { GROUP_TIMEOUT_MS = 60000 };
@@ -47,8 +47,9 @@ static void on_fetch(void *data, int status, const char *message, const uint8_t 
         struct core_consumer_partition *p = consumer->partitions[i];
         if (p->topic != t->topic)
             continue;
-        if (p->asked != number)
-            core_work_queue(consumer->core, &p->work); /* began later: the answer may be too old for it */
+        if (p->fetch_number != number)
+            /* This partition started after the request, so the response may be stale for it. */
+            core_work_queue(consumer->core, &p->work);
         else if (m != NULL)
             core_consumer_committed_found(p, fetched_offset(m, p));
         else if (again)
@@ -79,7 +80,7 @@ void core_consumer_find_committed(struct core_consumer *consumer, struct core_to
     t->fetch->number = ++consumer->fetches;
     for (uint64_t i = 0; i < consumer->partition_count; i++)
         if (consumer->partitions[i]->topic == topic)
-            consumer->partitions[i]->asked = consumer->fetches;
+            consumer->partitions[i]->fetch_number = consumer->fetches;
     memcpy(t->fetch->group, consumer->settings.group, sizeof(t->fetch->group));
     call.data = t->fetch;
     core_call_start(consumer->core, &call);

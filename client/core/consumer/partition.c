@@ -1,5 +1,5 @@
-/* One partition that is read: it finds where to begin, subscribes at its leader, and does so again after
- * every change of leader. */
+/* Implements the state machine of one consumed partition. It finds the start offset, subscribes at the
+ * leader, and subscribes again after each leader change. */
 #include "client/core/consumer/consumer.h"
 
 enum { FIND_TIMEOUT_MS = 60000 };
@@ -31,18 +31,17 @@ static void push_error(struct core_consumer *consumer, struct inbox_partition *s
     inbox_push(consumer->inbox, shared, batch);
 }
 
-static void find_box_close(struct core_consumer_partition *p)
+static void find_detach(struct core_consumer_partition *p)
 {
     if (p->find != NULL)
         p->find->partition = NULL;
     p->find = NULL;
 }
 
-/* The partition is not read any more until the application subscribes again. */
 void core_consumer_partition_stop(struct core_consumer_partition *p, int status, const char *why)
 {
     core_consumer_stream_end(p, true);
-    find_box_close(p);
+    find_detach(p);
     p->state = CONSUMER_STOPPED;
     core_timer_clear(&core_of(p)->timers, &p->timer);
     core_log(core_of(p), FLOTILLA_LOG_ERROR, "msg=\"reading stopped\" partition=%s/%u error=%s reason=\"%s\"",
@@ -52,17 +51,17 @@ void core_consumer_partition_stop(struct core_consumer_partition *p, int status,
 
 /* ---- retries ---- */
 
-static void partition_back_off(struct core_consumer_partition *p, bool at_once)
+static void partition_back_off(struct core_consumer_partition *p, bool immediately)
 {
     struct core *core = core_of(p);
 
     if (p->failing_since_ns == 0)
         p->failing_since_ns = core->now;
-    p->retry_ns = at_once ? core->now : core->now + core_pause(core, p->failing_since_ns);
+    p->retry_ns = immediately ? core->now : core->now + core_backoff_ns(core, p->failing_since_ns);
     core_work_queue(core, &p->work);
 }
 
-/* Where a partition goes on whose position the log does not have. */
+/* Applies offset.reset to a partition whose position is out of range or has no committed offset. */
 static void partition_reset_position(struct core_consumer_partition *p, const char *why)
 {
     if (p->consumer->settings.reset == RESET_ERROR) {
@@ -87,11 +86,11 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
              "msg=\"subscription ended\" partition=%s/%u error=%s reason=\"%s\"", p->topic->name, p->index,
              error_name(status->error), message);
     if (status->error == ERR_OFFSET_OUT_OF_RANGE) {
-        p->is_overtaken = p->position < log_start_offset;
+        p->is_before_log_start = p->position < log_start_offset;
         partition_reset_position(p, message);
         return;
     }
-    if (!core_answer_is_retriable(status->error)) {
+    if (!core_response_is_retriable(status->error)) {
         core_consumer_partition_stop(p, status->error, message);
         return;
     }
@@ -102,19 +101,21 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
     partition_back_off(p, moved);
 }
 
-/* ---- finding the first offset ---- */
+/* ---- finding the start offset ---- */
 
 static void partition_found(struct core_consumer_partition *p, int64_t offset)
 {
-    /* A leader with a full disk may have gone ahead with retention, and the next one have everything still:
-     * nobody is taken back. */
-    if (p->is_overtaken && offset < p->position)
+    /* A leader with a full disk may have deleted records early that its successor still has. The position
+     * must not move backwards in that case. */
+    if (p->is_before_log_start && offset < p->position)
         offset = p->position;
-    p->is_overtaken = false;
-    /* After a reset in mid-stream, what was received before is still good. */
+    p->is_before_log_start = false;
+    /* Only a new start resets the inbox. After an offset reset in mid-stream, the queued batches remain
+     * valid. */
     if (p->position < 0) {
         inbox_partition_reset(p->consumer->inbox, p->shared, offset);
-        if (p->is_new_to_group) /* it must not begin elsewhere should nothing come this time */
+        /* Commits the start offset even if no record arrives, so the group later resumes here. */
+        if (p->is_new_to_group)
             inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
     }
     p->position = offset;
@@ -152,8 +153,8 @@ static void on_list_offset(void *data, int status, const char *message, const ui
         m = flotilla__list_offset_response__unpack(arena_allocator(&core_of(p)->arena), size, header);
     if (m != NULL && m->offset >= 0) {
         partition_found(p, m->offset);
-    } else if (m != NULL && was_time &&
-               m->end_offset >= 0) { /* nothing so late yet: it comes behind what was looked through */
+        /* No record has reached the timestamp yet, so reading starts at the end of the searched log. */
+    } else if (m != NULL && was_time && m->end_offset >= 0) {
         partition_found(p, m->end_offset);
     } else if (status != 0 && core_error_is_retriable(status)) {
         partition_back_off(p, false);
@@ -190,7 +191,7 @@ void core_consumer_committed_found(struct core_consumer_partition *p, int64_t of
         return;
     if (offset < 0) {
         p->is_new_to_group = true;
-        partition_reset_position(p, "the group has no committed offset here");
+        partition_reset_position(p, "the group has no committed offset for this partition");
         return;
     }
     partition_found(p, offset);
@@ -226,7 +227,7 @@ static void partition_find(struct core_consumer_partition *p)
     }
 }
 
-/* ---- a partition's turn ---- */
+/* ---- state machine ---- */
 
 static bool partition_topic_is_usable(struct core *core, struct core_consumer_partition *p)
 {
@@ -236,8 +237,7 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
         core_consumer_partition_stop(p, missing, "no such topic");
         return false;
     }
-    /* Of partitions that were added, a group's coordinator may know earlier than the nodes that were asked.
-     */
+    /* A group's coordinator may assign a new partition before it appears in this client's metadata. */
     bool is_new = p->index >= p->topic->partition_count && p->hold != HOLD_NONE;
     if (p->topic->missing_since_ns != 0 || !p->topic->known || is_new) {
         core_metadata_need(core);
@@ -249,7 +249,8 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
     return missing == 0;
 }
 
-/* The topic was deleted and made again: nothing of the new one has been read. */
+/* Restarts the partition and returns false if its topic was deleted and re-created, because the position
+ * refers to the old topic. Otherwise returns true. */
 static bool partition_check_topic(struct core_consumer_partition *p)
 {
     if (p->state == CONSUMER_STOPPED || p->position < 0 ||
@@ -261,7 +262,8 @@ static bool partition_check_topic(struct core_consumer_partition *p)
     return false;
 }
 
-/* The connection went, or a newer leader is known: the stream goes on elsewhere. */
+/* Ends the subscription if its connection was lost or another leader is known, so the partition subscribes
+ * again. */
 static void partition_check_stream(struct core_consumer_partition *p)
 {
     bool lost = p->endpoint == NULL || p->endpoint->state != ENDPOINT_READY;
@@ -269,7 +271,7 @@ static void partition_check_stream(struct core_consumer_partition *p)
     const struct core_leader *leader =
         p->index < p->topic->partition_count ? &p->topic->leaders[p->index] : &none;
 
-    if (!lost && (leader->node_id == 0 || leader->doubted || leader->node_id == p->endpoint->node_id))
+    if (!lost && (leader->node_id == 0 || leader->is_stale || leader->node_id == p->endpoint->node_id))
         return;
     core_consumer_stream_end(p, true);
     p->state = CONSUMER_SUBSCRIBING;
@@ -307,7 +309,7 @@ static void partition_on_timer(struct core *core, struct core_timer *timer)
     core_work_queue(core, &p->work);
 }
 
-/* ---- subscribing ---- */
+/* ---- partition lifecycle ---- */
 
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,
                                                                struct core_topic *topic, uint32_t index)
@@ -317,7 +319,7 @@ struct core_consumer_partition *core_consumer_partition_create(struct core_consu
     p->work.run = partition_run;
     p->timer.cb = partition_on_timer;
     p->request.done = core_consumer_on_subscribe;
-    p->farewell.done = core_request_ignore;
+    p->unsubscribe.done = core_request_ignore;
     p->consumer = consumer;
     p->topic = topic;
     p->index = index;
@@ -337,9 +339,9 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
     p->position = -1;
     p->high_watermark = -1;
     p->end_reported_at = -1;
-    p->asked = 0;
+    p->fetch_number = 0;
     p->corrupt = 0;
-    p->is_overtaken = false;
+    p->is_before_log_start = false;
     p->is_new_to_group = false;
     p->failing_since_ns = 0;
     p->retry_ns = 0;
@@ -350,7 +352,7 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
 static void partition_halt(struct core_consumer_partition *p)
 {
     core_consumer_stream_end(p, true);
-    find_box_close(p);
+    find_detach(p);
     p->state = CONSUMER_STOPPED;
     core_timer_clear(&core_of(p)->timers, &p->timer);
     core_work_cancel(core_of(p), &p->work);
@@ -372,7 +374,7 @@ void core_consumer_partition_end(struct core_consumer_partition *p)
 void core_consumer_partition_destroy(struct core_consumer_partition *p)
 {
     core_consumer_partition_end(p);
-    core_request_abandon(&p->farewell);
+    core_request_abandon(&p->unsubscribe);
     free(p);
 }
 

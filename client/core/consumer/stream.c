@@ -1,13 +1,15 @@
-/* The stream of one partition: subscribing at its leader, credit, and what is pushed. What the application
- * may still be holding bounds what a leader may push (credit). */
+/* Implements a partition's subscription at its leader: SUBSCRIBE, pushed batches and flow control. The leader
+ * may push only as many bytes as it has credit for, and credit is granted as the application releases
+ * batches. */
 #include "client/core/consumer/consumer.h"
 
 enum {
-    MAX_CORRUPT = 3, /* damaged answers in a row before the application is told */
+    MAX_CORRUPT = 3, /* Number of consecutive corrupt pushes after which the partition fails. */
     MIN_WINDOW = 64 * 1024
 };
 
-/* A position beyond the end is none: the node looks whether it is one at all. */
+/* Queues an end event if the position has reached the high watermark. A position beyond it gets no event,
+ * because the leader may still reject it as out of range. */
 static void partition_report_end(struct core_consumer_partition *p)
 {
     if (!p->consumer->settings.report_end || p->position != p->high_watermark ||
@@ -26,8 +28,8 @@ static void partition_set_high_watermark(struct core_consumer_partition *p, int6
     inbox_set_high_watermark(p->consumer->inbox, p->shared, high_watermark);
 }
 
-/* Subscription ids are never used again, so that a push for an older one is recognised; in their lower bits
- * they name the partition's slot. */
+/* Returns the partition with this subscription on `e`, or NULL. The low bits of an id are the partition's
+ * slot. Ids are never reused, so a push for an earlier subscription finds no partition. */
 static struct core_consumer_partition *subscription_find(struct core *core, struct core_endpoint *e,
                                                          uint64_t id)
 {
@@ -39,7 +41,7 @@ static struct core_consumer_partition *subscription_find(struct core *core, stru
     return NULL;
 }
 
-void core_consumer_stream_end(struct core_consumer_partition *p, bool tell_node)
+void core_consumer_stream_end(struct core_consumer_partition *p, bool send_unsubscribe)
 {
     struct core_endpoint *e = p->endpoint;
 
@@ -50,11 +52,11 @@ void core_consumer_stream_end(struct core_consumer_partition *p, bool tell_node)
     if (e->state != ENDPOINT_READY)
         return;
     e->subscriptions--;
-    if (!tell_node || p->farewell.endpoint != NULL)
+    if (!send_unsubscribe || p->unsubscribe.endpoint != NULL)
         return;
     Flotilla__UnsubscribeRequest m = FLOTILLA__UNSUBSCRIBE_REQUEST__INIT;
     m.subscription = p->subscription;
-    core_endpoint_request(e, &p->farewell, FRAME_UNSUBSCRIBE, &m.base, NULL);
+    core_endpoint_request(e, &p->unsubscribe, FRAME_UNSUBSCRIBE, &m.base, NULL);
 }
 
 static int64_t partition_window(const struct core_consumer_partition *p)
@@ -71,8 +73,8 @@ static int64_t partition_window(const struct core_consumer_partition *p)
     return share > MIN_WINDOW ? share : MIN_WINDOW;
 }
 
-/* What may be granted so that what the node can still push and what the application holds stay within the
- * window. */
+/* Returns the credit that can be granted: the window minus the leader's unused credit and the bytes in the
+ * inbox or with the application. */
 static int64_t partition_free_credit(const struct core_consumer_partition *p)
 {
     return p->window - p->credit - (int64_t)inbox_held(p->consumer->inbox, p->shared);
@@ -107,14 +109,14 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
     struct core_consumer_partition *p = container_of(request, struct core_consumer_partition, request);
     struct core_endpoint *e = p->endpoint;
 
-    if (status != 0) { /* the connection went; partition_run sees it */
+    if (status != 0) { /* The connection was lost, which partition_run handles. */
         core_work_queue(core, &p->work);
         return;
     }
     Flotilla__SubscribeResponse *m = flotilla__subscribe_response__unpack(
         arena_allocator(&core->arena), frame->head.header_length, frame->header);
     if (m == NULL) {
-        core_endpoint_fail(e, ERR_PROTOCOL, "malformed answer to a subscription");
+        core_endpoint_fail(e, ERR_PROTOCOL, "malformed subscribe response");
         return;
     }
     if (m->status != NULL && m->status->error != 0) {
@@ -167,7 +169,8 @@ static void partition_deliver(struct core_consumer_partition *p, const struct ba
     inbox_push(p->consumer->inbox, p->shared, batch);
 }
 
-/* The first batch may begin before what was asked for; batches wholly before it are a repeat. */
+/* Validates the pushed batches and queues them. The first may begin before the position; batches entirely
+ * before it are duplicates and are skipped. Returns 0 or ERR_CORRUPT. */
 static int partition_accept(struct core_consumer_partition *p, const uint8_t *data, size_t size,
                             struct core_buffer *buffer)
 {
@@ -189,13 +192,14 @@ static int partition_accept(struct core_consumer_partition *p, const uint8_t *da
 static void partition_on_corrupt(struct core_consumer_partition *p, struct core_endpoint *e)
 {
     p->corrupt++;
-    core_endpoint_fail(e, ERR_CORRUPT, "damaged batch in %s/%u behind offset %lld", p->topic->name, p->index,
-                       (long long)p->position);
+    core_endpoint_fail(e, ERR_CORRUPT, "corrupt batch in %s/%u at or after offset %lld", p->topic->name,
+                       p->index, (long long)p->position);
     if (p->corrupt >= MAX_CORRUPT)
-        core_consumer_partition_stop(p, ERR_CORRUPT, "the node sends a damaged batch again and again");
+        core_consumer_partition_stop(p, ERR_CORRUPT, "the node repeatedly sent a corrupt batch");
 }
 
-/* The payload in memory that lives as long as the application needs it. */
+/* Returns a reference to a buffer that holds the payload, copying it if the frame is in the connection's
+ * input buffer. Returns NULL if memory is exhausted. */
 static struct core_buffer *push_buffer(const struct core_frame *frame, const uint8_t **payload)
 {
     *payload = frame->payload;
@@ -215,8 +219,9 @@ static void partition_on_data(struct core_consumer_partition *p, struct core_end
     const uint8_t *payload;
     int64_t excess = -p->credit;
 
-    if (excess > FRAME_MAX_SIZE) { /* one batch may go over; a node that ignores credit is cut off */
-        core_endpoint_fail(e, ERR_PROTOCOL, "pushes without credit");
+    /* One batch may exceed the credit, but a node that ignores credit is disconnected. */
+    if (excess > FRAME_MAX_SIZE) {
+        core_endpoint_fail(e, ERR_PROTOCOL, "the node pushed data without credit");
         return;
     }
     p->credit -= (int64_t)frame->payload_size;
@@ -258,7 +263,7 @@ void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *fra
     if (frame->payload_size > 0)
         partition_on_data(p, e, frame);
     if (p->state == CONSUMER_STREAMING && e->state == ENDPOINT_READY) {
-        /* Offsets up to there may be gone for good (compaction). */
+        /* Skips offsets that the leader has no records for, such as those removed by compaction. */
         if (m->next_offset > p->position && m->next_offset <= p->high_watermark)
             p->position = m->next_offset;
         partition_report_end(p);

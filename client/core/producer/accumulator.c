@@ -1,9 +1,10 @@
+/* Appends records to batches and passes the batches to the client core; see accumulator.h. */
 #include "client/core/producer/accumulator_internal.h"
 #include <stdarg.h>
 
 enum {
-    MAX_RECORD_SIZE = FRAME_MAX_SIZE - 1024 * 1024, /* leaves room for the frame around it */
-    STICKY_BYTES = 16 * 1024,                       /* small enough to share a burst of jobs among workers */
+    MAX_RECORD_SIZE = FRAME_MAX_SIZE - 1024 * 1024, /* Leaves space for the frame and batch headers. */
+    STICKY_BYTES = 16 * 1024, /* Small enough to spread a burst of records over several consumers. */
 };
 
 struct accumulator *accumulator_create(const struct client_settings *settings,
@@ -51,7 +52,7 @@ void accumulator_destroy(struct accumulator *a)
 
     while ((topic = TAILQ_FIRST(&a->topics)) != NULL) {
         TAILQ_REMOVE(&a->topics, topic, link);
-        for (uint32_t i = 0; i < topic->partitions_made; i++) {
+        for (uint32_t i = 0; i < topic->partitions_allocated; i++) {
             batches_free(&topic->partitions[i]->full);
             if (topic->partitions[i]->open != NULL)
                 accumulator_batch_free(topic->partitions[i]->open);
@@ -70,10 +71,10 @@ void accumulator_destroy(struct accumulator *a)
 
 /* ---- appending ---- */
 
-static void topic_ask(struct accumulator *a, struct accumulator_topic *topic)
+static void topic_request_metadata(struct accumulator *a, struct accumulator_topic *topic)
 {
-    topic->asked = false;
-    a->topics_asked = true;
+    topic->requested = false;
+    a->has_topic_requests = true;
 }
 
 static struct accumulator_topic *topic_find(struct accumulator *a, const char *name)
@@ -97,7 +98,7 @@ static struct accumulator_topic *topic_get(struct accumulator *a, const char *na
         snprintf(topic->name, sizeof(topic->name), "%s", name);
         topic->sticky = UINT32_MAX;
         TAILQ_INSERT_TAIL(&a->topics, topic, link);
-        topic_ask(a, topic);
+        topic_request_metadata(a, topic);
     }
     a->last = topic;
     return topic;
@@ -127,24 +128,27 @@ static bool topic_has(const struct accumulator_topic *topic, int32_t partition)
     return partition < 0 ? topic->partition_count > 0 : (uint32_t)partition < topic->partition_count;
 }
 
-/* Returns whether the core must be told. */
+/* Records that a thread needs `partition`. Returns true if this is a new need, for which the core must be
+ * woken. */
 static bool topic_want(struct accumulator *a, struct accumulator_topic *topic, int32_t partition)
 {
     if (partition < 0 || (uint32_t)partition < topic->wanted)
         return false;
     topic->wanted = (uint32_t)partition + 1;
-    topic_ask(a, topic);
+    topic_request_metadata(a, topic);
     return true;
 }
 
-/* Waits until the topic's partitions are known, the one that is wanted among them: a node that is behind may
- * have told of fewer. False when time is up. */
-static bool await_answer(struct accumulator *a, struct accumulator_topic *topic, int32_t partition,
-                         const struct wait_deadline *deadline)
+/* Waits until the topic's metadata includes `partition`, or until the topic, partition or producer has
+ * failed. A missing partition does not fail immediately, because the metadata may be outdated. Returns false
+ * on timeout. */
+static bool await_metadata(struct accumulator *a, struct accumulator_topic *topic, int32_t partition,
+                           const struct wait_deadline *deadline)
 {
     bool woken = false;
 
-    while (topic->status == 0 && !topic->is_whole && !topic_has(topic, partition) && a->fatal == 0) {
+    while (topic->status == 0 && !topic->is_count_confirmed && !topic_has(topic, partition) &&
+           a->fatal == 0) {
         if (topic_want(a, topic, partition) || !woken) {
             woken = true;
             unlock_and_wake(a, true);
@@ -156,16 +160,16 @@ static bool await_answer(struct accumulator *a, struct accumulator_topic *topic,
     return true;
 }
 
-/* What has failed may be created meanwhile: once all who waited have heard of it, the next attempt asks
- * again. */
-static void topic_forget_refusal(struct accumulator *a, struct accumulator_topic *topic)
+/* Clears a topic's error once all waiting threads have seen it. The next append then requests metadata again,
+ * because the topic or partition may have been created. */
+static void topic_clear_error(struct accumulator *a, struct accumulator_topic *topic)
 {
     if (topic->waiting > 0)
         return;
     if (topic->status != 0)
-        topic_ask(a, topic);
+        topic_request_metadata(a, topic);
     topic->status = 0;
-    topic->is_whole = false;
+    topic->is_count_confirmed = false;
     topic->wanted = 0;
 }
 
@@ -173,21 +177,22 @@ static int await_topic(struct accumulator *a, struct accumulator_topic *topic, i
                        const struct wait_deadline *deadline)
 {
     topic->waiting++;
-    bool in_time = await_answer(a, topic, partition, deadline);
+    bool in_time = await_metadata(a, topic, partition, deadline);
     topic->waiting--;
     int status = topic->status;
     if (!in_time)
-        return fail_append(a, ERR_OVERLOADED, "topic %s: no node has told its partitions yet: %s",
-                           topic->name, a->silence[0] != '\0' ? a->silence : "none has been asked");
+        return fail_append(a, ERR_OVERLOADED, "topic %s: no metadata received yet: %s", topic->name,
+                           a->unreachable_reason[0] != '\0' ? a->unreachable_reason
+                                                            : "the request has not been sent yet");
     if (status == 0 && (topic_has(topic, partition) || a->fatal != 0))
         return a->fatal;
-    topic_forget_refusal(a, topic);
+    topic_clear_error(a, topic);
     if (status != 0)
         return fail_append(a, status, "there is no topic %s", topic->name);
     return fail_unknown_partition(a, topic, partition);
 }
 
-static int await_room(struct accumulator *a, size_t size, const struct wait_deadline *deadline)
+static int await_buffer_space(struct accumulator *a, size_t size, const struct wait_deadline *deadline)
 {
     size_t limit = (size_t)a->settings.buffer_bytes;
 
@@ -219,25 +224,27 @@ static void seal_open(struct accumulator_partition *p)
     p->open = NULL;
 }
 
-static bool batch_has_room(const struct accumulator *a, const struct core_batch *batch, size_t bound)
+static bool batch_has_space(const struct accumulator *a, const struct core_batch *batch, size_t max_size)
 {
-    return batch_builder_size(&batch->builder) + bound <= (size_t)a->settings.batch_bytes;
+    return batch_builder_size(&batch->builder) + max_size <= (size_t)a->settings.batch_bytes;
 }
 
-/* As long as the partition's batch has room. One that is on its way already leaves the place to the next
- * partition, so that what comes now and then is spread evenly; but under load what comes meanwhile stays
- * together: many partitions with a record each would cost as many syncs on each replica. */
-static bool sticky_holds(const struct accumulator *a, const struct accumulator_topic *topic,
-                         const struct accumulator_partition *p, size_t bound)
+/* Returns true if records without a key should stay on the current partition. They stay while its open batch
+ * has space. With no open batch, they stay only while a batch is in flight, up to STICKY_BYTES. Occasional
+ * records are thus spread evenly, while records under load share batches; one record per partition would cost
+ * each replica one sync per record. */
+static bool sticky_should_stay(const struct accumulator *a, const struct accumulator_topic *topic,
+                               const struct accumulator_partition *p, size_t max_size)
 {
     if (p->open != NULL)
-        return batch_has_room(a, p->open, bound);
+        return batch_has_space(a, p->open, max_size);
     return p->taken > 0 && topic->sticky_bytes < STICKY_BYTES;
 }
 
-/* Where a record without key goes: partitions take turns, from a random one on. */
+/* Returns the partition for a record without a key. Partitions are used round-robin, starting at a random
+ * one. */
 static struct accumulator_partition *sticky_partition(struct accumulator *a, struct accumulator_topic *topic,
-                                                      size_t bound, bool *wake)
+                                                      size_t max_size, bool *wake)
 {
     struct accumulator_partition *p =
         topic->sticky < topic->partition_count ? topic->partitions[topic->sticky] : NULL;
@@ -246,7 +253,7 @@ static struct accumulator_partition *sticky_partition(struct accumulator *a, str
         a->random = a->random * 6364136223846793005u + 1442695040888963407u;
         topic->sticky = (uint32_t)(a->random >> 33);
     }
-    if (p == NULL || !sticky_holds(a, topic, p, bound)) {
+    if (p == NULL || !sticky_should_stay(a, topic, p, max_size)) {
         if (p != NULL && p->open != NULL) {
             seal_open(p);
             *wake |= mark_dirty(a, p);
@@ -254,11 +261,12 @@ static struct accumulator_partition *sticky_partition(struct accumulator *a, str
         topic->sticky = (topic->sticky + 1) % topic->partition_count;
         topic->sticky_bytes = 0;
     }
-    topic->sticky_bytes += bound;
+    topic->sticky_bytes += max_size;
     return topic->partitions[topic->sticky];
 }
 
-/* FLOTILLA_PARTITION_ANY: any will do. */
+/* Returns the partition that the custom partitioner or the key's hash selects, or FLOTILLA_PARTITION_ANY if
+ * neither applies. */
 static int32_t partition_by_rule(const struct accumulator *a, const struct accumulator_topic *topic,
                                  const struct accumulator_record *r)
 {
@@ -314,14 +322,14 @@ static void batch_keep_opaque(struct core_batch *batch, void *opaque)
     batch->opaques[index] = opaque;
 }
 
-/* Returns whether the core must look at the partition. */
+/* Appends a record to the partition's open batch. Returns true if the core must be woken. */
 static bool append_record(struct accumulator *a, struct accumulator_partition *p,
-                          const struct accumulator_record *r, size_t bound)
+                          const struct accumulator_record *r, size_t max_size)
 {
-    size_t charge = bound + (a->cb != NULL ? REPORT_CHARGE : 0);
+    size_t charge = max_size + (a->cb != NULL ? REPORT_CHARGE : 0);
     bool wake = false;
 
-    if (p->open != NULL && !batch_has_room(a, p->open, bound))
+    if (p->open != NULL && !batch_has_space(a, p->open, max_size))
         seal_open(p);
     if (p->open == NULL) {
         p->open = batch_create(a, p);
@@ -346,27 +354,28 @@ static bool append_record(struct accumulator *a, struct accumulator_partition *p
     return wake;
 }
 
-static int append_locked(struct accumulator *a, const struct accumulator_record *r, size_t bound, bool *wake)
+static int append_locked(struct accumulator *a, const struct accumulator_record *r, size_t max_size,
+                         bool *wake)
 {
     struct wait_deadline deadline;
     struct accumulator_topic *topic = topic_get(a, r->topic);
-    bool is_full = a->buffered_bytes + bound + REPORT_CHARGE > (size_t)a->settings.buffer_bytes;
+    bool is_full = a->buffered_bytes + max_size + REPORT_CHARGE > (size_t)a->settings.buffer_bytes;
     int rc = a->fatal;
 
     if (rc == 0 &&
-        (!topic_has(topic, r->partition) || topic->status != 0 || is_full || bound > MAX_RECORD_SIZE)) {
+        (!topic_has(topic, r->partition) || topic->status != 0 || is_full || max_size > MAX_RECORD_SIZE)) {
         deadline = wait_deadline_after(a->settings.block_ms);
         rc = await_topic(a, topic, r->partition, &deadline);
         if (rc == 0)
-            rc = await_room(a, bound + REPORT_CHARGE, &deadline);
+            rc = await_buffer_space(a, max_size + REPORT_CHARGE, &deadline);
     }
     if (rc != 0)
         return rc;
     int32_t chosen = r->partition != FLOTILLA_PARTITION_ANY ? r->partition : partition_by_rule(a, topic, r);
     if (chosen == FLOTILLA_PARTITION_ANY)
-        *wake |= append_record(a, sticky_partition(a, topic, bound, wake), r, bound);
+        *wake |= append_record(a, sticky_partition(a, topic, max_size, wake), r, max_size);
     else if (chosen >= 0 && (uint32_t)chosen < topic->partition_count)
-        *wake |= append_record(a, topic->partitions[chosen], r, bound);
+        *wake |= append_record(a, topic->partitions[chosen], r, max_size);
     else
         return fail_unknown_partition(a, topic, chosen);
     return 0;
@@ -374,19 +383,20 @@ static int append_locked(struct accumulator *a, const struct accumulator_record 
 
 int accumulator_append(struct accumulator *a, const struct accumulator_record *record)
 {
-    size_t bound =
+    size_t max_size =
         batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count);
     bool wake = false;
 
     pthread_mutex_lock(&a->lock);
-    int rc = append_locked(a, record, bound, &wake);
-    if (rc != 0 && record->waiter != NULL) /* before another thread's error takes its place */
-        accumulator_tell_error(record->waiter, a->message);
+    int rc = append_locked(a, record, max_size, &wake);
+    /* Copies the message under the lock, before another thread's error overwrites it. */
+    if (rc != 0 && record->waiter != NULL)
+        accumulator_waiter_set_error(record->waiter, a->message);
     unlock_and_wake(a, wake);
     return rc;
 }
 
-/* ---- the core's side ---- */
+/* ---- functions for the client core ---- */
 
 void accumulator_collect(struct accumulator *a,
                          void (*topic_cb)(void *data, const char *name, uint32_t partitions),
@@ -401,41 +411,41 @@ void accumulator_collect(struct accumulator *a,
         p->dirty = false;
         partition_cb(data, p);
     }
-    if (a->topics_asked)
+    if (a->has_topic_requests)
         topic = TAILQ_FIRST(&a->topics);
-    a->topics_asked = false;
+    a->has_topic_requests = false;
     for (; topic != NULL; topic = TAILQ_NEXT(topic, link)) {
-        if (!topic->asked)
+        if (!topic->requested)
             topic_cb(data, topic->name, topic->wanted);
-        topic->asked = true;
+        topic->requested = true;
     }
     pthread_mutex_unlock(&a->lock);
 }
 
 static void topic_make_partitions(struct accumulator_topic *topic, uint32_t count)
 {
-    if (count <= topic->partitions_made)
+    if (count <= topic->partitions_allocated)
         return;
     topic->partitions = realloc(topic->partitions, count * sizeof(struct accumulator_partition *));
     if (topic->partitions == NULL)
         abort();
-    for (; topic->partitions_made < count; topic->partitions_made++) {
+    for (; topic->partitions_allocated < count; topic->partitions_allocated++) {
         struct accumulator_partition *p = core_alloc(sizeof(*p));
         p->topic = topic;
-        p->index = topic->partitions_made;
+        p->index = topic->partitions_allocated;
         TAILQ_INIT(&p->full);
-        topic->partitions[topic->partitions_made] = p;
+        topic->partitions[topic->partitions_allocated] = p;
     }
 }
 
-/* Fewer than before: another topic has the name now. */
+/* Sets the partition count. It shrinks if the topic was re-created with fewer partitions. */
 static void topic_resize(struct accumulator_topic *topic, uint32_t count)
 {
     if (count == 0 || count == topic->partition_count)
         return;
     topic_make_partitions(topic, count);
     topic->partition_count = count;
-    topic->is_whole = false;
+    topic->is_count_confirmed = false;
 }
 
 void accumulator_set_topic(struct accumulator *a, const char *name, uint32_t partition_count, int status)
@@ -445,18 +455,18 @@ void accumulator_set_topic(struct accumulator *a, const char *name, uint32_t par
     if (topic != NULL) {
         topic_resize(topic, partition_count);
         if (status == ERR_UNKNOWN_PARTITION)
-            topic->is_whole = true;
+            topic->is_count_confirmed = true;
         else
             topic->status = status;
-        tell_changed(a);
+        broadcast_changed(a);
     }
     pthread_mutex_unlock(&a->lock);
 }
 
-void accumulator_set_silence(struct accumulator *a, const char *why)
+void accumulator_set_unreachable_reason(struct accumulator *a, const char *why)
 {
     pthread_mutex_lock(&a->lock);
-    snprintf(a->silence, sizeof(a->silence), "%s", why);
+    snprintf(a->unreachable_reason, sizeof(a->unreachable_reason), "%s", why);
     pthread_mutex_unlock(&a->lock);
 }
 
@@ -469,7 +479,7 @@ static enum accumulator_waiting open_batch_waiting(const struct core_batch *batc
 {
     if (batch->waiters != NULL)
         return WAITING_AWAITED;
-    return batch->builder.count == 1 ? WAITING_ALONE : WAITING_OPEN;
+    return batch->builder.count == 1 ? WAITING_SINGLE_RECORD : WAITING_OPEN;
 }
 
 enum accumulator_waiting accumulator_peek(struct accumulator *a, struct accumulator_partition *p,

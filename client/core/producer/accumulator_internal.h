@@ -1,4 +1,4 @@
-/* Private to accumulator*.c. */
+/* Defines the accumulator's state. This header is private to accumulator.c and accumulator_report.c. */
 #ifndef CLIENT_CORE_PRODUCER_ACCUMULATOR_INTERNAL_H
 #define CLIENT_CORE_PRODUCER_ACCUMULATOR_INTERNAL_H
 
@@ -8,22 +8,23 @@
 #include <stdatomic.h>
 
 enum {
-    REPORT_CHARGE = 16, /* bytes that one undelivered report keeps of buffer.bytes */
+    REPORT_CHARGE = 16, /* Bytes that each undelivered report counts against buffer.bytes. */
 };
 
 struct accumulator_topic {
     TAILQ_ENTRY(accumulator_topic) link;
     char name[CORE_TOPIC_SIZE];
-    bool asked; /* the core knows that it is wanted */
-    int status; /* why it cannot be used; 0 and no partitions: not known yet */
+    bool requested; /* The metadata request has been passed to the core. */
+    int status;     /* The topic's error, or 0. With 0 and no partitions, the metadata is not known yet. */
     struct accumulator_partition **partitions;
-    uint32_t partitions_made; /* so many are there: the topic may have been made again with fewer */
+    /* Length of `partitions`. It exceeds partition_count if the topic was re-created with fewer. */
+    uint32_t partitions_allocated;
     uint32_t partition_count;
-    uint32_t wanted;     /* so many partitions: somebody appends to the last of these */
-    bool is_whole;       /* there are no more, as the core has found out for who wanted them */
-    unsigned waiting;    /* threads that wait for an answer about it */
-    uint32_t sticky;     /* where records without key go for now */
-    size_t sticky_bytes; /* so many have, since it is their place */
+    uint32_t wanted;         /* One more than the highest partition for which a thread waits. */
+    bool is_count_confirmed; /* The core has confirmed that the topic has no more partitions. */
+    unsigned waiting;        /* Number of threads that wait for this topic's metadata. */
+    uint32_t sticky;         /* The current partition for records without a key. */
+    size_t sticky_bytes;     /* Bytes appended to the sticky partition since it was selected. */
 };
 
 struct accumulator {
@@ -31,30 +32,30 @@ struct accumulator {
     struct accumulator_hooks hooks;
     flotilla_delivery_cb cb;
     void *cb_data;
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t changed;
-    unsigned waiting; /* threads in pthread_cond_wait */
+    unsigned waiting; /* Number of threads that wait on `changed`. */
     TAILQ_HEAD(, accumulator_topic) topics;
-    struct accumulator_topic *last; /* most records go where the one before went */
+    struct accumulator_topic *last; /* Caches the topic of the previous record. */
     TAILQ_HEAD(, accumulator_partition) dirty;
-    bool topics_asked;
+    bool has_topic_requests;
     size_t buffered_bytes;
-    atomic_ullong pending;                  /* records; also read without the lock */
-    struct core_batch_list pending_batches; /* not reported yet, the oldest first */
-    uint64_t batches;                       /* so far */
+    atomic_ullong pending;                  /* Number of unreported records. Also read without the lock. */
+    struct core_batch_list pending_batches; /* Unreported batches, oldest first. */
+    uint64_t batches;                       /* Number of batches created so far. */
     unsigned flushing;
     struct core_batch_list done;
-    struct notify notify; /* of `done` */
+    struct notify notify; /* Readable while `done` is not empty. */
     struct core_batch_list spare;
     unsigned spare_count;
     uint64_t random;
     int fatal;
-    int first_failure; /* since the last flush, when there is no callback */
+    int first_failure; /* The first error since the last flush, returned if there is no callback. */
     char message[2 * CORE_MESSAGE_SIZE];
-    char silence[CORE_MESSAGE_SIZE]; /* why no node has answered */
+    char unreachable_reason[CORE_MESSAGE_SIZE]; /* Describes why no node is reachable. */
 };
 
-/* Waits for a change; false once the deadline has passed. */
+/* Waits for a state change. Returns false if the deadline has passed. */
 static inline bool wait_changed(struct accumulator *a, const struct wait_deadline *deadline)
 {
     a->waiting++;
@@ -63,7 +64,7 @@ static inline bool wait_changed(struct accumulator *a, const struct wait_deadlin
     return in_time;
 }
 
-static inline void tell_changed(struct accumulator *a)
+static inline void broadcast_changed(struct accumulator *a)
 {
     if (a->waiting > 0)
         pthread_cond_broadcast(&a->changed);
@@ -76,17 +77,18 @@ static inline void unlock_and_wake(struct accumulator *a, bool wake)
         a->hooks.wake(a->hooks.data);
 }
 
-static inline void accumulator_tell_error(const struct accumulator_waiter *w, const char *message)
+static inline void accumulator_waiter_set_error(const struct accumulator_waiter *w, const char *message)
 {
     if (w->error != NULL && w->error_size > 0)
         snprintf(w->error, w->error_size, "%s", message);
 }
 
 void accumulator_batch_free(struct core_batch *batch);
-/* Calls the callback for all that is done, with the lock released meanwhile. Returns the number of records.
- */
+/* Runs the delivery callback for all completed batches. The caller holds the lock, which is released during
+ * the callbacks. Returns the number of records. */
 int accumulator_deliver(struct accumulator *a);
-/* Stands for the opaque pointer of a record whose producer waits for it: it hears of it that way. */
+/* Replaces the opaque pointer of a record for which a thread waits. The delivery callback skips such
+ * records. */
 extern const char accumulator_awaited[1];
 
 #endif

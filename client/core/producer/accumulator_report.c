@@ -1,4 +1,5 @@
-/* The way back: what became of batches, told to callbacks, to who waits, and to who flushes. */
+/* Reports the results of batches to delivery callbacks, to synchronous producers and to threads that
+ * flush. */
 #include "client/core/producer/accumulator_internal.h"
 
 enum { MAX_SPARE_BATCHES = 64 };
@@ -53,8 +54,6 @@ static void batch_settle(struct accumulator *a, struct core_batch *batch)
     batch_recycle(a, batch);
 }
 
-/* Calls the callback for all that is done, with the lock released meanwhile. Returns the number of records.
- */
 int accumulator_deliver(struct accumulator *a)
 {
     struct core_batch_list done;
@@ -66,7 +65,7 @@ int accumulator_deliver(struct accumulator *a)
     if (TAILQ_EMPTY(&done))
         return 0;
     notify_set(&a->notify, false);
-    /* A callback that produces must find the room that its call makes. */
+    /* Frees the buffer space first, so a callback that produces does not block on its own batch. */
     for (batch = TAILQ_FIRST(&done); batch != NULL; batch = TAILQ_NEXT(batch, link))
         batch_charge(a, batch, (size_t)batch->builder.count * REPORT_CHARGE);
     pthread_mutex_unlock(&a->lock);
@@ -79,7 +78,7 @@ int accumulator_deliver(struct accumulator *a)
         TAILQ_REMOVE(&done, batch, link);
         batch_settle(a, batch);
     }
-    tell_changed(a);
+    broadcast_changed(a);
     return count;
 }
 
@@ -101,14 +100,14 @@ int accumulator_poll(struct accumulator *a, int timeout_ms)
     return count;
 }
 
-/* Whether a batch waits for company that the core knows of already; of a dirty partition it will hear anyway.
- */
+/* Returns true if the core may be holding back an open batch for linger.ms. Dirty partitions are ignored,
+ * because the core is already being woken for them. */
 static bool has_lingering(const struct accumulator *a)
 {
     const struct accumulator_topic *topic;
 
     TAILQ_FOREACH(topic, &a->topics, link)
-    for (uint32_t i = 0; i < topic->partitions_made; i++)
+    for (uint32_t i = 0; i < topic->partitions_allocated; i++)
         if (topic->partitions[i]->open != NULL && !topic->partitions[i]->dirty)
             return true;
     return false;
@@ -127,7 +126,8 @@ int accumulator_flush(struct accumulator *a, int timeout_ms)
     int rc = 0;
 
     pthread_mutex_lock(&a->lock);
-    uint64_t last_batch = a->batches; /* other threads may go on producing */
+    /* The flush does not wait for batches that other threads create later. */
+    uint64_t last_batch = a->batches;
     a->flushing++;
     unlock_and_wake(a, has_lingering(a));
     pthread_mutex_lock(&a->lock);
@@ -156,7 +156,7 @@ void accumulator_last_error(struct accumulator *a, char *error, size_t error_siz
     pthread_mutex_unlock(&a->lock);
 }
 
-/* ---- records that are waited for ---- */
+/* ---- synchronous produce ---- */
 
 int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset,
                                 char *error, size_t error_size)
@@ -185,9 +185,10 @@ int accumulator_fd(struct accumulator *a)
     return fd;
 }
 
-/* ---- the core's side ---- */
+/* ---- functions for the client core ---- */
 
-/* The memory of a batch serves the next one, unless a dying connection still shows it to the kernel. */
+/* Returns the encoded bytes to the batch's builder for reuse, unless a closing connection still references
+ * them. */
 static void batch_reclaim(struct core_batch *batch)
 {
     if (batch->wire != NULL && batch->wire->references == 1)
@@ -196,19 +197,19 @@ static void batch_reclaim(struct core_batch *batch)
     batch->wire = NULL;
 }
 
-/* What a batch keeps until its report is fetched: its memory serves another one only then. */
+/* Returns the memory that a completed batch occupies until the application polls its report. */
 static size_t batch_memory(const struct core_batch *batch)
 {
     return sizeof(*batch) + batch->opaque_capacity * sizeof(void *) + batch->builder.bytes.capacity;
 }
 
-/* Who waits goes on once the lock is released. */
-static void tell_waiters(struct core_batch *batch)
+/* Stores the batch's result in its waiters. They resume once the lock is released. */
+static void complete_waiters(struct core_batch *batch)
 {
     for (struct accumulator_waiter *w = batch->waiters; w != NULL; w = w->next) {
         w->status = batch->status;
         w->offset = batch->status == 0 && batch->base_offset >= 0 ? batch->base_offset + w->index : -1;
-        accumulator_tell_error(w, batch->message);
+        accumulator_waiter_set_error(w, batch->message);
         w->is_done = true;
     }
     batch->waiters = NULL;
@@ -223,7 +224,7 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
         batch_report(a, batch);
     pthread_mutex_lock(&a->lock);
     batch->partition->taken--;
-    tell_waiters(batch);
+    complete_waiters(batch);
     if (batch->status != 0 && a->first_failure == 0) {
         a->first_failure = batch->status;
         snprintf(a->message, sizeof(a->message), "%s", batch->message);
@@ -237,7 +238,7 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
     }
     is_waited_for = a->waiting > 0;
     pthread_mutex_unlock(&a->lock);
-    if (is_waited_for) /* without the lock, or who wakes would run right into it */
+    if (is_waited_for) /* Broadcasts after unlocking, so the woken threads do not block on the mutex. */
         pthread_cond_broadcast(&a->changed);
 }
 
@@ -246,6 +247,6 @@ void accumulator_fail(struct accumulator *a, int status, const char *message)
     pthread_mutex_lock(&a->lock);
     a->fatal = status;
     snprintf(a->message, sizeof(a->message), "%s", message);
-    tell_changed(a);
+    broadcast_changed(a);
     pthread_mutex_unlock(&a->lock);
 }

@@ -1,18 +1,19 @@
-/* Batches of a producer on their way: attempts, answers, ends. */
+/* Sends a producer's batches and handles their responses, retries and completion. */
 #include "client/core/producer/producer.h"
 
 enum {
-    SEQUENCE_STRIKES = 3, /* refusals of the oldest batch before its sequence is given up */
+    /* Number of out-of-order rejections of the oldest batch after which a new sequence starts. */
+    MAX_SEQUENCE_ERRORS = 3,
 };
 
-/* ---- ends ---- */
+/* ---- completion ---- */
 
 static void batch_end(struct core_producer_partition *p, struct core_batch *batch, int status,
                       const char *message)
 {
     core_request_abandon(&batch->request);
     if (batch->is_sent) {
-        core_endpoint_forget(batch->sent_to, batch);
+        core_endpoint_cancel_sent(batch->sent_to, batch);
         batch->is_sent = false;
         p->sent--;
     }
@@ -47,7 +48,7 @@ void core_producer_batch_fail(struct core *core, struct core_producer_partition 
     batch_end(p, batch, status, message);
 }
 
-/* ---- attempts ---- */
+/* ---- sending ---- */
 
 uint64_t core_producer_batch_deadline(const struct core_producer_partition *p, const struct core_batch *batch)
 {
@@ -69,7 +70,7 @@ void core_producer_batch_send(struct core *core, struct core_producer_partition 
     m.timeout_ms =
         left_ms < PRODUCER_REQUEST_TIMEOUT_MS ? (uint32_t)left_ms + 1 : PRODUCER_REQUEST_TIMEOUT_MS;
     if (p->sent == 0)
-        p->answered_ns = core->now;
+        p->progress_ns = core->now;
     core->totals.batches_sent++;
     core->totals.batches_repeated += batch->sent_to != NULL;
     batch->is_sent = true;
@@ -81,7 +82,7 @@ void core_producer_batch_send(struct core *core, struct core_producer_partition 
         core_endpoint_request(e, &batch->request, FRAME_PRODUCE, &m.base, batch->wire);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void batch_acknowledge(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                               const Flotilla__ProduceResponse *m)
@@ -92,14 +93,14 @@ static void batch_acknowledge(struct core *core, struct core_producer_partition 
     p->failing_since_ns = 0;
     p->last_error = 0;
     p->last_message[0] = '\0';
-    p->strikes = 0;
-    p->proven_on = batch->sent_to->connection;
-    p->answer_took_ns = core->now - p->answered_ns;
-    p->answered_ns = core->now;
+    p->sequence_errors = 0;
+    p->acked_connection = batch->sent_to->connection;
+    p->ack_latency_ns = core->now - p->progress_ns;
+    p->progress_ns = core->now;
     batch_end(p, batch, 0, "");
 }
 
-/* Several batches that fail together count once. */
+/* Enters recovery and schedules a retry. Batches that fail together cause only one backoff. */
 static void partition_back_off(struct core *core, struct core_producer_partition *p, int error,
                                const char *message)
 {
@@ -111,13 +112,13 @@ static void partition_back_off(struct core *core, struct core_producer_partition
     p->last_error = error;
     snprintf(p->last_message, sizeof(p->last_message), "%s",
              message[0] != '\0' ? message : error_text(error));
-    p->retry_ns = core->now + core_pause(core, p->failing_since_ns);
-    core_log(core, FLOTILLA_LOG_DEBUG,
-             "msg=\"batch to be sent again\" partition=%s/%u error=%s reason=\"%s\"", p->topic->name,
-             p->index, error_name(error), p->last_message);
+    p->retry_ns = core->now + core_backoff_ns(core, p->failing_since_ns);
+    core_log(core, FLOTILLA_LOG_DEBUG, "msg=\"retrying batch\" partition=%s/%u error=%s reason=\"%s\"",
+             p->topic->name, p->index, error_name(error), p->last_message);
 }
 
-/* An error that says nothing about the batch itself, only about the place it was sent to. */
+/* Handles a retriable error, which concerns the node or connection instead of the batch. Without idempotence,
+ * a batch that may have been written fails unless retry.unknown is set. */
 static void batch_retry(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                         const Flotilla__Status *status, uint32_t from_node)
 {
@@ -142,18 +143,19 @@ static void batch_retry(struct core *core, struct core_producer_partition *p, st
         p->retry_ns = core->now;
 }
 
-/* Behind a batch that failed, this is its echo. For the oldest batch it means that the leader has no memory
- * of what came before, which no repeat can mend. */
+/* Handles ERR_OUT_OF_ORDER_SEQUENCE, which is expected after an earlier batch has failed. For the oldest
+ * batch it means that the leader has lost the preceding batches. Retries cannot fix that, so a new sequence
+ * starts. */
 static void batch_out_of_order(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                                const char *message)
 {
     partition_back_off(core, p, ERR_OUT_OF_ORDER_SEQUENCE, message);
-    if (batch == TAILQ_FIRST(&p->in_flight) && ++p->strikes >= SEQUENCE_STRIKES)
+    if (batch == TAILQ_FIRST(&p->in_flight) && ++p->sequence_errors >= MAX_SEQUENCE_ERRORS)
         p->renew = true;
 }
 
-static void batch_refused(struct core *core, struct core_batch *batch, const Flotilla__Status *status,
-                          uint32_t from_node)
+static void batch_on_error(struct core *core, struct core_batch *batch, const Flotilla__Status *status,
+                           uint32_t from_node)
 {
     struct core_producer_partition *p = batch->owner;
 
@@ -161,7 +163,7 @@ static void batch_refused(struct core *core, struct core_batch *batch, const Flo
         core_producer_fail(p->producer, status->error, status->message);
     else if (status->error == ERR_OUT_OF_ORDER_SEQUENCE && p->producer->idempotent)
         batch_out_of_order(core, p, batch, status->message);
-    else if (core_answer_is_retriable(status->error))
+    else if (core_response_is_retriable(status->error))
         batch_retry(core, p, batch, status, from_node);
     else
         core_producer_batch_fail(core, p, batch, status->error,
@@ -194,16 +196,16 @@ void core_producer_on_produce(struct core *core, struct core_request *request, i
         return;
     }
     if (m != NULL) {
-        batch_refused(core, batch, m->status, from->node_id);
+        batch_on_error(core, batch, m->status, from->node_id);
         return;
     }
     lost.error = status != 0 ? ERR_CONNECTION_LOST : ERR_PROTOCOL;
     lost.message = from->reason;
-    batch_refused(core, batch, &lost, 0);
-    p->retry_ns = core->now; /* the connection itself paces what follows */
+    batch_on_error(core, batch, &lost, 0);
+    p->retry_ns = core->now; /* The reconnect backoff already limits the retry rate. */
 }
 
-/* With acks=0 a batch is done once its last byte is on its way. */
+/* Completes an acks=0 batch once its last byte is written to the socket. */
 static void on_sent_unacknowledged(void *data, int status)
 {
     struct core_batch *batch = data;

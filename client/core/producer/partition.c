@@ -1,9 +1,11 @@
-/* A partition's turn in a producer: what may be sent now, to whom, and when to look again. */
+/* Implements the state machine of one producer partition, which decides when to send batches, to which node,
+ * and when they expire. */
 #include "client/core/producer/producer.h"
 
 enum {
-    COMPANY_US = 1250, /* a batch of a stream waits for more records at least so long */
-    STUCK_MS = 200,    /* without an ack for so long, the nodes are asked who leads, and again as often */
+    MIN_LINGER_US = 1250, /* Minimum time for which a batch waits for more records under continuous load. */
+    /* Metadata is refreshed at this interval while no acknowledgement arrives, to detect a new leader. */
+    STALL_MS = 200,
 };
 
 void core_producer_partition_fail(struct core *core, struct core_producer_partition *p, int status,
@@ -29,8 +31,8 @@ void core_producer_partition_drop_waiting(struct core_producer_partition *p, int
     }
 }
 
-/* Why a batch is given up that certainly has not been written. */
-static int partition_trouble(const struct core_producer_partition *p)
+/* Returns the error to report for an expired batch that was certainly not written. */
+static int partition_expiry_error(const struct core_producer_partition *p)
 {
     return error_class_of(p->last_error) == ERROR_RETRIABLE ? p->last_error : ERR_LEADER_NOT_AVAILABLE;
 }
@@ -46,26 +48,26 @@ static void partition_expire(struct core *core, struct core_producer_partition *
                  (long long)p->producer->settings.delivery_timeout_ms,
                  p->last_message[0] != '\0' ? p->last_message : "no leader could be reached");
         batch->is_unknown |= batch->is_sent;
-        core_producer_batch_fail(core, p, batch, partition_trouble(p), why);
+        core_producer_batch_fail(core, p, batch, partition_expiry_error(p), why);
     }
 }
 
-/* Batches that wait behind a full window grow old as well. */
+/* Fails the batches that have reached delivery.timeout.ms while still in the accumulator. */
 static void partition_expire_waiting(struct core *core, struct core_producer_partition *p)
 {
     uint64_t timeout = (uint64_t)p->producer->settings.delivery_timeout_ms * CORE_MS;
-    char silence[2 * CORE_MESSAGE_SIZE];
+    char reason[2 * CORE_MESSAGE_SIZE];
     uint64_t created;
 
     while (accumulator_peek(p->producer->accumulator, p->shared, &created) != WAITING_NONE &&
            created + timeout <= core->now) {
         struct core_batch *batch = accumulator_take(p->producer->accumulator, p->shared);
-        batch->status = partition_trouble(p);
+        batch->status = partition_expiry_error(p);
         snprintf(batch->message, sizeof(batch->message), "%s/%u: not sent within delivery.timeout.ms: %s",
                  p->topic->name, p->index,
                  batch->status != ERR_LEADER_NOT_AVAILABLE
                      ? error_text(batch->status)
-                     : core_leader_silence(core, p->topic, p->index, silence, sizeof(silence)));
+                     : core_describe_unreachable_leader(core, p->topic, p->index, reason, sizeof(reason)));
         accumulator_complete(p->producer->accumulator, batch);
     }
 }
@@ -80,29 +82,32 @@ static void partition_adopt(struct core_producer_partition *p, struct core_batch
     p->count++;
 }
 
-/* When what waits may go. An open batch that began beside others is part of a stream, of which each batch
- * costs every replica a sync, and disks that are busy with many small ones answer late. So it waits until
- * nothing is in flight, for linger.ms at most and for COMPANY_US at least, unless somebody waits for it. A
- * record that is still alone by then would wait for one more at best: worth the time only while the nodes
- * are so busy that the last answer took as long. */
+/* Returns the time at which the oldest unsent batch may be sent; 0 means immediately.
+ *
+ * Each batch costs every replica a sync, and many small syncs increase latency. An open batch therefore waits
+ * while others are in flight, for at most linger.ms. If it was opened before the last acknowledgement, it
+ * waits for at least MIN_LINGER_US (or linger.ms, if that is less), unless a thread is waiting for it. A
+ * batch that still has only one record would gain one more at best, so it waits only if the last response
+ * took at least MIN_LINGER_US. */
 static uint64_t partition_due(const struct core_producer_partition *p, enum accumulator_waiting waiting,
                               uint64_t created)
 {
     uint64_t linger = (uint64_t)p->producer->settings.linger_ms * CORE_MS;
-    uint64_t company = COMPANY_US * (CORE_MS / 1000);
+    uint64_t min_linger = MIN_LINGER_US * (CORE_MS / 1000);
 
     if (waiting == WAITING_FULL)
         return 0;
     if (p->count > 0)
         return created + linger;
-    if (waiting == WAITING_AWAITED || created >= p->answered_ns)
+    if (waiting == WAITING_AWAITED || created >= p->progress_ns)
         return 0;
-    if (waiting == WAITING_ALONE && p->answer_took_ns < company)
+    if (waiting == WAITING_SINGLE_RECORD && p->ack_latency_ns < min_linger)
         return 0;
-    return created + (linger < company ? linger : company);
+    return created + (linger < min_linger ? linger : min_linger);
 }
 
-/* Fetches what may go now: all of it when the application flushes. Returns when to look again. */
+/* Takes the batches that are due from the accumulator, up to the in.flight limit. During a flush all batches
+ * are due. Returns when the next batch is due, or UINT64_MAX. */
 static uint64_t partition_pull(struct core *core, struct core_producer_partition *p)
 {
     struct core_producer *producer = p->producer;
@@ -125,10 +130,11 @@ static bool partition_may_send(const struct core_producer_partition *p, const st
 {
     if (batch->is_sent)
         return false;
-    /* A leader that knows nothing of the sequence, because it has just begun or because what came before is
-     * lost (acks=1) or expired, takes any batch as the first. So the oldest goes alone until that leader has
-     * acknowledged one. */
-    return !p->producer->idempotent || p->proven_on == e->connection || batch == TAILQ_FIRST(&p->in_flight);
+    /* A leader without state for this producer accepts any batch as the first. This happens for a new
+     * sequence, or if earlier batches were lost (acks=1) or have expired. Only the oldest batch is therefore
+     * sent until that leader has acknowledged one. */
+    return !p->producer->idempotent || p->acked_connection == e->connection ||
+           batch == TAILQ_FIRST(&p->in_flight);
 }
 
 static void partition_send(struct core *core, struct core_producer_partition *p, struct core_endpoint *e)
@@ -149,11 +155,11 @@ static void partition_send(struct core *core, struct core_producer_partition *p,
     }
 }
 
-static uint64_t partition_next_doubt(const struct core_producer_partition *p)
+static uint64_t partition_next_leader_check_ns(const struct core_producer_partition *p)
 {
-    uint64_t since = p->answered_ns > p->doubted_ns ? p->answered_ns : p->doubted_ns;
+    uint64_t since = p->progress_ns > p->leader_checked_ns ? p->progress_ns : p->leader_checked_ns;
 
-    return since + STUCK_MS * CORE_MS;
+    return since + STALL_MS * CORE_MS;
 }
 
 static const struct core_batch *partition_oldest_sent(const struct core_producer_partition *p)
@@ -165,24 +171,25 @@ static const struct core_batch *partition_oldest_sent(const struct core_producer
     return batch;
 }
 
-/* Batches at a leader that is alive but cut off from its quorum: once a newer leader is known, what the old
- * one holds is taken back and sent there. The old one can only answer what the new one's log already says. */
+/* Handles a leader that is alive but cut off from its quorum. Once a newer leader is known, the batches at
+ * the old one are abandoned and sent again. This is safe with idempotence, because the old leader can
+ * acknowledge only batches that are also in the new leader's log. */
 static void partition_leave_old_leader(struct core *core, struct core_producer_partition *p)
 {
     const struct core_leader *leader = &p->topic->leaders[p->index];
 
     if (p->sent == 0 || p->producer->acks == 0)
         return;
-    if (core->now >= partition_next_doubt(p)) {
-        p->doubted_ns = core->now;
+    if (core->now >= partition_next_leader_check_ns(p)) {
+        p->leader_checked_ns = core->now;
         core_metadata_need(core);
     }
-    if (core->now - p->answered_ns >= 2 * PRODUCER_REQUEST_TIMEOUT_MS * CORE_MS) {
+    if (core->now - p->progress_ns >= 2 * PRODUCER_REQUEST_TIMEOUT_MS * CORE_MS) {
         core_endpoint_fail(partition_oldest_sent(p)->sent_to, ERR_CONNECTION_LOST,
-                           "owes an answer to a produce of %s/%u", p->topic->name, p->index);
+                           "no response to a produce request for %s/%u", p->topic->name, p->index);
         return;
     }
-    if (!p->producer->idempotent || leader->node_id == 0 || leader->doubted)
+    if (!p->producer->idempotent || leader->node_id == 0 || leader->is_stale)
         return;
     for (struct core_batch *batch = TAILQ_FIRST(&p->in_flight); batch != NULL;
          batch = TAILQ_NEXT(batch, link)) {
@@ -195,18 +202,18 @@ static void partition_leave_old_leader(struct core *core, struct core_producer_p
     }
 }
 
-/* Deleted and made again, a topic may have fewer partitions. */
+/* Fails the partition's batches and returns true if the topic was re-created without this partition. */
 static bool partition_is_gone(struct core *core, struct core_producer_partition *p)
 {
-    static const char why[] = "the topic was made again with fewer partitions";
+    static const char why[] = "the topic was re-created with fewer partitions";
 
     if (!p->topic->known || p->index < p->topic->partition_count) {
-        p->beyond_since_ns = 0;
+        p->missing_since_ns = 0;
         return false;
     }
-    if (p->beyond_since_ns == 0)
-        p->beyond_since_ns = core->now;
-    if (core_partition_missing(core, p->topic, p->index, p->beyond_since_ns) != ERR_UNKNOWN_PARTITION)
+    if (p->missing_since_ns == 0)
+        p->missing_since_ns = core->now;
+    if (core_partition_missing(core, p->topic, p->index, p->missing_since_ns) != ERR_UNKNOWN_PARTITION)
         return false;
     core_producer_partition_fail(core, p, ERR_UNKNOWN_PARTITION, why);
     core_producer_partition_drop_waiting(p, ERR_UNKNOWN_PARTITION, why);
@@ -228,7 +235,8 @@ static bool partition_topic_is_gone(struct core *core, struct core_producer_part
     return true;
 }
 
-/* Sends what can be sent. Returns when time alone makes a difference. */
+/* Sends all batches that may be sent now. Returns the time at which to try again, or UINT64_MAX to wait for
+ * an event. */
 static uint64_t partition_proceed(struct core *core, struct core_producer_partition *p)
 {
     if (p->index < p->topic->partition_count)
@@ -274,7 +282,7 @@ static void partition_run(struct core *core, struct core_work *work)
     else if (accumulator_peek(a, p->shared, &created) != WAITING_NONE)
         next = earlier(next, created + (uint64_t)p->producer->settings.delivery_timeout_ms * CORE_MS);
     if (p->sent > 0) {
-        next = earlier(next, partition_next_doubt(p));
+        next = earlier(next, partition_next_leader_check_ns(p));
     }
     if (next == UINT64_MAX)
         core_timer_clear(&core->timers, &p->timer);

@@ -1,5 +1,5 @@
-/* Which partition a key belongs to: MurmurHash2 (Austin Appleby, public domain) with the seed, the 32-bit
- * arithmetic and the sign masking that Kafka's clients settled on, so that all of them agree. */
+/* Maps keys and group names to partitions. Keys use MurmurHash2 (Austin Appleby, public domain) with the same
+ * seed, 32-bit arithmetic and sign masking as Kafka's clients, so all clients select the same partition. */
 #include "client/include/flotilla.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"

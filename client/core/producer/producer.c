@@ -1,16 +1,15 @@
-/* Producers: batches go to the leader of their partition in order, several at a time, until each is
- * acknowledged.
+/* Implements the lifecycle of a core producer. Batches are pipelined to their partition's leader in order,
+ * and retried until they are acknowledged or expire.
  *
- * Order and exactly-once rest on four rules:
- *  - every batch has a sequence under a producer id, and every attempt of it the same one, so that a leader
- * recognises a repeat;
- *  - after any failure nothing is sent until all that is in flight is answered or lost ("recovering"); then
- * everything unacknowledged is sent again from the oldest on;
- *  - over each new connection the oldest batch goes alone until it has been acknowledged: a leader that does
- * not know the producer takes any batch as its first;
- *  - when a batch ends without having been written for certain, its place in the sequence stays empty, so the
- * partition begins a new sequence under the next epoch; what may have been written under the old one ends as
- * OUTCOME_UNKNOWN. */
+ * Four rules prevent reordering and duplicates:
+ * - Every batch has a sequence number under a producer id. Retries keep that number, so a leader detects
+ *   duplicates.
+ * - After a failure, nothing is sent until every batch in flight has a response or is lost ("recovering").
+ *   All unacknowledged batches are then sent again, oldest first.
+ * - On each new connection, only the oldest batch is sent until it is acknowledged, because a leader without
+ *   state for the producer accepts any batch as the first.
+ * - A batch that fails may leave a gap in the sequence, so the partition starts a new sequence in the next
+ *   epoch. Batches that may have been written in the old epoch fail with ERR_OUTCOME_UNKNOWN. */
 #include "client/core/producer/producer.h"
 
 void core_producer_fail(struct core_producer *producer, int status, const char *message)
@@ -41,7 +40,8 @@ struct core_producer *core_producer_create(struct core *core, const struct clien
     TAILQ_INIT(&producer->partitions);
     TAILQ_INSERT_TAIL(&core->producers, producer, link);
     if (producer->idempotent)
-        core_producer_ask_id(producer); /* so that it is there when the first record comes */
+        /* Requests the id early, so the first record need not wait for it. */
+        core_producer_request_id(producer);
     core_run(core);
     return producer;
 }
@@ -57,7 +57,8 @@ static void want_topic(void *data, const char *name, uint32_t partitions)
     producer->wanted[producer->wanted_count++] =
         (struct core_wanted){.topic = topic, .partitions = partitions, .since_ns = producer->core->now};
     if (!topic->known && topic->missing_since_ns != 0)
-        topic->missing_since_ns = producer->core->now; /* somebody may have just created it: ask once more */
+        /* The topic may have just been created, so the grace period restarts. */
+        topic->missing_since_ns = producer->core->now;
 }
 
 static void wake_partition(void *data, struct accumulator_partition *shared)
@@ -72,23 +73,23 @@ void core_producer_destroy(struct core_producer *producer)
     struct core *core = producer->core;
     struct core_producer_partition *p;
 
-    /* A delivery callback may try to produce again what is reported now. */
+    /* Rejects appends first, because a delivery callback may try to produce the canceled records again. */
     accumulator_fail(producer->accumulator, ERR_CANCELED, "the producer was destroyed");
-    accumulator_collect(producer->accumulator, want_topic, wake_partition,
-                        producer); /* what was not seen yet */
+    /* Picks up partitions that the core has not seen yet, so their batches are reported too. */
+    accumulator_collect(producer->accumulator, want_topic, wake_partition, producer);
     producer->closing = true;
     while ((p = TAILQ_FIRST(&producer->partitions)) != NULL) {
         core_producer_partition_fail(core, p, ERR_CANCELED, "the producer was destroyed");
         core_producer_partition_drop_waiting(p, ERR_CANCELED, "the producer was destroyed");
         core_producer_partition_close(p);
     }
-    core_producer_forget_id(producer);
+    core_producer_cancel_id_request(producer);
     TAILQ_REMOVE(&core->producers, producer, link);
     free(producer->wanted);
     free(producer);
 }
 
-/* 0, an error, or ERR_INTERRUPTED while nodes are being asked. */
+/* Returns 0 if the needed partitions exist, ERR_INTERRUPTED while metadata is being fetched, or an error. */
 static int wanted_check(struct core *core, const struct core_wanted *w)
 {
     int missing = core_topic_missing(core, w->topic);
@@ -102,10 +103,10 @@ static int wanted_check(struct core *core, const struct core_wanted *w)
     return w->partitions > 0 ? core_partition_missing(core, w->topic, w->partitions - 1, w->since_ns) : 0;
 }
 
-/* Tells the accumulator what is known by now about the topics it waits for. */
+/* Passes the metadata results that are available to the accumulator. */
 static void producer_check_wanted(struct core_producer *producer)
 {
-    char silence[2 * CORE_MESSAGE_SIZE];
+    char reason[2 * CORE_MESSAGE_SIZE];
     size_t kept = 0;
 
     for (size_t i = 0; i < producer->wanted_count; i++) {
@@ -118,8 +119,8 @@ static void producer_check_wanted(struct core_producer *producer)
     }
     producer->wanted_count = kept;
     if (kept > 0)
-        accumulator_set_silence(producer->accumulator,
-                                core_silence(producer->core, silence, sizeof(silence)));
+        accumulator_set_unreachable_reason(producer->accumulator,
+                                           core_describe_unreachable(producer->core, reason, sizeof(reason)));
 }
 
 void core_producer_wake(struct core_producer *producer)
@@ -148,7 +149,7 @@ void core_producers_wake(struct core *core)
     }
 }
 
-/* A topic may have got more partitions. */
+/* Passes a topic's current partition count to the accumulators of all producers. */
 void core_producer_on_topic(struct core *core, struct core_topic *topic)
 {
     for (struct core_producer *producer = TAILQ_FIRST(&core->producers); producer != NULL;

@@ -1,10 +1,15 @@
-/* Private to client/core/producer: what a producer keeps per partition, and which file does what. */
+/* The core producer takes batches from the accumulator and sends them to partition leaders. This header is
+ * private to client/core/producer.
+ *
+ * A struct core_producer holds one struct core_producer_partition for each partition that it has written to.
+ * A partition keeps at most in.flight unacknowledged batches, in sequence order. producer.c lists the rules
+ * that prevent reordering and duplicates. */
 #ifndef CLIENT_CORE_PRODUCER_PRODUCER_H
 #define CLIENT_CORE_PRODUCER_PRODUCER_H
 
 #include "client/core/producer/accumulator.h"
 
-/* How long a leader may try to reach a quorum before it says so. */
+/* How long a leader may try to reach a quorum before it responds with an error. */
 enum { PRODUCER_REQUEST_TIMEOUT_MS = 30000 };
 
 struct core_producer_partition {
@@ -15,24 +20,25 @@ struct core_producer_partition {
     struct accumulator_partition *shared;
     struct core_topic *topic;
     uint32_t index;
-    uint8_t topic_id[CORE_TOPIC_ID_SIZE]; /* under which the sequence counts */
-    struct core_batch_list in_flight;     /* in the order of their sequence */
+    uint8_t topic_id[CORE_TOPIC_ID_SIZE]; /* Id of the topic to which the current sequence belongs. */
+    struct core_batch_list in_flight;     /* Unacknowledged batches, in sequence order. */
     unsigned count;
-    unsigned sent;            /* of these: handed to a connection and unanswered */
-    uint64_t answered_ns;     /* the last sign of progress while something is in flight */
-    uint64_t answer_took_ns;  /* the last one, since the sign of progress before it */
-    uint64_t doubted_ns;      /* when other nodes were last asked because of no progress */
-    uint64_t beyond_since_ns; /* since when the topic has too few partitions; 0: it has not */
+    unsigned sent; /* Number of batches in `in_flight` that have is_sent set. */
+    /* Time of the last acknowledgement, or of a later send with no batch outstanding. */
+    uint64_t progress_ns;
+    uint64_t ack_latency_ns;    /* How long the partition waited for the last acknowledgement. */
+    uint64_t leader_checked_ns; /* When metadata was last requested because no acknowledgement arrived. */
+    uint64_t missing_since_ns;  /* When this partition disappeared from the topic's metadata, or 0. */
     bool recovering;
-    bool renew; /* needs the next epoch, or a fresh producer id */
-    /* The connection over which a leader acknowledged a batch of this sequence; 0: none. Whoever leads at the
-     * other end of another one may know nothing of it. */
-    uint64_t proven_on;
+    bool renew; /* A new sequence must start, with the next epoch or a new producer id. */
+    /* Serial number of the connection on which a batch of this sequence was last acknowledged, or 0. A leader
+     * on any other connection may have no state for the sequence. */
+    uint64_t acked_connection;
     int64_t producer_id;
     int16_t producer_epoch;
     int32_t next_sequence;
-    uint64_t failing_since_ns; /* 0: the last attempt succeeded */
-    unsigned strikes;
+    uint64_t failing_since_ns; /* Start of the current series of failures, or 0 after a success. */
+    unsigned sequence_errors;
     uint64_t retry_ns;
     int last_error;
     char last_message[CORE_MESSAGE_SIZE];
@@ -41,7 +47,7 @@ TAILQ_HEAD(core_producer_partition_list, core_producer_partition);
 
 struct core_wanted {
     struct core_topic *topic;
-    uint32_t partitions; /* at least so many */
+    uint32_t partitions; /* The minimum partition count that the accumulator needs. */
     uint64_t since_ns;
 };
 
@@ -51,35 +57,37 @@ struct core_producer {
     struct client_settings settings;
     struct accumulator *accumulator;
     struct core_producer_partition_list partitions;
-    struct core_wanted *wanted; /* the accumulator waits for these */
+    struct core_wanted *wanted; /* Topics for whose metadata the accumulator waits. */
     size_t wanted_count;
     int acks;
     bool idempotent;
-    bool id_asked;
-    bool id_known; /* not taken by a partition that needed a fresh one */
+    bool id_requested;
+    bool id_known; /* A producer id has been received. */
     bool closing;
     int64_t producer_id;
     int16_t producer_epoch;
-    struct producer_id_box *id_box;
+    struct producer_id_call *id_call;
 };
 
 /* producer.c */
-/* The end of a producer as a whole: everything not acknowledged fails, and nothing is accepted any more. */
+/* Fails the producer permanently. All unacknowledged batches fail, and new records are rejected. */
 void core_producer_fail(struct core_producer *producer, int status, const char *message);
 
 /* partition.c */
 struct core_producer_partition *core_producer_partition_get(struct core_producer *producer,
                                                             struct accumulator_partition *shared);
-void core_producer_partition_close(struct core_producer_partition *p); /* frees it; it holds no batches */
+/* Frees a partition, which must hold no batches. */
+void core_producer_partition_close(struct core_producer_partition *p);
 void core_producer_partition_fail(struct core *core, struct core_producer_partition *p, int status,
                                   const char *why);
 void core_producer_partition_drop_waiting(struct core_producer_partition *p, int status, const char *why);
 
-/* batch.c: one batch from its first attempt to its report */
+/* batch.c */
 void core_producer_batch_send(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                               struct core_endpoint *e);
 void core_producer_batch_unsend(struct core_batch *batch);
-/* It ends unwritten, or nobody knows. Later batches cannot keep their place in the sequence. */
+/* Fails a batch with `status`, or with ERR_OUTCOME_UNKNOWN if it may have been written. This leaves a gap in
+ * the sequence, so an idempotent partition starts a new one. */
 void core_producer_batch_fail(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                               int status, const char *why);
 uint64_t core_producer_batch_deadline(const struct core_producer_partition *p,
@@ -87,13 +95,14 @@ uint64_t core_producer_batch_deadline(const struct core_producer_partition *p,
 void core_producer_on_produce(struct core *core, struct core_request *request, int status,
                               const struct core_frame *frame);
 
-/* sequence.c: producer ids, and the numbers under them */
-void core_producer_ask_id(struct core_producer *producer);
-void core_producer_forget_id(
-    struct core_producer *producer); /* an answer that is under way does not matter */
-/* Whether the partition has a producer id to number its batches with. */
+/* sequence.c */
+void core_producer_request_id(struct core_producer *producer);
+void core_producer_cancel_id_request(
+    struct core_producer *producer); /* Discards the result of an INIT_PRODUCER call in flight. */
+/* Returns true if the partition has a producer id or needs none. Starts a new sequence or requests an id if
+ * necessary. */
 bool core_producer_partition_has_id(struct core *core, struct core_producer_partition *p);
-/* The bytes of the batch under its present number. */
+/* Encodes the batch, or updates an encoded batch with its current sequence number. Returns 0 or an error. */
 int core_producer_batch_finish(struct core_batch *batch, struct core_producer_partition *p);
 
 #endif

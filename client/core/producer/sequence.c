@@ -1,38 +1,38 @@
-/* Producer ids and sequences: see producer.c for the rules. */
+/* Manages producer ids, epochs and sequence numbers. See producer.c for the rules. */
 #include "client/core/producer/producer.h"
 #include "proto/crc32c.h"
 
 enum {
-    PRODUCER_ID_OFFSET = 43, /* in a record batch; see proto/batch.h */
+    PRODUCER_ID_OFFSET = 43, /* Byte offsets of fields in a record batch; see proto/batch.h. */
     PRODUCER_EPOCH_OFFSET = 51,
     BASE_SEQUENCE_OFFSET = 53,
     CRC_OFFSET = 17,
     CRC_BEGIN = 21,
 };
 
-/* Outlives the producer when that is destroyed while the call is under way. */
-struct producer_id_box {
+/* An INIT_PRODUCER call in flight. It may outlive the producer. */
+struct producer_id_call {
     struct core_producer *producer;
 };
 
 static void pack_init(void *data, const uint8_t *topic_id, struct bytes *out)
 {
-    (void)data, (void)topic_id, (void)out; /* InitProducerRequest has no fields */
+    (void)data, (void)topic_id, (void)out; /* InitProducerRequest has no fields. */
 }
 
 static void on_init(void *data, int status, const char *message, const uint8_t *header, size_t size,
                     bool maybe_applied)
 {
-    struct producer_id_box *box = data;
-    struct core_producer *producer = box->producer;
+    struct producer_id_call *pending = data;
+    struct core_producer *producer = pending->producer;
     Flotilla__InitProducerResponse *m;
 
     (void)maybe_applied;
-    free(box);
+    free(pending);
     if (producer == NULL)
         return;
-    producer->id_box = NULL;
-    producer->id_asked = false;
+    producer->id_call = NULL;
+    producer->id_requested = false;
     if (status == 0) {
         m = flotilla__init_producer_response__unpack(arena_allocator(&producer->core->arena), size, header);
         if (m == NULL || m->producer_id < 0 || m->producer_epoch < 0 || m->producer_epoch > INT16_MAX) {
@@ -49,7 +49,7 @@ static void on_init(void *data, int status, const char *message, const uint8_t *
     core_producers_wake(producer->core);
 }
 
-void core_producer_ask_id(struct core_producer *producer)
+void core_producer_request_id(struct core_producer *producer)
 {
     struct core_call_options call = {
         .target = CORE_ANY,
@@ -59,22 +59,23 @@ void core_producer_ask_id(struct core_producer *producer)
         .cb = on_init,
     };
 
-    if (producer->id_asked || producer->core->stopping)
+    if (producer->id_requested || producer->core->stopping)
         return;
-    producer->id_asked = true;
-    producer->id_box = core_alloc(sizeof(*producer->id_box));
-    producer->id_box->producer = producer;
-    call.data = producer->id_box;
+    producer->id_requested = true;
+    producer->id_call = core_alloc(sizeof(*producer->id_call));
+    producer->id_call->producer = producer;
+    call.data = producer->id_call;
     core_call_start(producer->core, &call);
 }
 
-void core_producer_forget_id(struct core_producer *producer)
+void core_producer_cancel_id_request(struct core_producer *producer)
 {
-    if (producer->id_box != NULL)
-        producer->id_box->producer = NULL;
+    if (producer->id_call != NULL)
+        producer->id_call->producer = NULL;
 }
 
-/* Under the same id with the next epoch, so that a leader refuses what is still on its way from before. */
+/* Increments the epoch, so the leader rejects delayed batches of the old sequence. If the producer has a
+ * newer id, the partition adopts that id instead. */
 static void partition_renew_id(struct core_producer_partition *p)
 {
     if (p->producer_id == p->producer->producer_id) {
@@ -85,8 +86,8 @@ static void partition_renew_id(struct core_producer_partition *p)
     p->producer_epoch = p->producer->producer_epoch;
 }
 
-/* Numbers the unacknowledged batches anew. Those that may have been written under the old epoch must not be.
- */
+/* Starts a new sequence and renumbers the unacknowledged batches. Batches that may have been written in the
+ * old epoch fail instead, because sending them again could duplicate them. */
 static void partition_begin_sequence(struct core *core, struct core_producer_partition *p)
 {
     struct core_batch *next;
@@ -99,9 +100,9 @@ static void partition_begin_sequence(struct core *core, struct core_producer_par
     }
     partition_renew_id(p);
     p->next_sequence = 0;
-    p->proven_on = 0;
+    p->acked_connection = 0;
     p->renew = false;
-    p->strikes = 0;
+    p->sequence_errors = 0;
     memcpy(p->topic_id, p->topic->id, CORE_TOPIC_ID_SIZE);
     for (struct core_batch *batch = TAILQ_FIRST(&p->in_flight); batch != NULL;
          batch = TAILQ_NEXT(batch, link)) {
@@ -111,7 +112,6 @@ static void partition_begin_sequence(struct core *core, struct core_producer_par
     }
 }
 
-/* Whether the partition has a producer id to number its batches with. */
 bool core_producer_partition_has_id(struct core *core, struct core_producer_partition *p)
 {
     struct core_producer *producer = p->producer;
@@ -119,21 +119,21 @@ bool core_producer_partition_has_id(struct core *core, struct core_producer_part
     if (!producer->idempotent)
         return true;
     if (memcmp(p->topic_id, p->topic->id, CORE_TOPIC_ID_SIZE) != 0 && p->producer_id >= 0)
-        p->renew = true; /* the topic was deleted and made again */
+        p->renew = true; /* The topic was deleted and re-created. */
     if (p->producer_id >= 0 && !p->renew)
         return true;
     if (p->sent > 0)
         return false;
-    /* An id whose epochs this partition has used up is spent for it. */
+    /* A partition that has used up all epochs of the producer id needs a new id. */
     if (producer->id_known && (producer->producer_id != p->producer_id || p->producer_epoch < INT16_MAX)) {
         partition_begin_sequence(core, p);
         return true;
     }
-    core_producer_ask_id(producer);
+    core_producer_request_id(producer);
     return false;
 }
 
-/* ---- numbering ---- */
+/* ---- encoding ---- */
 
 static void batch_stamp_sequence(struct core_batch *batch, struct core_producer_partition *p)
 {
@@ -141,7 +141,8 @@ static void batch_stamp_sequence(struct core_batch *batch, struct core_producer_
 
     if (batch->producer_id == p->producer_id && batch->producer_epoch == p->producer_epoch)
         return;
-    if (wire->references > 1) { /* a dying connection still shows these bytes to the kernel */
+    /* A closing connection still references these bytes, so a copy is modified. */
+    if (wire->references > 1) {
         batch->wire = core_wire_create();
         bytes_append(&batch->wire->bytes, wire->bytes.data, wire->bytes.size);
         core_wire_unref(wire);

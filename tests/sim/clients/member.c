@@ -208,7 +208,7 @@ static void commit_begins(struct sim_member *m, unsigned topic, unsigned index, 
                           struct core_consumer_partition *core)
 {
     p->commit_tenure = p->tenure;
-    p->commit_asked = core->asked;
+    p->commit_asked = core->fetch_number;
     p->committed = committed_of(m, topic, index);
     p->was_superseded = group_history_is_superseded(m->group, topic, index, p->tenure);
 }
@@ -218,7 +218,7 @@ static void commit_ends(struct sim_member *m, unsigned topic, unsigned index, st
                         struct core_consumer_partition *core)
 {
     int64_t committed = committed_of(m, topic, index);
-    if (p->commit_tenure == 0 || p->commit_asked != core->asked || committed == p->committed)
+    if (p->commit_tenure == 0 || p->commit_asked != core->fetch_number || committed == p->committed)
         return;
     group_history_committed(m->group, m->name, topic, index, p->commit_tenure, committed, p->was_superseded);
 }
@@ -291,8 +291,9 @@ static void on_turn(void *data)
 static void join(struct sim_member *m, bool by_pattern)
 {
     static const char *const topics[GROUP_TOPICS] = {"topic0", "topic1"};
-    const struct core_join by_list = {.topics = topics, .topic_count = GROUP_TOPICS, .tells = true};
-    const struct core_join all = {.pattern = "*", .tells = true};
+    const struct core_join by_list = {
+        .topics = topics, .topic_count = GROUP_TOPICS, .queues_rebalances = true};
+    const struct core_join all = {.pattern = "*", .queues_rebalances = true};
     core_consumer_join(m->core, by_pattern ? &all : &by_list);
 }
 

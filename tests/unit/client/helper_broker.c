@@ -1,3 +1,4 @@
+/* Implements the model broker's logs, sessions and request handlers; see helper_broker.h. */
 #include "tests/unit/client/helper_broker.h"
 #include "proto/crc32c.h"
 #include <stdio.h>
@@ -41,7 +42,7 @@ void broker_close(struct broker *b)
     }
 }
 
-void broker_make_topic_again(struct broker *b)
+void broker_recreate_topic(struct broker *b)
 {
     broker_close(b);
     b->topic_id[0]++;
@@ -119,7 +120,7 @@ void broker_session_close(struct broker_session *s)
     bytes_close(&s->output);
 }
 
-/* Two fields of a later version, of different wire types. */
+/* Two protobuf fields with different wire types, as a future version might send them. */
 static const unsigned char later_fields[] = {0xf8, 0x7f, 0x2a, 0xfa, 0x7f, 0x03, 'n', 'e', 'w'};
 
 void broker_session_send(struct broker_session *s, uint16_t type, uint16_t flags, uint64_t correlation,
@@ -136,7 +137,7 @@ void broker_session_send(struct broker_session *s, uint16_t type, uint16_t flags
     bytes_append(&s->output, payload, payload_size);
 }
 
-static void answer(struct broker_session *s, const struct frame_head *head, const ProtobufCMessage *m)
+static void send_response(struct broker_session *s, const struct frame_head *head, const ProtobufCMessage *m)
 {
     broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, m, NULL, 0);
 }
@@ -149,7 +150,6 @@ static struct broker_partition *partition_of(struct broker *b, const ProtobufCBi
     return &b->partitions[index];
 }
 
-/* Fills the status for a request that only the leader serves. */
 bool broker_check_leader(struct broker_session *s, const struct broker_partition *p, Flotilla__Status *status)
 {
     if (p == NULL) {
@@ -162,9 +162,10 @@ bool broker_check_leader(struct broker_session *s, const struct broker_partition
     return status->error == 0;
 }
 
-/* Its view is a sum over what it would tell. */
-static void answer_metadata(struct broker_session *s, const struct frame_head *head, uint64_t known_view,
-                            const Flotilla__MetadataResponse *m)
+/* Sends a metadata response. Its view token is a checksum of the contents, and the response is just
+ * `unchanged` if the client has that token. */
+static void send_metadata(struct broker_session *s, const struct frame_head *head, uint64_t known_view,
+                          const Flotilla__MetadataResponse *m)
 {
     Flotilla__MetadataResponse full = *m;
     Flotilla__MetadataResponse unchanged = FLOTILLA__METADATA_RESPONSE__INIT;
@@ -178,7 +179,7 @@ static void answer_metadata(struct broker_session *s, const struct frame_head *h
     free(packed);
     unchanged.unchanged = known_view == full.view;
     s->broker->metadata_unchanged += known_view == full.view;
-    answer(s, head, unchanged.unchanged ? &unchanged.base : &full.base);
+    send_response(s, head, unchanged.unchanged ? &unchanged.base : &full.base);
 }
 
 static void on_metadata(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
@@ -245,15 +246,16 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     m.nodes = node_list;
     m.n_nodes = BROKER_NODES;
     m.topics = topic_list;
-    answer_metadata(s, head, request->known_view, &m);
+    send_metadata(s, head, request->known_view, &m);
     flotilla__metadata_request__free_unpacked(request, NULL);
 }
 
-/* What a leader does with an idempotent producer's sequence: 0 append, 1 a repeat, negative an error. */
+/* Checks an idempotent producer's sequence number like a real leader. Returns 0 to append, 1 for a duplicate,
+ * or a negative error. */
 static int check_sequence(const struct broker *b, const struct broker_partition *p,
                           const struct batch_header *h, int64_t *base_offset)
 {
-    int32_t expected = b->is_careless ? h->base_sequence : 0;
+    int32_t expected = b->is_lenient ? h->base_sequence : 0;
 
     if (h->producer_id < 0)
         return 0;
@@ -295,7 +297,7 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
         verdict = b->on_produce(b, request->partition, &h);
     if (verdict == BROKER_LOSE_REQUEST) {
         s->cut = true;
-    } else if (verdict == BROKER_SAY_NOTHING) {
+    } else if (verdict == BROKER_IGNORE_REQUEST) {
         request->acks = 0;
     } else if (rc != 0 || verdict < 0) {
         status.error = rc != 0 ? rc : verdict;
@@ -305,13 +307,13 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
             m.base_offset = log_append(p, payload, size, &h)->base_offset;
         else if (rc < 0)
             status.error = rc;
-        s->cut = verdict == BROKER_LOSE_ANSWER;
+        s->cut = verdict == BROKER_LOSE_RESPONSE;
     }
     m.status = &status;
     m.durability = request->acks;
     m.log_append_time_ms = -1;
     if (!s->cut && request->acks != 0)
-        answer(s, head, &m.base);
+        send_response(s, head, &m.base);
     flotilla__produce_request__free_unpacked(request, NULL);
 }
 
@@ -330,7 +332,7 @@ static void on_list_offset(struct broker_session *s, const struct frame_head *he
         m.offset = request->timestamp_ms == -2   ? p->start_offset
                    : request->timestamp_ms == -1 ? p->next_offset
                                                  : -1;
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__list_offset_request__free_unpacked(request, NULL);
 }
 
@@ -349,7 +351,7 @@ static void on_subscribe(struct broker_session *s, const struct frame_head *head
         if (request->offset < p->start_offset || request->offset > p->next_offset)
             status.error = ERR_OFFSET_OUT_OF_RANGE;
     }
-    if (s->broker->is_careless && request->offset > 0)
+    if (s->broker->is_lenient && request->offset > 0)
         request->offset--;
     if (status.error == 0) {
         m.high_watermark = p->next_offset;
@@ -366,7 +368,7 @@ static void on_subscribe(struct broker_session *s, const struct frame_head *head
             break;
         }
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__subscribe_request__free_unpacked(request, NULL);
 }
 
@@ -398,11 +400,11 @@ static void on_unsubscribe(struct broker_session *s, const struct frame_head *he
 
     if (sub != NULL)
         sub->active = false;
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__unsubscribe_request__free_unpacked(request, NULL);
 }
 
-/* Whether the one who commits may. */
+/* Returns 0 if the sender may commit these offsets, otherwise the error to respond with. */
 static int check_member(struct broker *b, const Flotilla__CommitOffsetsRequest *request)
 {
     const struct broker_member *member = broker_member_find(b, request->member_id);
@@ -415,7 +417,7 @@ static int check_member(struct broker *b, const Flotilla__CommitOffsetsRequest *
     for (size_t i = 0; error == 0 && member != NULL && i < request->n_offsets; i++)
         if ((broker_member_holds(member) >> request->offsets[i]->partition & 1) == 0)
             error = ERR_FENCED_MEMBER;
-    b->commits_refused += error != 0;
+    b->commits_rejected += error != 0;
     return error;
 }
 
@@ -431,13 +433,13 @@ static void on_commit(struct broker_session *s, const struct frame_head *head, c
         status.error = check_member(s->broker, request);
     for (size_t i = 0; status.error == 0 && i < request->n_offsets; i++) {
         if (memcmp(request->offsets[i]->topic_id.data, s->broker->topic_id, 16) != 0)
-            continue; /* of a topic that is no more */
+            continue; /* Ignores offsets of a deleted topic. */
         s->broker->partitions[request->offsets[i]->partition].committed[request->group[1] - '0'] =
             request->offsets[i]->offset;
         snprintf(s->broker->metadata, sizeof(s->broker->metadata), "%s", request->offsets[i]->metadata);
         s->broker->metadata_size += strlen(request->offsets[i]->metadata);
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__commit_offsets_request__free_unpacked(request, NULL);
 }
 
@@ -467,12 +469,12 @@ static void on_fetch_offsets(struct broker_session *s, const struct frame_head *
             list[m.n_offsets++] = o;
         }
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__fetch_offsets_request__free_unpacked(request, NULL);
 }
 
-/* As a node does it: the connection goes on. */
-static void refuse_unknown(struct broker_session *s, const struct frame_head *head)
+/* Rejects an unsupported request and keeps the connection open, like a real node. */
+static void reject_unsupported(struct broker_session *s, const struct frame_head *head)
 {
     char message[] = "this node does not know requests of that type";
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
@@ -493,7 +495,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     Flotilla__ClusterStatusResponse cluster = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
 
     if (head->type == s->broker->unknown_type) {
-        refuse_unknown(s, head);
+        reject_unsupported(s, head);
         return;
     }
     switch (head->type) {
@@ -501,14 +503,14 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         hello.version = 1;
         hello.node_id = s->node;
         hello.cluster_id = "model";
-        answer(s, head, &hello.base);
+        send_response(s, head, &hello.base);
         break;
     case FRAME_METADATA:
         on_metadata(s, head, data);
         break;
     case FRAME_INIT_PRODUCER:
         init.producer_id = s->broker->next_producer_id++;
-        answer(s, head, &init.base);
+        send_response(s, head, &init.base);
         break;
     case FRAME_PRODUCE:
         on_produce(s, head, data);
@@ -533,16 +535,16 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         break;
     case FRAME_CREATE_TOPIC:
         s->broker->topic_exists = true;
-        answer(s, head, &create.base);
+        send_response(s, head, &create.base);
         break;
     case FRAME_CLUSTER_STATUS:
         cluster.controller_id = s->broker->status_requests++ == 0 ? 0 : 2;
         cluster.metadata_missing = cluster.controller_id == 0;
-        answer(s, head, &cluster.base);
+        send_response(s, head, &cluster.base);
         break;
     case FRAME_PING:
         s->broker->pings++;
-        answer(s, head, &ping.base);
+        send_response(s, head, &ping.base);
         break;
     default:
         s->cut = !broker_group_frame(s, head, data);
@@ -579,7 +581,7 @@ static void push_batch(struct broker_session *s, struct broker_subscription *sub
     m.high_watermark = p->next_offset;
     m.next_offset = sub->offset;
     sub->credit -= (int64_t)size;
-    sub->told_high_watermark = p->next_offset;
+    sub->sent_high_watermark = p->next_offset;
     s->broker->pushed_bytes += size;
     broker_session_send(s, FRAME_PUSH, 0, 0, &m.base, batch != NULL ? batch->bytes.data : NULL, size);
 }
@@ -600,7 +602,7 @@ static void push_subscription(struct broker_session *s, struct broker_subscripti
     for (size_t i = 0; i < p->batch_count && sub->credit > 0; i++)
         if (p->batches[i].base_offset + p->batches[i].count > sub->offset)
             push_batch(s, sub, p, &p->batches[i]);
-    if (sub->told_high_watermark != p->next_offset)
+    if (sub->sent_high_watermark != p->next_offset)
         push_batch(s, sub, p, NULL);
 }
 

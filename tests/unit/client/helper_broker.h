@@ -1,6 +1,7 @@
-/* A model of a cluster as clients see it: nodes that share perfect logs, with leaders that move and answers
- * that can be told to fail. Bytes in, bytes out; no sockets and no clock, so that it serves the simulated
- * network (helper_network.h) and a real one alike. */
+/* The model broker simulates a cluster as clients see it. All nodes share one struct broker with perfectly
+ * replicated logs, and tests can move leaders and inject errors. Each connection is a struct broker_session
+ * that turns input bytes into output bytes. The model has no sockets or clock, so it serves both the
+ * simulated network (helper_network.h) and real sockets (helper_server.h). */
 #ifndef TESTS_CLIENT_HELPER_BROKER_H
 #define TESTS_CLIENT_HELPER_BROKER_H
 
@@ -34,28 +35,29 @@ struct broker_partition {
     size_t batch_count;
     int64_t start_offset;
     int64_t next_offset;
-    uint32_t leader; /* node id; 0: none */
+    uint32_t leader; /* The leader's node id, or 0 if there is no leader. */
     int32_t epoch;
-    int64_t committed[4]; /* offsets of groups "g0".."g3"; -1: none */
+    int64_t committed[4]; /* Committed offsets of the groups "g0" to "g3", or -1. */
 };
 
 struct broker;
-struct broker_session; /* one connection */
+struct broker_session; /* Represents one client connection. */
 
-/* A member of a group, as its coordinator (the leader of `offsets`) knows it. Tests set `assigned` and push.
- */
+/* The coordinator's view of a group member. The coordinator is the leader of `offsets`. Tests change the
+ * assignment with broker_member_push. */
 struct broker_member {
     char id[64];
     char instance_id[64];
-    struct broker_session *session; /* where it joined; NULL: none */
+    struct broker_session *session; /* The session on which the member joined, or NULL. */
     bool is_known;
     int64_t epoch;
-    int64_t told_epoch;   /* with its last report */
-    int64_t joined_epoch; /* with nothing */
-    uint32_t assigned;    /* partitions of the topic, as bits */
-    uint32_t owned;       /* as it reported last */
-    uint32_t revoking; /* taken away, and not yet reported as given up: it may own it without ever having said
-                          so */
+    int64_t reported_epoch; /* The epoch in the member's last heartbeat. */
+    int64_t joined_epoch;   /* The epoch at which it last joined as a new member. */
+    uint32_t assigned;      /* Bit mask of the assigned partitions. */
+    uint32_t owned;         /* Bit mask of the partitions that the member last reported as owned. */
+    /* Bit mask of revoked partitions whose release is not confirmed. The member may own them without having
+     * reported it. */
+    uint32_t revoking;
     unsigned joins;
     unsigned heartbeats;
     unsigned leaves;
@@ -63,7 +65,8 @@ struct broker_member {
     size_t topics;
 };
 
-/* Asked before each produce: 0 to go on, an error to answer with, or a BROKER_LOSE_... */
+/* Runs before each produce request. Returns 0 to accept it, a negative error to respond with, or one of the
+ * BROKER_* faults below. */
 typedef int broker_produce_cb(struct broker *broker, uint32_t partition, const struct batch_header *header);
 
 struct broker {
@@ -73,49 +76,52 @@ struct broker {
     bool topic_exists;
     uint32_t partition_count;
     struct broker_partition partitions[BROKER_MAX_PARTITIONS];
-    struct broker_partition offsets; /* __consumer_offsets, one partition */
+    struct broker_partition offsets; /* The only partition of __consumer_offsets. */
     uint16_t ports[BROKER_NODES];
     int64_t next_producer_id;
     bool gives_hints;
-    bool is_careless;      /* takes any first sequence of a producer, and pushes a batch from before the asked
-                              offset */
-    uint16_t unknown_type; /* of requests that it has never heard of, as an older build; 0: none */
-    bool is_newer;         /* its messages carry fields that this client does not know */
-    broker_produce_cb *on_produce; /* NULL: all is taken */
+    /* Accepts any first sequence number from a producer, and starts pushing one offset before the requested
+     * one. */
+    bool is_lenient;
+    /* A request type that the broker rejects as unsupported, like an older version, or 0. */
+    uint16_t unknown_type;
+    bool is_newer;                 /* Adds fields to each message that this client does not know. */
+    broker_produce_cb *on_produce; /* NULL accepts all batches. */
     void *data;
     unsigned produce_requests;
     unsigned metadata_requests;
-    unsigned metadata_unchanged; /* of them, answered by that word */
+    unsigned metadata_unchanged; /* Number of metadata responses with `unchanged` set. */
     unsigned subscribe_requests;
     unsigned list_offset_requests;
     unsigned pings;
-    unsigned status_requests; /* the first is answered as by a node that has just started */
+    unsigned status_requests; /* The first status response imitates a node that has just started. */
     unsigned fetch_offsets_requests;
     struct broker_member members[BROKER_MEMBERS];
     unsigned member_count;
-    int refuse_join; /* an error to answer the next JOIN_GROUP with */
-    int refuse_heartbeat;
-    unsigned commits_refused;
-    char metadata[64];    /* of the last commit */
-    size_t metadata_size; /* of all of them */
+    int next_join_error; /* An error to return for the next JOIN_GROUP request. */
+    int next_heartbeat_error;
+    unsigned commits_rejected;
+    char metadata[64];    /* The metadata string of the last commit. */
+    size_t metadata_size; /* Total length of the metadata of all commits. */
     uint64_t pushed_bytes;
-    uint64_t credit_bytes; /* granted in all */
+    uint64_t credit_bytes; /* Total credit that clients have granted. */
 };
 enum {
-    BROKER_LOSE_REQUEST = 1, /* the connection is cut before the append */
-    BROKER_LOSE_ANSWER = 2,  /* after it */
-    BROKER_SAY_NOTHING =
-        3, /* nothing is appended or answered, as by a leader that is cut off from its quorum */
+    BROKER_LOSE_REQUEST = 1,  /* Closes the connection before the append. */
+    BROKER_LOSE_RESPONSE = 2, /* Closes the connection after the append. */
+    BROKER_IGNORE_REQUEST =
+        3, /* Neither appends nor responds, like a leader that is cut off from its quorum. */
 };
 
 void broker_init(struct broker *b, uint32_t partitions);
 void broker_close(struct broker *b);
-/* Deleted and created under the same name; cut the connections, for subscriptions of the old one go on. */
-void broker_make_topic_again(struct broker *b);
-/* Sets `on_produce` and what it finds in `data`. */
+/* Deletes the topic and creates it again with a new id. The caller must cut the connections to end
+ * subscriptions to the old topic. */
+void broker_recreate_topic(struct broker *b);
+/* Sets the `on_produce` callback and the `data` field that it can read. */
 void broker_on_produce(struct broker *b, broker_produce_cb *on_produce, void *data);
 void broker_move_leader(struct broker *b, uint32_t partition, uint32_t node);
-/* Appends a batch of `count` records with the values "<first>", "<first + 1>"... */
+/* Appends a batch of `count` records whose values are the decimal numbers from `first` upwards. */
 void broker_append(struct broker *b, uint32_t partition, int first, int count, size_t value_size);
 
 struct broker_subscription {
@@ -124,37 +130,38 @@ struct broker_subscription {
     uint32_t partition;
     int64_t offset;
     int64_t credit;
-    int64_t told_high_watermark;
+    int64_t sent_high_watermark;
 };
 
 struct broker_session {
     struct broker *broker;
-    uint32_t node; /* id */
+    uint32_t node; /* The id of the connected node. */
     struct bytes input;
     struct bytes output;
-    bool cut; /* the connection is to be closed without more output */
+    bool cut; /* The connection must be closed without further output. */
     struct broker_subscription subscriptions[BROKER_SUBSCRIPTIONS];
 };
 
 void broker_session_init(struct broker_session *s, struct broker *b, uint32_t node);
 void broker_session_close(struct broker_session *s);
 void broker_session_input(struct broker_session *s, const void *data, size_t size);
-/* Pushes what subscriptions may get now. */
+/* Pushes all batches for which the session's subscriptions have credit. */
 void broker_session_push(struct broker_session *s);
-/* What nobody else may have, as bits. */
+/* Returns the bit mask of partitions that the member may own, which no other member may be given. */
 uint32_t broker_member_holds(const struct broker_member *member);
 
-/* Tells a member what is assigned to it, in a new epoch. */
+/* Pushes an assignment to a member in a new epoch. */
 void broker_member_push(struct broker *b, struct broker_member *member, uint32_t assigned);
-/* Ends its membership. */
+/* Pushes an error to a member. Any error except ERR_NOT_LEADER ends the membership. */
 void broker_member_fence(struct broker *b, struct broker_member *member, int error);
-struct broker_member *broker_member_find(struct broker *b, const char *id); /* NULL: none */
-/* helper_broker_group.c: whether the frame was one of a group's. */
+/* Returns NULL if there is no such member. */
+struct broker_member *broker_member_find(struct broker *b, const char *id);
+/* Handles a group membership request. Returns false for any other frame type. */
 bool broker_group_frame(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
-/* Fills the status for a request that only the leader serves. */
+/* Returns true if the session's node leads the partition. Otherwise sets the error in `status`. */
 bool broker_check_leader(struct broker_session *s, const struct broker_partition *p,
                          Flotilla__Status *status);
-/* For hand-made answers. */
+/* Appends a frame to the session's output. Tests also use this to craft responses. */
 void broker_session_send(struct broker_session *s, uint16_t type, uint16_t flags, uint64_t correlation,
                          const ProtobufCMessage *m, const void *payload, size_t payload_size);
 

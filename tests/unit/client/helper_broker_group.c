@@ -1,4 +1,5 @@
-/* The model's coordinator of groups: it does as the test says, and keeps what it was told. */
+/* Implements the model broker's group coordinator. Tests control its assignments, and it records the members'
+ * requests. */
 #include "tests/unit/client/helper_broker.h"
 #include <stdio.h>
 #include <string.h>
@@ -69,7 +70,7 @@ static uint32_t owned_bits(Flotilla__GroupPartitions *const *lists, size_t count
     return bits;
 }
 
-static void answer(struct broker_session *s, const struct frame_head *head, const ProtobufCMessage *m)
+static void send_response(struct broker_session *s, const struct frame_head *head, const ProtobufCMessage *m)
 {
     broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, m, NULL, 0);
 }
@@ -104,7 +105,7 @@ static void on_join(struct broker_session *s, const struct frame_head *head, con
 
     m.status = &status;
     if (broker_check_leader(s, &s->broker->offsets, &status))
-        status.error = take_error(&s->broker->refuse_join);
+        status.error = take_error(&s->broker->next_join_error);
     if (status.error == 0) {
         member = member_get(s->broker, request);
         if (request->member_epoch > 0 && !member->is_known)
@@ -124,7 +125,7 @@ static void on_join(struct broker_session *s, const struct frame_head *head, con
         m.member_epoch = member->epoch;
         m.heartbeat_interval_ms = HEARTBEAT_MS;
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     if (status.error == 0)
         push(s->broker, member, 0);
     flotilla__join_group_request__free_unpacked(request, NULL);
@@ -140,19 +141,19 @@ static void on_heartbeat(struct broker_session *s, const struct frame_head *head
 
     m.status = &status;
     if (broker_check_leader(s, &s->broker->offsets, &status))
-        status.error = take_error(&s->broker->refuse_heartbeat);
+        status.error = take_error(&s->broker->next_heartbeat_error);
     if (status.error == 0 && (member == NULL || !member->is_known))
         status.error = ERR_UNKNOWN_MEMBER;
     if (status.error == 0) {
         member->heartbeats++;
-        member->told_epoch = request->member_epoch;
+        member->reported_epoch = request->member_epoch;
         if (request->reports_owned) {
             member->owned = owned_bits(request->owned, request->n_owned);
-            if (member->told_epoch >= member->epoch)
+            if (member->reported_epoch >= member->epoch)
                 member->revoking = 0;
         }
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__group_heartbeat_request__free_unpacked(request, NULL);
 }
 
@@ -172,7 +173,7 @@ static void on_leave(struct broker_session *s, const struct frame_head *head, co
         member->is_known = false;
         member->assigned = member->owned = member->revoking = 0;
     }
-    answer(s, head, &m.base);
+    send_response(s, head, &m.base);
     flotilla__leave_group_request__free_unpacked(request, NULL);
 }
 

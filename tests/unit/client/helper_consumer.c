@@ -1,3 +1,4 @@
+/* Implements the test consumer; see helper_consumer.h. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -36,7 +37,7 @@ static void take_records(struct consumer *c, struct flotilla_batch *batch)
         char text[16] = "";
         memcpy(text, r->value, r->value_size < 15 ? r->value_size : 15);
         assert_int_equal(r->offset, c->next[r->partition]);
-        assert_int_equal(atoi(text), r->offset); /* the values are the offsets */
+        assert_int_equal(atoi(text), r->offset); /* Each value equals its offset. */
         c->next[r->partition]++;
         c->count++;
     }
@@ -62,7 +63,7 @@ void consumer_take(struct consumer *c, struct flotilla_batch *batch)
     flotilla_batch_release(batch);
 }
 
-void consumer_hear(struct consumer *c)
+void consumer_take_rebalances(struct consumer *c)
 {
     struct inbox_rebalance *r;
 
@@ -79,7 +80,7 @@ void consumer_take_all(struct consumer *c)
 {
     struct flotilla_batch *batch;
 
-    consumer_hear(c);
+    consumer_take_rebalances(c);
     while ((batch = inbox_poll(c->n.inbox, 0)) != NULL)
         consumer_take(c, batch);
 }

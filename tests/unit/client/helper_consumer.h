@@ -1,4 +1,5 @@
-/* A consumer's core on the simulated network, and an application that takes what comes and checks it. */
+/* Runs a core consumer on the simulated network, with a test application that consumes and verifies its
+ * batches. */
 #ifndef TESTS_CLIENT_HELPER_CONSUMER_H
 #define TESTS_CLIENT_HELPER_CONSUMER_H
 
@@ -6,31 +7,31 @@
 
 struct consumer {
     struct network n;
-    int64_t next[BROKER_MAX_PARTITIONS]; /* offset that must come next */
-    int count;                           /* records so far */
+    int64_t next[BROKER_MAX_PARTITIONS]; /* The next expected offset of each partition. */
+    int count;                           /* Number of records consumed. */
     int ends;
     int errors;
     int last_error;
     char message[600];
-    unsigned events[3]; /* of a member: by enum flotilla_rebalance */
-    uint32_t last[3];   /* partitions of the last one, as bits */
+    unsigned events[3]; /* Number of rebalance events, indexed by enum flotilla_rebalance. */
+    uint32_t last[3];   /* Bit mask of the partitions in the last event of each kind. */
 };
 
-/* `options`: as for network_init. */
+/* Creates a consumer and its network. See network_init for `options`. */
 struct consumer *consumer_start(uint32_t partitions, const char *const *options);
 void consumer_stop(struct consumer *c);
 
-/* Records whose values are their offsets. */
+/* Appends a batch of records whose values equal their offsets. */
 void consumer_append(struct consumer *c, uint32_t partition, int count);
-/* Takes and releases one batch. */
+/* Verifies, counts and releases one batch. */
 void consumer_take(struct consumer *c, struct flotilla_batch *batch);
-/* Hears of what has been assigned and revoked. */
-void consumer_hear(struct consumer *c);
-/* Both, as long as there is something. */
+/* Handles and counts all pending rebalance events. */
+void consumer_take_rebalances(struct consumer *c);
+/* Handles all pending rebalance events and batches. */
 void consumer_take_all(struct consumer *c);
-/* Takes what comes until *value, one of the numbers above, has reached `target`. */
+/* Consumes until `*value`, a counter in struct consumer, reaches `target`. */
 void consumer_await(struct consumer *c, const int *value, int target);
-/* Commits what is finished, and gives it time to arrive. */
+/* Commits the finished offsets and runs the network for 100 ms. */
 void consumer_commit(struct consumer *c);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the simulated network and clock; see helper_network.h. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -25,7 +26,7 @@ static void on_connect(void *data, uint32_t number, const char *host, uint16_t p
 
 static void on_output(void *data, uint32_t number)
 {
-    (void)data, (void)number; /* network_step looks at all */
+    (void)data, (void)number; /* network_step polls all connections for output. */
 }
 
 static void end_connection(struct network *n, struct network_connection *c, int reason)
@@ -93,13 +94,13 @@ void network_open_producer(struct network *n, flotilla_delivery_cb cb, void *dat
 {
     struct accumulator_hooks hooks = {.data = n, .wake = wake_producer, .now_ns = now_ns};
 
-    n->settings.block_ms = 0; /* nobody else runs while the test thread waits */
+    n->settings.block_ms = 0; /* An append must not block, because the core runs on the same thread. */
     n->accumulator = accumulator_create(&n->settings, &hooks, cb, data, 1);
     n->producer = core_producer_create(n->core, &n->settings, n->accumulator);
     struct accumulator_record record = {.topic = n->broker.topic, .partition = FLOTILLA_PARTITION_ANY};
     if (!n->broker.topic_exists)
         return;
-    /* The first record of a topic only asks for it. */
+    /* The first append to a topic fails, but triggers the metadata request. */
     assert_int_equal(accumulator_append(n->accumulator, &record), ERR_OVERLOADED);
     network_run(n, 50 * MS);
 }
@@ -156,7 +157,7 @@ void network_close(struct network *n)
     broker_close(&n->broker);
 }
 
-/* ---- time and bytes ---- */
+/* ---- event loop ---- */
 
 static bool collect_output(struct network *n, uint32_t number)
 {
@@ -169,7 +170,7 @@ static bool collect_output(struct network *n, uint32_t number)
         size_t size = 0;
         any = true;
         for (size_t i = 0; i < count; i++) {
-            if (n->frozen[c->node]) /* its kernel still takes bytes */
+            if (n->frozen[c->node]) /* A frozen node's kernel still accepts bytes. */
                 bytes_append(&c->session.input, slices[i].data, slices[i].size);
             else
                 broker_session_input(&c->session, slices[i].data, slices[i].size);
@@ -272,7 +273,7 @@ static void collect_all_output(struct network *n)
 
 void network_step(struct network *n, uint64_t until_ns)
 {
-    collect_all_output(n); /* of what the test itself asked for */
+    collect_all_output(n); /* Sends the requests that the test queued since the last step. */
     uint64_t next = next_event(n);
 
     if (next > until_ns)

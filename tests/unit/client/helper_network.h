@@ -1,4 +1,5 @@
-/* A core, the model cluster and a simulated network and clock between them: one thread, no waiting. */
+/* Connects a client core to the model broker through a simulated network and clock. Everything runs on one
+ * thread and never sleeps. */
 #ifndef TESTS_CLIENT_HELPER_NETWORK_H
 #define TESTS_CLIENT_HELPER_NETWORK_H
 
@@ -12,11 +13,11 @@
 struct network_connection {
     bool used;
     bool connected;
-    bool ending; /* the core is to be told of the end */
+    bool ending; /* The connection is closing, and core_disconnected is due at ready_ns. */
     int reason;
-    uint32_t node;       /* id */
-    uint64_t ready_ns;   /* when connecting or ending takes effect */
-    uint64_t deliver_ns; /* when the session's output arrives */
+    uint32_t node;       /* The id of the connected node. */
+    uint64_t ready_ns;   /* When the connect or close completes. */
+    uint64_t deliver_ns; /* When the session's output reaches the client. */
     struct broker_session session;
 };
 
@@ -25,8 +26,8 @@ struct network {
     struct core *core;
     uint64_t now;
     uint64_t latency_ns;
-    bool down[BROKER_NODES + 1];   /* by node id: refuses connections */
-    bool frozen[BROKER_NODES + 1]; /* accepts and says nothing */
+    bool down[BROKER_NODES + 1];   /* By node id: the node refuses connections. */
+    bool frozen[BROKER_NODES + 1]; /* By node id: the node accepts connections but never responds. */
     struct network_connection connections[CORE_MAX_CONNECTIONS];
     unsigned connects;
     int last_reason;
@@ -40,26 +41,29 @@ struct network {
     bool consumer_woken;
 };
 
-/* `options`: name, value, ..., NULL. */
+/* Creates the core and the broker. `options` is NULL or a NULL-terminated array of alternating names and
+ * values. */
 void network_init(struct network *n, uint32_t partitions, const char *const *options);
-void network_close(struct network *n); /* with its producer and its consumer, if they are open */
+void network_close(struct network *n); /* Also closes the producer and the consumer if they are open. */
 void network_open_producer(struct network *n, flotilla_delivery_cb cb, void *data);
 void network_close_producer(struct network *n);
 void network_open_consumer(struct network *n);
 void network_close_consumer(struct network *n);
-/* Produces a decimal number as the value. */
+/* Produces a record whose value is `number` in decimal. Returns the result of accumulator_append. */
 int network_produce(struct network *n, int32_t partition, int number);
-/* Does what happens next. Time moves at most to `until_ns`. */
+/* Advances to the next event, but not beyond `until_ns`, and processes it. */
 void network_step(struct network *n, uint64_t until_ns);
 void network_run(struct network *n, uint64_t duration_ns);
-/* Until `done` says so; fails the test after `limit_ns`. */
+/* Runs until `done` returns true. Fails the test if that takes longer than `limit_ns`. */
 void network_run_until(struct network *n, bool (*done)(struct network *n, void *data), void *data,
                        uint64_t limit_ns);
-void network_kill(struct network *n, uint32_t node); /* connections end, new ones are refused */
+/* Closes the node's connections and refuses new ones. */
+void network_kill(struct network *n, uint32_t node);
 void network_kill_all(struct network *n);
-void network_revive_all(struct network *n);         /* nobody is down or frozen any more */
-void network_cut(struct network *n, uint32_t node); /* connections end */
-/* Bytes that no broker would send, on the first open connection; false: there is none. */
+void network_revive_all(struct network *n);         /* Clears `down` and `frozen` for all nodes. */
+void network_cut(struct network *n, uint32_t node); /* Closes the node's connections. */
+/* Delivers arbitrary bytes to the client on the first open connection. Returns false if no connection is
+ * open. */
 bool network_inject(struct network *n, const void *data, size_t size);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the test producer; see helper_producer.h. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -13,7 +14,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     struct reports *r = data;
     int number = (int)(intptr_t)d->opaque;
 
-    assert_int_equal(r->status[number], 1); /* exactly once */
+    assert_int_equal(r->status[number], 1); /* Each record must be reported only once. */
     r->status[number] = d->status;
     r->offset[number] = d->offset;
     r->count++;

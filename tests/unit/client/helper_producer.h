@@ -1,4 +1,4 @@
-/* A producer's core on the simulated network, and what it reports of each record. */
+/* Runs a core producer on the simulated network and records the delivery report of each record. */
 #ifndef TESTS_CLIENT_HELPER_PRODUCER_H
 #define TESTS_CLIENT_HELPER_PRODUCER_H
 
@@ -8,7 +8,7 @@ enum { PRODUCER_MAX_RECORDS = 10000 };
 
 struct reports {
     int count;
-    int status[PRODUCER_MAX_RECORDS]; /* by record number; 1: none yet */
+    int status[PRODUCER_MAX_RECORDS]; /* Status by record number, or 1 if it has no report yet. */
     int64_t offset[PRODUCER_MAX_RECORDS];
     int failed;
     int last_error;
@@ -20,20 +20,20 @@ struct producer {
     struct reports r;
 };
 
-/* `options`: as for network_init. */
+/* Creates and opens a producer. See network_init for `options`. */
 struct producer *producer_start(uint32_t partitions, const char *const *options);
-/* In two steps, for who wants to change the cluster or the settings before. */
+/* These two functions split producer_start, so a test can change the broker or the settings in between. */
 struct producer *producer_create(uint32_t partitions, const char *const *options);
 void producer_open(struct producer *p);
 void producer_stop(struct producer *p);
 
-/* To partition 0; must be taken. A record's number is its value. */
+/* Produces `number` to partition 0. Fails the test if the record is not accepted. */
 void producer_send(struct producer *p, int number);
-/* The numbers from `first` up to `end`. */
+/* Produces the numbers from `first` to `end` - 1. */
 void producer_send_range(struct producer *p, int first, int end);
-/* Waits until `count` records have been reported in all. */
+/* Runs the network until `count` records have been reported in total. */
 void producer_await(struct producer *p, int count, uint64_t limit_ms);
-/* The partition's log holds the numbers first, first + 1, ... and nothing else. */
+/* Asserts that the partition's log contains exactly `count` consecutive numbers, starting at `first`. */
 void producer_check_log(struct producer *p, uint32_t partition, int first, int count);
 
 #endif

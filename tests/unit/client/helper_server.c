@@ -1,3 +1,4 @@
+/* Implements the socket server for the model broker; see helper_server.h. */
 #include "tests/unit/client/helper_server.h"
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,7 +14,7 @@
 enum { MAX_PEERS = 64, READ_SIZE = 256 * 1024 };
 
 struct peer {
-    int fd; /* -1: free */
+    int fd; /* -1 if the slot is free. */
     struct broker_session session;
     size_t sent;
 };
@@ -31,7 +32,7 @@ struct server {
     atomic_uint coordinator;
 };
 
-static int listen_somewhere(uint16_t *port)
+static int listen_on_free_port(uint16_t *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t size = sizeof(address);
@@ -169,7 +170,7 @@ struct server *server_start(uint32_t partitions)
     for (int i = 0; i < MAX_PEERS; i++)
         s->peers[i].fd = -1;
     for (int i = 0; i < BROKER_NODES; i++) {
-        s->listeners[i] = listen_somewhere(&s->broker.ports[i]);
+        s->listeners[i] = listen_on_free_port(&s->broker.ports[i]);
         at += (size_t)snprintf(s->bootstrap + at, sizeof(s->bootstrap) - at, "%s127.0.0.1:%u",
                                i > 0 ? "," : "", s->broker.ports[i]);
     }
@@ -199,7 +200,7 @@ const char *server_bootstrap(const struct server *s)
     return s->bootstrap;
 }
 
-void server_coordinate(struct server *s, uint32_t node)
+void server_set_coordinator(struct server *s, uint32_t node)
 {
     atomic_store(&s->coordinator, node);
     server_wake(s);

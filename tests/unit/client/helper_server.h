@@ -1,4 +1,4 @@
-/* The model cluster on real sockets: three listeners on free ports of the loopback, served by one thread. */
+/* Serves the model broker on real sockets. One thread serves three listeners on free loopback ports. */
 #ifndef TESTS_CLIENT_HELPER_SERVER_H
 #define TESTS_CLIENT_HELPER_SERVER_H
 
@@ -10,11 +10,11 @@ struct server;
 
 struct server *server_start(uint32_t partitions);
 void server_stop(struct server *s);
-/* "127.0.0.1:port,..." */
+/* Returns the bootstrap list in the form "127.0.0.1:port,...". */
 const char *server_bootstrap(const struct server *s);
-/* Who coordinates groups; 0: nobody. */
-void server_coordinate(struct server *s, uint32_t node);
-/* Closes all connections, once. */
+/* Makes `node` the group coordinator. With 0 there is no coordinator. */
+void server_set_coordinator(struct server *s, uint32_t node);
+/* Closes all current connections. New connections are still accepted. */
 void server_cut(struct server *s);
 
 #endif

@@ -1,4 +1,4 @@
-/* The public API, its threads and real sockets, against the model cluster served on the loopback. */
+/* Tests the public API with real threads and sockets against the model broker. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -86,7 +86,8 @@ static void produce_from_threads(struct server *s, struct flotilla_producer *pro
     }
 }
 
-/* Each partition was written by one thread, so its values count up. */
+/* Consumes all partitions to their end and returns the number of records. One thread wrote each partition, so
+ * its values must be consecutive. */
 static int consume_to_the_end(struct flotilla_consumer *consumer)
 {
     int64_t next[PARTITIONS] = {0};
@@ -113,7 +114,7 @@ static int consume_to_the_end(struct flotilla_consumer *consumer)
     return count;
 }
 
-static void produces_and_consumes_while_connections_break(void **state)
+static void test_client_with_broken_connections_delivers_all_records(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -145,7 +146,7 @@ static void produces_and_consumes_while_connections_break(void **state)
     server_stop(s);
 }
 
-static void administration_names_what_failed(void **state)
+static void test_admin_call_on_failure_names_cause(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -170,14 +171,14 @@ static void administration_names_what_failed(void **state)
                      0);
     assert_int_equal(flotilla_group_commit(client, "g2", "orders", 1, 77, TIMEOUT_MS, error, sizeof(error)),
                      0);
-    /* The model hangs up on what it does not know: the call ends at its deadline. */
+    /* The model broker closes the connection on DESCRIBE_TOPIC, so the call fails at its deadline. */
     assert_int_not_equal(flotilla_topic_describe(client, "orders", 200, &info, error, sizeof(error)), 0);
     assert_non_null(strstr(error, "gave up"));
     flotilla_client_destroy(client);
     server_stop(s);
 }
 
-static void a_node_that_has_just_started_is_not_believed(void **state)
+static void test_cluster_status_with_missing_metadata_retries(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -191,7 +192,7 @@ static void a_node_that_has_just_started_is_not_believed(void **state)
     server_stop(s);
 }
 
-static void a_cluster_that_is_down_is_told_in_time(void **state)
+static void test_produce_with_cluster_down_fails_after_block_timeout(void **state)
 {
     struct flotilla_client *client;
     struct flotilla_producer *producer;
@@ -212,7 +213,7 @@ static void a_cluster_that_is_down_is_told_in_time(void **state)
     flotilla_options_destroy(options);
 }
 
-static void *produce_nowhere(void *data)
+static void *produce_to_unknown_topic(void *data)
 {
     struct worker *w = data;
 
@@ -220,8 +221,8 @@ static void *produce_nowhere(void *data)
     return NULL;
 }
 
-/* Each at once, not the others only when block.ms is over. */
-static void every_thread_hears_of_an_unknown_topic(void **state)
+/* All waiting threads must get the error. None may keep waiting until block.ms expires. */
+static void test_produce_to_unknown_topic_fails_on_all_threads(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_options *options = flotilla_options_create();
@@ -236,7 +237,7 @@ static void every_thread_hears_of_an_unknown_topic(void **state)
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){producer, FLOTILLA_PARTITION_ANY, 0};
-        assert_int_equal(pthread_create(&threads[i], NULL, produce_nowhere, &workers[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, produce_to_unknown_topic, &workers[i]), 0);
     }
     for (int i = 0; i < THREADS; i++) {
         pthread_join(threads[i], NULL);
@@ -248,8 +249,8 @@ static void every_thread_hears_of_an_unknown_topic(void **state)
     server_stop(s);
 }
 
-/* Each thread's record is too large by another size. */
-static void *produce_too_much(void *data)
+/* Produces oversized records. The size differs per thread, so each error message is distinct. */
+static void *produce_oversized(void *data)
 {
     struct worker *w = data;
     char expected[100], error[300];
@@ -264,7 +265,7 @@ static void *produce_too_much(void *data)
     return NULL;
 }
 
-static void each_thread_gets_the_message_of_its_own_error(void **state)
+static void test_produce_sync_on_concurrent_errors_returns_own_message(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -276,7 +277,7 @@ static void each_thread_gets_the_message_of_its_own_error(void **state)
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){producer, i, 0};
-        assert_int_equal(pthread_create(&threads[i], NULL, produce_too_much, &workers[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, produce_oversized, &workers[i]), 0);
     }
     for (int i = 0; i < THREADS; i++) {
         pthread_join(threads[i], NULL);
@@ -290,7 +291,7 @@ static void each_thread_gets_the_message_of_its_own_error(void **state)
 struct again {
     struct flotilla_producer *producer;
     int failed;
-    int status; /* of the second attempt */
+    int status; /* The result of producing from inside the callback. */
 };
 
 static void produce_again(void *data, const struct flotilla_delivery *d)
@@ -303,7 +304,7 @@ static void produce_again(void *data, const struct flotilla_delivery *d)
     again->status = flotilla_produce(again->producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL);
 }
 
-static void a_producer_that_is_destroyed_takes_nothing_more(void **state)
+static void test_produce_during_destroy_is_rejected(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -330,8 +331,8 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* A thread that does nothing but poll must not spin while there is nothing to report. */
-static void a_poll_waits_for_reports_to_come(void **state)
+/* A poll must block when there are no reports, or a thread that only polls would spin. */
+static void test_producer_poll_without_reports_blocks_until_timeout(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -369,9 +370,9 @@ static bool is_readable(int fd, int timeout_ms)
     return poll(&p, 1, timeout_ms) == 1;
 }
 
-/* One thread with a loop of its own: a record that is waited for, a partitioner, descriptors to poll, totals.
- */
-static void works_in_an_event_loop(void **state)
+/* Covers the features for single-threaded applications: synchronous produce, a custom partitioner, pollable
+ * descriptors and statistics. */
+static void test_client_in_application_event_loop_signals_descriptors(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_options *options = flotilla_options_create();
@@ -396,7 +397,8 @@ static void works_in_an_event_loop(void **state)
                                            error, sizeof(error)),
                      FLOTILLA_ERR_UNKNOWN_TOPIC);
     assert_non_null(strstr(error, "nowhere"));
-    assert_int_equal(flotilla_producer_poll(producer, 0), 1); /* settled, but not reported to the callback */
+    /* The synchronous record is counted, but the callback is not called for it. */
+    assert_int_equal(flotilla_producer_poll(producer, 0), 1);
     assert_int_equal(reports, 0);
     assert_false(is_readable(flotilla_producer_fd(producer), 0));
     assert_int_equal(
@@ -436,8 +438,9 @@ static void works_in_an_event_loop(void **state)
     server_stop(s);
 }
 
-/* With at-most-once a batch waits in the consumer until its commit has gone through. */
-static void a_seek_drops_what_waits_for_its_commit(void **state)
+/* With at-most-once, the consumer holds a batch back until its commit succeeds. A seek must drop that
+ * batch. */
+static void test_seek_with_at_most_once_drops_uncommitted_batch(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -454,11 +457,11 @@ static void a_seek_drops_what_waits_for_its_commit(void **state)
         assert_int_equal(
             flotilla_produce_sync(producer, "orders", 0, -1, NULL, 0, "x", 1, NULL, 0, NULL, NULL, 0), 0);
     assert_int_equal(flotilla_consumer_create(&consumer, client, options, NULL, 0), 0);
-    server_coordinate(s, 0);
+    server_set_coordinator(s, 0);
     assert_int_equal(flotilla_consumer_subscribe(consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0, NULL, 0),
                      0);
     assert_null(flotilla_consumer_poll(consumer, 500));
-    server_coordinate(s, 2);
+    server_set_coordinator(s, 2);
     assert_int_equal(flotilla_consumer_seek(consumer, "orders", 0, FLOTILLA_START_OFFSET, 7, NULL, 0), 0);
     while (batch == NULL)
         batch = flotilla_consumer_poll(consumer, TIMEOUT_MS);
@@ -471,7 +474,7 @@ static void a_seek_drops_what_waits_for_its_commit(void **state)
     server_stop(s);
 }
 
-/* 0, or the number of the check that failed. */
+/* Uses the parent's objects in a forked child. Returns 0, or the number of the check that failed. */
 static int checks_in_a_child(struct flotilla_client *client, struct flotilla_producer *producer,
                              struct flotilla_consumer *consumer)
 {
@@ -494,7 +497,7 @@ static int checks_in_a_child(struct flotilla_client *client, struct flotilla_pro
     return 0;
 }
 
-static void a_forked_process_is_told(void **state)
+static void test_client_in_forked_child_returns_unsupported(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client;
@@ -508,7 +511,7 @@ static void a_forked_process_is_told(void **state)
     assert_int_equal(flotilla_consumer_create(&consumer, client, NULL, NULL, 0), 0);
     pid_t child = fork();
     if (child == 0) {
-        alarm(20); /* what hangs is a failure too */
+        alarm(20); /* Kills the child if a call hangs. */
         _exit(checks_in_a_child(client, producer, consumer));
     }
     assert_int_equal(waitpid(child, &status, 0), child);
@@ -524,17 +527,17 @@ static void a_forked_process_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(produces_and_consumes_while_connections_break),
-        cmocka_unit_test(administration_names_what_failed),
-        cmocka_unit_test(a_node_that_has_just_started_is_not_believed),
-        cmocka_unit_test(a_cluster_that_is_down_is_told_in_time),
-        cmocka_unit_test(every_thread_hears_of_an_unknown_topic),
-        cmocka_unit_test(each_thread_gets_the_message_of_its_own_error),
-        cmocka_unit_test(a_producer_that_is_destroyed_takes_nothing_more),
-        cmocka_unit_test(a_poll_waits_for_reports_to_come),
-        cmocka_unit_test(works_in_an_event_loop),
-        cmocka_unit_test(a_seek_drops_what_waits_for_its_commit),
-        cmocka_unit_test(a_forked_process_is_told),
+        cmocka_unit_test(test_client_with_broken_connections_delivers_all_records),
+        cmocka_unit_test(test_admin_call_on_failure_names_cause),
+        cmocka_unit_test(test_cluster_status_with_missing_metadata_retries),
+        cmocka_unit_test(test_produce_with_cluster_down_fails_after_block_timeout),
+        cmocka_unit_test(test_produce_to_unknown_topic_fails_on_all_threads),
+        cmocka_unit_test(test_produce_sync_on_concurrent_errors_returns_own_message),
+        cmocka_unit_test(test_produce_during_destroy_is_rejected),
+        cmocka_unit_test(test_producer_poll_without_reports_blocks_until_timeout),
+        cmocka_unit_test(test_client_in_application_event_loop_signals_descriptors),
+        cmocka_unit_test(test_seek_with_at_most_once_drops_uncommitted_batch),
+        cmocka_unit_test(test_client_in_forked_child_returns_unsupported),
     };
     return cmocka_run_group_tests_name("client/api", tests, NULL, NULL);
 }

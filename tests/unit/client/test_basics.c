@@ -1,4 +1,4 @@
-/* Options, errors, the partitioner and the timers. */
+/* Tests options, error codes, the key partitioner and timers. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 #include "proto/error.h"
 #include <string.h>
 
-static void errors_have_the_same_numbers_as_the_wire(void **state)
+static void test_public_error_codes_match_wire_codes(void **state)
 {
     (void)state;
 #define X(name, number, cls, text)                                                                           \
@@ -25,31 +25,32 @@ static void errors_have_the_same_numbers_as_the_wire(void **state)
     assert_string_equal(flotilla_error_name(-999), "unknown");
 }
 
-static void check_refused(struct flotilla_options *o, const char *name, const char *value, const char *says)
+static void check_rejected(struct flotilla_options *o, const char *name, const char *value,
+                           const char *expected)
 {
     char error[200];
 
     assert_int_equal(flotilla_options_set(o, name, value, error, sizeof(error)),
                      FLOTILLA_ERR_INVALID_ARGUMENT);
-    if (strstr(error, says) == NULL)
-        fail_msg("'%s' is not in: %s", says, error);
+    if (strstr(error, expected) == NULL)
+        fail_msg("'%s' is not in: %s", expected, error);
 }
 
-static void options_are_checked_and_explained(void **state)
+static void test_option_with_invalid_value_is_rejected_with_reason(void **state)
 {
     struct flotilla_options *o = flotilla_options_create();
     struct client_settings s;
 
     (void)state;
-    check_refused(o, "ack", "all", "did you mean acks?");
-    check_refused(o, "linger_ms", "1", "linger.ms");
-    check_refused(o, "acks", "2", "all 1 0");
-    check_refused(o, "in.flight", "6", "1 to 5");
-    check_refused(o, "batch.bytes", "10t", "suffixes");
-    check_refused(o, "batch.bytes", "-1", "not a number");
-    check_refused(o, "linger.ms", "5k", "not a number");
-    check_refused(o, "buffer.bytes", "99999999999999999999", "not a number");
-    check_refused(o, "client.id", "", "1 to 249");
+    check_rejected(o, "ack", "all", "did you mean acks?");
+    check_rejected(o, "linger_ms", "1", "linger.ms");
+    check_rejected(o, "acks", "2", "all 1 0");
+    check_rejected(o, "in.flight", "6", "1 to 5");
+    check_rejected(o, "batch.bytes", "10t", "suffixes");
+    check_rejected(o, "batch.bytes", "-1", "not a number");
+    check_rejected(o, "linger.ms", "5k", "not a number");
+    check_rejected(o, "buffer.bytes", "99999999999999999999", "not a number");
+    check_rejected(o, "client.id", "", "1 to 249");
     assert_int_equal(flotilla_options_set(o, "batch.bytes", "2m", NULL, 0), 0);
     assert_int_equal(flotilla_options_set(o, "compression", "zstd", NULL, 0), 0);
     assert_int_equal(flotilla_options_set(o, "acks", "1", NULL, 0), 0);
@@ -65,8 +66,8 @@ static void options_are_checked_and_explained(void **state)
     flotilla_options_destroy(o);
 }
 
-/* The choices of `compression` stand in the order of the codecs. */
-static void compression_names_are_the_codecs_names(void **state)
+/* The choices of the `compression` option must be in the order of enum batch_codec. */
+static void test_compression_choices_match_codec_order(void **state)
 {
     static const char *const names[] = {"none", "gzip", "snappy", "lz4", "zstd"};
 
@@ -75,9 +76,9 @@ static void compression_names_are_the_codecs_names(void **state)
         assert_int_equal(batch_codec_parse(names[i]), i);
 }
 
-/* The vectors of Kafka's own tests of its hash, and behind them those that librdkafka checks itself with:
- * every length of the unaligned end, and nothing at all. */
-static void keys_go_where_kafka_clients_send_them(void **state)
+/* The vectors come from the murmur2 tests of Kafka and librdkafka. They cover every length of the unaligned
+ * tail, and the empty key. */
+static void test_partition_for_key_matches_kafka_clients(void **state)
 {
     static const struct {
         const char *key;
@@ -107,7 +108,7 @@ static void keys_go_where_kafka_clients_send_them(void **state)
                              (int32_t)(vectors[i].hash & 0x7fffffff) % counts[j]);
 }
 
-static void timers_come_in_order(void **state)
+static void test_timers_after_random_updates_expire_in_order(void **state)
 {
     enum { COUNT = 1000 };
     struct core_timers timers = {0};
@@ -139,11 +140,11 @@ static void timers_come_in_order(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(errors_have_the_same_numbers_as_the_wire),
-        cmocka_unit_test(options_are_checked_and_explained),
-        cmocka_unit_test(compression_names_are_the_codecs_names),
-        cmocka_unit_test(keys_go_where_kafka_clients_send_them),
-        cmocka_unit_test(timers_come_in_order),
+        cmocka_unit_test(test_public_error_codes_match_wire_codes),
+        cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
+        cmocka_unit_test(test_compression_choices_match_codec_order),
+        cmocka_unit_test(test_partition_for_key_matches_kafka_clients),
+        cmocka_unit_test(test_timers_after_random_updates_expire_in_order),
     };
     return cmocka_run_group_tests_name("client/basics", tests, NULL, NULL);
 }

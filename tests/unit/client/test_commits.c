@@ -1,4 +1,4 @@
-/* A group's offsets: what a consumer commits, when, and what becomes of commits that cannot get through. */
+/* Tests which offsets a consumer commits, and how commits behave when the coordinator is unreachable. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -23,7 +23,7 @@ static void on_commit(void *data, int status, const char *message)
     c->status = status;
 }
 
-static void commits_only_what_is_finished(void **state)
+static void test_commit_in_mid_batch_covers_only_finished_records(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed committed = {0};
@@ -46,10 +46,11 @@ static void commits_only_what_is_finished(void **state)
     network_run(&c->n, 100 * MS);
     assert_int_equal(committed.count, 1);
     assert_int_equal(committed.status, 0);
-    assert_int_equal(c->n.broker.partitions[0].committed[1], 13); /* the fourth is still being worked on */
+    /* The fourth record is not finished yet. */
+    assert_int_equal(c->n.broker.partitions[0].committed[1], 13);
     flotilla_batch_release(second);
 
-    /* A second consumer of the group goes on there, also when the coordinator moves. */
+    /* A second consumer in the group resumes at that offset, even after the coordinator moves. */
     network_close_consumer(&c->n);
     network_open_consumer(&c->n);
     c->n.broker.offsets.leader = 2;
@@ -64,8 +65,8 @@ static void commits_only_what_is_finished(void **state)
     consumer_stop(c);
 }
 
-/* Its coordinator is away, and so it arrives when the topic has been deleted and made again. */
-static void a_late_commit_is_not_one_of_the_next_topic_of_that_name(void **state)
+/* The coordinator is unavailable, so the commit arrives after the topic has been deleted and re-created. */
+static void test_delayed_commit_does_not_apply_to_recreated_topic(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct core_commit commit = {.topic = "orders", .offset = 10, .timeout_ns = 5000 * MS};
@@ -78,7 +79,7 @@ static void a_late_commit_is_not_one_of_the_next_topic_of_that_name(void **state
     c->n.broker.offsets.epoch++;
     core_consumer_commit(c->n.consumer, &commit);
     network_run(&c->n, 100 * MS);
-    broker_make_topic_again(&c->n.broker);
+    broker_recreate_topic(&c->n.broker);
     c->next[0] = 0;
     consumer_append(c, 0, 30);
     for (uint32_t i = 1; i <= BROKER_NODES; i++)
@@ -90,8 +91,9 @@ static void a_late_commit_is_not_one_of_the_next_topic_of_that_name(void **state
     consumer_stop(c);
 }
 
-/* Else what comes while nobody reads would be skipped by a group that begins at the end. */
-static void where_a_new_group_began_is_committed(void **state)
+/* Without this commit, a group with offset.reset=latest would skip the records produced while no member is
+ * running. */
+static void test_commit_of_new_group_stores_start_offset(void **state)
 {
     static const char *const from_the_end[] = {"group", "g1", "offset.reset", "latest", NULL};
     struct consumer *c = consumer_start(1, from_the_end);
@@ -111,7 +113,7 @@ static void where_a_new_group_began_is_committed(void **state)
     consumer_stop(c);
 }
 
-static void what_expired_is_committed_again(void **state)
+static void test_commit_after_offset_expiry_stores_offset_again(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
@@ -128,8 +130,9 @@ static void what_expired_is_committed_again(void **state)
     consumer_stop(c);
 }
 
-/* Batches that are released out of order do not carry the committed offset over one that is still out. */
-static void an_unreleased_batch_holds_the_committed_offset_back(void **state)
+/* Releasing later batches must not advance the committed offset past a batch that the application still
+ * holds. */
+static void test_commit_with_unreleased_batch_does_not_pass_it(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
@@ -156,8 +159,8 @@ static void an_unreleased_batch_holds_the_committed_offset_back(void **state)
     consumer_stop(c);
 }
 
-/* Of any of its partitions. */
-static void a_commit_without_metadata_sends_none(void **state)
+/* The metadata must be empty for every partition in the commit. */
+static void test_commit_without_metadata_sends_empty_metadata(void **state)
 {
     struct consumer *c = consumer_start(3, in_a_group);
 
@@ -173,11 +176,11 @@ static void a_commit_without_metadata_sends_none(void **state)
     consumer_stop(c);
 }
 
-/* One that cannot get through does not hold up those behind it for longer than they want to wait. */
-static void a_commit_that_waits_for_another_ends_in_time(void **state)
+/* A queued commit must time out at its own deadline, even if the commit before it is still being retried. */
+static void test_queued_commit_times_out_at_own_deadline(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
-    struct committed sent = {0}, waiting = {0}, patient = {0};
+    struct committed sent = {0}, waiting = {0}, long_timeout = {0};
     struct core_commit commit = {.timeout_ns = 60000 * MS, .cb = on_commit, .data = &sent};
 
     (void)state;
@@ -186,7 +189,7 @@ static void a_commit_that_waits_for_another_ends_in_time(void **state)
     consumer_await(c, &c->count, 10);
     network_kill_all(&c->n);
     core_consumer_commit(c->n.consumer, &commit);
-    commit.data = &patient;
+    commit.data = &long_timeout;
     core_consumer_commit(c->n.consumer, &commit);
     commit.data = &waiting;
     commit.timeout_ns = 500 * MS;
@@ -196,18 +199,18 @@ static void a_commit_that_waits_for_another_ends_in_time(void **state)
     network_run(&c->n, 20 * MS);
     assert_int_equal(waiting.count, 1);
     assert_int_equal(waiting.status, ERR_TIMED_OUT);
-    assert_int_equal(sent.count + patient.count, 0);
+    assert_int_equal(sent.count + long_timeout.count, 0);
     network_revive_all(&c->n);
     network_run(&c->n, 2000 * MS);
     assert_int_equal(sent.count, 1);
-    assert_int_equal(patient.count, 1);
-    assert_int_equal(sent.status + patient.status, 0);
+    assert_int_equal(long_timeout.count, 1);
+    assert_int_equal(sent.status + long_timeout.status, 0);
     assert_int_equal(c->n.broker.partitions[0].committed[1], 10);
     consumer_stop(c);
 }
 
-/* Nothing is heard of a consumer that is gone: its commits end before. */
-static void destroying_completes_commits_first(void **state)
+/* No commit callback may run after the consumer is destroyed. */
+static void test_consumer_destroy_completes_pending_commits(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed sent = {0}, waiting = {0};
@@ -227,21 +230,22 @@ static void destroying_completes_commits_first(void **state)
     assert_int_equal(waiting.status, ERR_CANCELED);
     network_run(&c->n, 100 * MS);
     assert_int_equal(sent.count, 1);
-    assert_int_equal(c->n.broker.partitions[0].committed[1], 10); /* it was on its way */
+    /* The first commit was already in flight. */
+    assert_int_equal(c->n.broker.partitions[0].committed[1], 10);
     consumer_stop(c);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_late_commit_is_not_one_of_the_next_topic_of_that_name),
-        cmocka_unit_test(commits_only_what_is_finished),
-        cmocka_unit_test(where_a_new_group_began_is_committed),
-        cmocka_unit_test(what_expired_is_committed_again),
-        cmocka_unit_test(an_unreleased_batch_holds_the_committed_offset_back),
-        cmocka_unit_test(a_commit_without_metadata_sends_none),
-        cmocka_unit_test(a_commit_that_waits_for_another_ends_in_time),
-        cmocka_unit_test(destroying_completes_commits_first),
+        cmocka_unit_test(test_delayed_commit_does_not_apply_to_recreated_topic),
+        cmocka_unit_test(test_commit_in_mid_batch_covers_only_finished_records),
+        cmocka_unit_test(test_commit_of_new_group_stores_start_offset),
+        cmocka_unit_test(test_commit_after_offset_expiry_stores_offset_again),
+        cmocka_unit_test(test_commit_with_unreleased_batch_does_not_pass_it),
+        cmocka_unit_test(test_commit_without_metadata_sends_empty_metadata),
+        cmocka_unit_test(test_queued_commit_times_out_at_own_deadline),
+        cmocka_unit_test(test_consumer_destroy_completes_pending_commits),
     };
     return cmocka_run_group_tests_name("client/commits", tests, NULL, NULL);
 }

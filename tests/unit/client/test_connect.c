@@ -1,4 +1,5 @@
-/* Connecting by name through the public API: the lookup and each address have their own time. */
+/* Tests connecting by host name through the public API. The connect timeout applies to each address and
+ * excludes the name lookup. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -30,7 +31,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* `first` is a list of bootstrap addresses with a final comma, or "". `host` gets the port of a node. */
+/* Creates a client that bootstraps from `first` and then from `host` with a node's port. `first` is "" or an
+ * address list with a trailing comma. */
 static struct flotilla_client *create_client(const char *first, const char *host)
 {
     struct flotilla_options *options = flotilla_options_create();

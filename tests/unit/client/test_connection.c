@@ -1,4 +1,4 @@
-/* What a connection does with bytes that no node of ours would send, and with silence. */
+/* Tests how a connection handles invalid input and unresponsive nodes. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -42,7 +42,7 @@ static struct fixture *setup(void)
     struct fixture *f = calloc(1, sizeof(*f));
 
     network_init(&f->n, 1, NULL);
-    /* The core copied its settings; a test may look over its shoulder. */
+    /* The core has its own copy of the settings, so the log callback is set there. */
     struct client_settings *settings = (struct client_settings *)(uintptr_t)core_settings(f->n.core);
     settings->log_cb = on_log;
     settings->log_data = &f->log;
@@ -64,7 +64,8 @@ static bool all_delivered(struct network *n, void *data)
     return f->delivered == 1;
 }
 
-/* Garbage closes the connection with a reason, and the client goes on over a new one. */
+/* Injects invalid bytes. Asserts that the connection closes with `reason` and that the client recovers on a
+ * new one. */
 static void inject(const void *data, size_t size, const char *reason)
 {
     struct fixture *f = setup();
@@ -87,7 +88,7 @@ static size_t frame(unsigned char *out, uint16_t type, uint16_t flags, uint64_t 
     return FRAME_HEAD_SIZE + header + payload;
 }
 
-static void garbage_closes_the_connection(void **state)
+static void test_connection_on_invalid_frame_is_closed(void **state)
 {
     unsigned char data[1000];
     char zeros[100] = {0};
@@ -100,10 +101,10 @@ static void garbage_closes_the_connection(void **state)
     inject(data, frame(data, FRAME_PRODUCE, 0, 1, 3, 0), "unexpected produce frame");
     inject(data, frame(data, FRAME_PUSH, 0, 0, 30, 10), "malformed push");
     inject(data, frame(data, 999, 0, 0, 0, 0), "unexpected");
-    inject(data, frame(data, FRAME_ERROR, 0, 0, 5, 0), "malformed answer");
+    inject(data, frame(data, FRAME_ERROR, 0, 0, 5, 0), "malformed response");
 }
 
-static void an_error_frame_gives_its_reason(void **state)
+static void test_connection_on_error_frame_logs_reason(void **state)
 {
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
     Flotilla__PingResponse error = FLOTILLA__PING_RESPONSE__INIT;
@@ -122,8 +123,9 @@ static void an_error_frame_gives_its_reason(void **state)
     broker_close(&broker);
 }
 
-/* Any bytes whatever, in any pieces, must do no harm (this test earns its keep under the sanitizers). */
-static void random_bytes_do_no_harm(void **state)
+/* Frames with random contents must not crash or block the client. This test is most useful under the
+ * sanitizers. */
+static void test_client_after_random_frames_still_produces(void **state)
 {
     uint64_t random = 20240607;
     unsigned char data[300];
@@ -148,7 +150,7 @@ static void random_bytes_do_no_harm(void **state)
     }
 }
 
-static void an_idle_connection_is_left_in_peace(void **state)
+static void test_connection_when_idle_is_not_pinged(void **state)
 {
     struct fixture *f = setup();
 
@@ -160,7 +162,7 @@ static void an_idle_connection_is_left_in_peace(void **state)
     teardown(f);
 }
 
-static void a_node_that_owes_an_answer_is_pinged_and_given_up(void **state)
+static void test_connection_to_frozen_node_times_out(void **state)
 {
     struct fixture *f = setup();
 
@@ -168,17 +170,17 @@ static void a_node_that_owes_an_answer_is_pinged_and_given_up(void **state)
     f->n.frozen[1] = true;
     network_produce(&f->n, 0, 0);
     network_run(&f->n, 900 * MS);
-    assert_null(strstr(f->log.text, "silent"));
+    assert_null(strstr(f->log.text, "no data received"));
     network_run(&f->n, 200 * MS);
-    if (strstr(f->log.text, "silent for") == NULL)
-        fail_msg("not given up: %s", f->log.text);
+    if (strstr(f->log.text, "no data received for") == NULL)
+        fail_msg("the connection did not time out: %s", f->log.text);
     f->n.frozen[1] = false;
     network_run_until(&f->n, all_delivered, f, 3000 * MS);
     teardown(f);
 }
 
-/* A process that was stopped itself must not take its nodes for dead. */
-static void its_own_sleep_proves_nothing(void **state)
+/* A client that was suspended must not conclude that its nodes are down. */
+static void test_connection_after_client_suspension_stays_open(void **state)
 {
     struct fixture *f = setup();
 
@@ -188,12 +190,12 @@ static void its_own_sleep_proves_nothing(void **state)
     network_step(&f->n, f->n.now);
     f->n.now += 60000 * MS;
     core_advance(f->n.core, f->n.now);
-    assert_null(strstr(f->log.text, "silent"));
+    assert_null(strstr(f->log.text, "no data received"));
     network_run_until(&f->n, all_delivered, f, 1000 * MS);
     teardown(f);
 }
 
-static void dead_nodes_are_tried_at_a_bounded_rate(void **state)
+static void test_reconnects_to_dead_nodes_are_rate_limited(void **state)
 {
     struct fixture *f = setup();
 
@@ -203,20 +205,21 @@ static void dead_nodes_are_tried_at_a_bounded_rate(void **state)
     network_run(&f->n, 1000 * MS);
     unsigned connects = f->n.connects;
     network_run(&f->n, 10000 * MS);
-    assert_in_range(f->n.connects - connects, 3 * 90, 3 * 125); /* every 100 ms or so each */
+    /* Each node is retried about every 100 ms. */
+    assert_in_range(f->n.connects - connects, 3 * 90, 3 * 125);
     teardown(f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(garbage_closes_the_connection),
-        cmocka_unit_test(an_error_frame_gives_its_reason),
-        cmocka_unit_test(random_bytes_do_no_harm),
-        cmocka_unit_test(an_idle_connection_is_left_in_peace),
-        cmocka_unit_test(a_node_that_owes_an_answer_is_pinged_and_given_up),
-        cmocka_unit_test(its_own_sleep_proves_nothing),
-        cmocka_unit_test(dead_nodes_are_tried_at_a_bounded_rate),
+        cmocka_unit_test(test_connection_on_invalid_frame_is_closed),
+        cmocka_unit_test(test_connection_on_error_frame_logs_reason),
+        cmocka_unit_test(test_client_after_random_frames_still_produces),
+        cmocka_unit_test(test_connection_when_idle_is_not_pinged),
+        cmocka_unit_test(test_connection_to_frozen_node_times_out),
+        cmocka_unit_test(test_connection_after_client_suspension_stays_open),
+        cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
     };
     return cmocka_run_group_tests_name("client/connection", tests, NULL, NULL);
 }

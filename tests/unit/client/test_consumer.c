@@ -1,5 +1,5 @@
-/* The consumer's core against the model cluster: where it begins, order, credit, changes of leader and topic.
- */
+/* Tests the core consumer against the model broker: start offsets, ordering, credit, leader changes and
+ * re-created topics. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static void reads_all_partitions_in_order(void **state)
+static void test_consumer_on_all_partitions_reads_in_order(void **state)
 {
     static const char *const options[] = {"report.end", "true", NULL};
     struct consumer *c = consumer_start(3, options);
@@ -33,7 +33,7 @@ static void reads_all_partitions_in_order(void **state)
 
 struct waiting {
     struct inbox *inbox;
-    atomic_int thread; /* 0: not running yet */
+    atomic_int thread; /* The thread id, or 0 until the thread runs. */
     bool is_done;
 };
 
@@ -59,8 +59,9 @@ static bool is_asleep(int thread)
     return found == 1 && state == 'S';
 }
 
-/* What others finished before this consumer began to read is finished, too, and who waits hears it. */
-static void who_waits_hears_where_reading_begins(void **state)
+/* Records before the consumer's start offset count as finished, so setting that offset must wake a thread
+ * that waits for them. */
+static void test_wait_for_offset_before_start_is_woken_by_subscribe(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
     struct waiting w = {.inbox = c->n.inbox};
@@ -78,8 +79,9 @@ static void who_waits_hears_where_reading_begins(void **state)
     consumer_stop(c);
 }
 
-/* HELLO, metadata, SUBSCRIBE and every push have fields that this client has never heard of. */
-static void passes_over_unknown_fields(void **state)
+/* The HELLO, metadata and SUBSCRIBE responses and every push contain fields that this client does not
+ * know. */
+static void test_consumer_with_newer_node_ignores_unknown_fields(void **state)
 {
     (void)state;
     static const char *const options[] = {"report.end", "true", NULL};
@@ -92,8 +94,8 @@ static void passes_over_unknown_fields(void **state)
     consumer_stop(c);
 }
 
-/* A client that makes a consumer for each of its jobs, and lives long. */
-static void the_five_thousandth_consumer_reads_as_well(void **state)
+/* A long-lived client may create a new consumer for each job. */
+static void test_consumer_after_5000_earlier_consumers_reads_records(void **state)
 {
     (void)state;
     struct consumer *c = consumer_start(1, NULL);
@@ -107,7 +109,7 @@ static void the_five_thousandth_consumer_reads_as_well(void **state)
     consumer_stop(c);
 }
 
-static void skips_what_lies_before_the_asked_offset(void **state)
+static void test_consumer_starting_in_mid_batch_skips_earlier_records(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -121,7 +123,7 @@ static void skips_what_lies_before_the_asked_offset(void **state)
     consumer_stop(c);
 }
 
-static void begins_at_the_end(void **state)
+static void test_consumer_starting_at_end_reads_only_new_records(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -135,13 +137,13 @@ static void begins_at_the_end(void **state)
     consumer_stop(c);
 }
 
-static bool has_been_looked_for(struct network *n, void *data)
+static bool has_list_offset_request(struct network *n, void *data)
 {
     (void)data;
     return n->broker.list_offset_requests > 0;
 }
 
-static void begins_behind_what_was_looked_through_for_a_time(void **state)
+static void test_consumer_starting_at_future_time_misses_no_new_record(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -149,14 +151,15 @@ static void begins_behind_what_was_looked_through_for_a_time(void **state)
     consumer_append(c, 0, 10);
     c->next[0] = 10;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_TIME, 5000);
-    network_run_until(&c->n, has_been_looked_for, NULL, 1000 * MS);
-    consumer_append(c, 0, 3); /* young enough, and committed before the answer is there */
+    network_run_until(&c->n, has_list_offset_request, NULL, 1000 * MS);
+    /* These records match the timestamp and are committed before the response arrives. */
+    consumer_append(c, 0, 3);
     consumer_await(c, &c->count, 3);
     consumer_stop(c);
 }
 
-/* The node may push no more than the window ahead of what the application released. */
-static void grants_credit_only_for_what_was_released(void **state)
+/* The node may push at most one window beyond the batches that the application has released. */
+static void test_consumer_grants_credit_only_for_released_batches(void **state)
 {
     static const char *const options[] = {"prefetch.bytes", "64k", NULL};
     struct consumer *c = consumer_start(1, options);
@@ -173,7 +176,8 @@ static void grants_credit_only_for_what_was_released(void **state)
         assert_non_null(held[i]);
     }
     network_run(&c->n, 100 * MS);
-    assert_in_range(c->n.broker.pushed_bytes, 60 * 1024, 67 * 1024); /* taken is not released */
+    /* Polling without releasing grants no credit. */
+    assert_in_range(c->n.broker.pushed_bytes, 60 * 1024, 67 * 1024);
     for (int i = 0; i < 20; i++)
         consumer_take(c, held[i]);
     network_run(&c->n, 100 * MS);
@@ -182,7 +186,7 @@ static void grants_credit_only_for_what_was_released(void **state)
     consumer_stop(c);
 }
 
-static void follows_the_leader_from_where_it_was(void **state)
+static void test_consumer_after_leader_change_resumes_at_position(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -205,7 +209,7 @@ static void follows_the_leader_from_where_it_was(void **state)
     consumer_stop(c);
 }
 
-static void an_offset_out_of_range_follows_the_policy(void **state)
+static void test_consumer_with_offset_out_of_range_applies_reset_policy(void **state)
 {
     static const char *const options[] = {"offset.reset", "error", NULL};
     struct consumer *c = consumer_start(1, NULL);
@@ -213,7 +217,7 @@ static void an_offset_out_of_range_follows_the_policy(void **state)
     (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, 50);
-    consumer_await(c, &c->count, 10); /* earliest */
+    consumer_await(c, &c->count, 10); /* The default policy is earliest. */
     consumer_stop(c);
 
     c = consumer_start(1, options);
@@ -227,15 +231,15 @@ static void an_offset_out_of_range_follows_the_policy(void **state)
     consumer_stop(c);
 }
 
-static bool has_asked_to_read(struct network *n, void *data)
+static bool has_subscribe_request(struct network *n, void *data)
 {
     (void)data;
     return n->broker.subscribe_requests > 0;
 }
 
-/* A leader with a full disk goes ahead with retention; the next one may not have heard of it, and has what
- * the first one had deleted. Nobody goes back for that. */
-static void a_start_that_goes_back_takes_no_reader_along(void **state)
+/* A leader with a full disk deletes records early, and its successor may still have them. The consumer's
+ * position must not move backwards because of that. */
+static void test_consumer_when_log_start_decreases_does_not_rewind(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -245,14 +249,15 @@ static void a_start_that_goes_back_takes_no_reader_along(void **state)
     c->n.broker.partitions[0].start_offset = 20;
     c->next[0] = 15;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, 15);
-    network_run_until(&c->n, has_asked_to_read, NULL, 5000 * MS);
+    network_run_until(&c->n, has_subscribe_request, NULL, 5000 * MS);
     c->n.broker.partitions[0].start_offset = 0;
     consumer_await(c, &c->count, 15);
     consumer_stop(c);
 }
 
-/* Its offsets say nothing about the new one, neither where to go on nor what to commit. */
-static void read_topic_made_again(enum flotilla_start start)
+/* Reads a topic that is deleted and re-created. Offsets of the old topic must affect neither the position nor
+ * the commits in the new one. */
+static void read_recreated_topic(enum flotilla_start start)
 {
     static const char *const options[] = {"group", "g1", NULL};
     struct consumer *c = consumer_start(1, options);
@@ -264,8 +269,8 @@ static void read_topic_made_again(enum flotilla_start start)
     core_consumer_commit(c->n.consumer, &commit);
     network_run(&c->n, 100 * MS);
     consumer_append(c, 0, 10);
-    consumer_await(c, &c->count, 20); /* not committed */
-    broker_make_topic_again(&c->n.broker);
+    consumer_await(c, &c->count, 20); /* These records are not committed. */
+    broker_recreate_topic(&c->n.broker);
     c->next[0] = 0;
     consumer_append(c, 0, 10);
     for (uint32_t i = 1; i <= BROKER_NODES; i++)
@@ -273,22 +278,23 @@ static void read_topic_made_again(enum flotilla_start start)
     consumer_await(c, &c->count, 30);
     core_consumer_commit(c->n.consumer, &commit);
     network_run(&c->n, 100 * MS);
-    assert_int_equal(c->n.broker.partitions[0].committed[1], 10); /* as in the old one */
+    /* The offset equals the old topic's, but must be committed again. */
+    assert_int_equal(c->n.broker.partitions[0].committed[1], 10);
     consumer_append(c, 0, 30);
     consumer_await(c, &c->count, 60);
     assert_int_equal(c->errors, 0);
     consumer_stop(c);
 }
 
-static void a_topic_that_was_made_again_is_read_from_its_beginning(void **state)
+static void test_consumer_on_recreated_topic_restarts_at_beginning(void **state)
 {
     (void)state;
-    read_topic_made_again(FLOTILLA_START_COMMITTED);
-    read_topic_made_again(FLOTILLA_START_BEGINNING);
+    read_recreated_topic(FLOTILLA_START_COMMITTED);
+    read_recreated_topic(FLOTILLA_START_BEGINNING);
 }
 
-/* Also when its leader, frozen, still owes the answer where to begin. */
-static void a_topic_that_goes_is_told_once(void **state)
+/* Only one error may be reported, even though a LIST_OFFSET call to the frozen leader is still in flight. */
+static void test_consumer_on_deleted_topic_reports_one_error(void **state)
 {
     static const char *const options[] = {"request.timeout.ms", "2500", "metadata.refresh.ms", "100", NULL};
     struct consumer *c = consumer_start(1, options);
@@ -308,7 +314,7 @@ static void a_topic_that_goes_is_told_once(void **state)
     consumer_stop(c);
 }
 
-static void unknown_topics_and_partitions_are_told(void **state)
+static void test_consumer_on_unknown_topic_or_partition_reports_error(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -322,7 +328,7 @@ static void unknown_topics_and_partitions_are_told(void **state)
     consumer_stop(c);
 }
 
-static void a_leader_that_does_not_know_the_topic_yet_is_asked_again(void **state)
+static void test_consumer_when_leader_lacks_new_topic_retries(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -341,8 +347,8 @@ static void a_leader_that_does_not_know_the_topic_yet_is_asked_again(void **stat
     consumer_stop(c);
 }
 
-/* A node that was just restarted, or is cut off, tells of a topic as it was. */
-static void a_partition_that_a_node_does_not_know_yet_is_waited_for(void **state)
+/* A node that has just restarted or is isolated may report an outdated partition count. */
+static void test_consumer_with_outdated_metadata_waits_for_partition(void **state)
 {
     struct consumer *c = consumer_start(3, NULL);
 
@@ -357,7 +363,7 @@ static void a_partition_that_a_node_does_not_know_yet_is_waited_for(void **state
     consumer_stop(c);
 }
 
-static void damaged_batches_never_reach_the_application(void **state)
+static void test_consumer_on_corrupt_batch_reports_error_instead_of_records(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -372,7 +378,7 @@ static void damaged_batches_never_reach_the_application(void **state)
     consumer_stop(c);
 }
 
-static void seeking_drops_what_was_prefetched(void **state)
+static void test_consumer_on_seek_drops_prefetched_batches(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -402,24 +408,24 @@ static void seeking_drops_what_was_prefetched(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(reads_all_partitions_in_order),
-        cmocka_unit_test(who_waits_hears_where_reading_begins),
-        cmocka_unit_test(passes_over_unknown_fields),
-        cmocka_unit_test(the_five_thousandth_consumer_reads_as_well),
-        cmocka_unit_test(skips_what_lies_before_the_asked_offset),
-        cmocka_unit_test(begins_at_the_end),
-        cmocka_unit_test(begins_behind_what_was_looked_through_for_a_time),
-        cmocka_unit_test(grants_credit_only_for_what_was_released),
-        cmocka_unit_test(follows_the_leader_from_where_it_was),
-        cmocka_unit_test(an_offset_out_of_range_follows_the_policy),
-        cmocka_unit_test(a_start_that_goes_back_takes_no_reader_along),
-        cmocka_unit_test(a_topic_that_was_made_again_is_read_from_its_beginning),
-        cmocka_unit_test(a_topic_that_goes_is_told_once),
-        cmocka_unit_test(unknown_topics_and_partitions_are_told),
-        cmocka_unit_test(a_leader_that_does_not_know_the_topic_yet_is_asked_again),
-        cmocka_unit_test(a_partition_that_a_node_does_not_know_yet_is_waited_for),
-        cmocka_unit_test(damaged_batches_never_reach_the_application),
-        cmocka_unit_test(seeking_drops_what_was_prefetched),
+        cmocka_unit_test(test_consumer_on_all_partitions_reads_in_order),
+        cmocka_unit_test(test_wait_for_offset_before_start_is_woken_by_subscribe),
+        cmocka_unit_test(test_consumer_with_newer_node_ignores_unknown_fields),
+        cmocka_unit_test(test_consumer_after_5000_earlier_consumers_reads_records),
+        cmocka_unit_test(test_consumer_starting_in_mid_batch_skips_earlier_records),
+        cmocka_unit_test(test_consumer_starting_at_end_reads_only_new_records),
+        cmocka_unit_test(test_consumer_starting_at_future_time_misses_no_new_record),
+        cmocka_unit_test(test_consumer_grants_credit_only_for_released_batches),
+        cmocka_unit_test(test_consumer_after_leader_change_resumes_at_position),
+        cmocka_unit_test(test_consumer_with_offset_out_of_range_applies_reset_policy),
+        cmocka_unit_test(test_consumer_when_log_start_decreases_does_not_rewind),
+        cmocka_unit_test(test_consumer_on_recreated_topic_restarts_at_beginning),
+        cmocka_unit_test(test_consumer_on_deleted_topic_reports_one_error),
+        cmocka_unit_test(test_consumer_on_unknown_topic_or_partition_reports_error),
+        cmocka_unit_test(test_consumer_when_leader_lacks_new_topic_retries),
+        cmocka_unit_test(test_consumer_with_outdated_metadata_waits_for_partition),
+        cmocka_unit_test(test_consumer_on_corrupt_batch_reports_error_instead_of_records),
+        cmocka_unit_test(test_consumer_on_seek_drops_prefetched_batches),
     };
     return cmocka_run_group_tests_name("client/consumer", tests, NULL, NULL);
 }

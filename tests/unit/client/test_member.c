@@ -1,4 +1,5 @@
-/* A group's member against a coordinator that does as the test says: what is taken, kept and let go when. */
+/* Tests when a group member acquires, keeps and releases partitions. Each test controls the coordinator's
+ * assignments. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -9,22 +10,24 @@
 
 enum { PARTITIONS = 4 };
 
-static const char *const plain[] = {"group", "g1", "session.timeout.ms", "3000", NULL};
+static const char *const default_options[] = {"group", "g1", "session.timeout.ms", "3000", NULL};
 
-/* Joins for "orders"; `tells`: the application hears of what is assigned and revoked. */
-static struct consumer *join(const char *const *options, bool tells)
+/* Creates a consumer that joins the group for "orders". If `queues_rebalances` is true, the application
+ * receives rebalance events. */
+static struct consumer *join(const char *const *options, bool queues_rebalances)
 {
     static const char *const topics[] = {"orders"};
-    struct core_join join = {.topics = topics, .topic_count = 1, .tells = tells};
+    struct core_join join = {.topics = topics, .topic_count = 1, .queues_rebalances = queues_rebalances};
     struct consumer *c = consumer_start(PARTITIONS, options);
 
     for (uint32_t i = 0; i < PARTITIONS; i++)
-        c->n.broker.partitions[i].leader = 2 + i % 2; /* the coordinator's node leads nothing else */
+        /* The coordinator's node leads no other partition. */
+        c->n.broker.partitions[i].leader = 2 + i % 2;
     core_consumer_join(c->n.consumer, &join);
     return c;
 }
 
-/* Runs for a while with an application that polls. */
+/* Runs the network for `ms` milliseconds while the application polls. */
 static void run(struct consumer *c, unsigned ms)
 {
     for (unsigned i = 0; i < ms; i++) {
@@ -33,28 +36,28 @@ static void run(struct consumer *c, unsigned ms)
     }
 }
 
-/* The member whom the group knows. */
+/* Returns the group's current member. Fails the test if there is none. */
 static struct broker_member *member(struct consumer *c)
 {
     for (unsigned i = 0; i < c->n.broker.member_count; i++)
         if (c->n.broker.members[i].is_known)
             return &c->n.broker.members[i];
-    fail_msg("nobody joined");
+    fail_msg("no member has joined");
     return NULL;
 }
 
-/* All its partitions from now on, as bits. */
+/* Replaces the member's assignment with the bit mask `partitions`. */
 static void assign(struct consumer *c, uint32_t partitions)
 {
     broker_member_push(&c->n.broker, member(c), partitions);
 }
 
-/* Gives the first batch that comes of it, which the application works on until it releases it. */
+/* Assigns partitions and returns the first batch without releasing it. */
 static struct flotilla_batch *assign_and_hold(struct consumer *c, uint32_t partitions)
 {
     assign(c, partitions);
     network_run(&c->n, 20 * MS);
-    consumer_hear(c);
+    consumer_take_rebalances(c);
     struct flotilla_batch *held = inbox_poll(c->n.inbox, 0);
     assert_non_null(held);
     return held;
@@ -75,9 +78,9 @@ static uint32_t owned(struct consumer *c)
     return bits;
 }
 
-static void reads_what_is_assigned(void **state)
+static void test_member_reads_only_assigned_partitions(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     for (uint32_t i = 0; i < PARTITIONS; i++)
@@ -93,18 +96,20 @@ static void reads_what_is_assigned(void **state)
     assert_int_equal(c->count, 13);
     assert_int_equal(c->events[FLOTILLA_ASSIGNED], 1);
     assert_int_equal(c->last[FLOTILLA_ASSIGNED], 0x5);
-    assert_int_equal(member(c)->owned, 0x5); /* reported at once, not with the next heartbeat */
-    assert_int_equal(member(c)->told_epoch, member(c)->epoch);
+    /* Ownership is reported immediately, before the next regular heartbeat. */
+    assert_int_equal(member(c)->owned, 0x5);
+    assert_int_equal(member(c)->reported_epoch, member(c)->epoch);
     unsigned before = member(c)->heartbeats;
     run(c, 1000);
     assert_in_range(member(c)->heartbeats, before + 4, before + 6);
     consumer_stop(c);
 }
 
-/* Only what moves is touched; and it moves when the application is done with it, not before. */
-static void lets_go_of_what_is_finished_and_committed(void **state)
+/* A revoked partition moves only after the application has finished its batch, and the other partitions are
+ * not interrupted. */
+static void test_member_on_revocation_releases_partition_after_commit(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     for (uint32_t i = 0; i < PARTITIONS; i++)
@@ -116,11 +121,11 @@ static void lets_go_of_what_is_finished_and_committed(void **state)
     unsigned subscriptions = c->n.broker.subscribe_requests;
     assert_non_null(flotilla_batch_next(held));
     assign(c, staying);
-    consumer_append(c, (uint32_t)moving, 5); /* must not be delivered any more */
+    consumer_append(c, (uint32_t)moving, 5); /* These records must not be delivered. */
     run(c, 500);
     assert_int_equal(c->count, 30);
     assert_int_equal(c->last[FLOTILLA_REVOKED], 1u << moving);
-    assert_int_equal(member(c)->owned, 0xf); /* still being worked on */
+    assert_int_equal(member(c)->owned, 0xf); /* The application still holds a batch. */
     assert_int_equal(committed(c, (uint32_t)moving), -1);
     c->next[moving] = 1;
     consumer_take(c, held);
@@ -134,9 +139,9 @@ static void lets_go_of_what_is_finished_and_committed(void **state)
     consumer_stop(c);
 }
 
-/* Release, then commit, then poll: in this order, too, nothing is processed twice, though nobody listens to
- * rebalances. */
-static void what_moves_waits_for_the_application_to_commit(void **state)
+/* An application may release a batch, then commit, then poll. The partition must not move before that poll,
+ * even without a rebalance callback. */
+static void test_member_with_manual_commits_keeps_partition_until_next_poll(void **state)
 {
     static const char *const options[] = {"group", "g1", "commit.interval.ms", "0", NULL};
     struct consumer *c = join(options, false);
@@ -159,10 +164,11 @@ static void what_moves_waits_for_the_application_to_commit(void **state)
     consumer_stop(c);
 }
 
-/* Who has lost a partition thinks of it no more: a pause from then would leave it unread for good. */
-static void a_pause_ends_with_the_assignment(void **state)
+/* The application does not track partitions that it has lost, so a pause that survived reassignment would
+ * never be lifted. */
+static void test_member_on_reassignment_resumes_paused_partition(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     run(c, 20);
@@ -177,35 +183,35 @@ static void a_pause_ends_with_the_assignment(void **state)
     consumer_append(c, 1, 10);
     run(c, 20);
     assert_int_equal(c->next[0], 10);
-    assert_int_equal(c->next[1], 0); /* its own all the time */
+    assert_int_equal(c->next[1], 0); /* Partition 1 was never revoked, so it stays paused. */
     consumer_stop(c);
 }
 
-/* Several threads may poll: while one is being told, no other gets a batch that the callback might seek away
- * from. */
-static void nobody_gets_a_batch_while_a_rebalance_is_told(void **state)
+/* While one thread runs the rebalance callback, no other thread may get a batch, because the callback may
+ * seek. */
+static void test_poll_during_rebalance_callback_returns_no_batch(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assign(c, 0x1);
     network_run(&c->n, 20 * MS);
-    struct inbox_rebalance *told = inbox_take_rebalance(c->n.inbox, 0);
-    assert_non_null(told);
+    struct inbox_rebalance *event = inbox_take_rebalance(c->n.inbox, 0);
+    assert_non_null(event);
     assert_null(inbox_poll(c->n.inbox, 0));
-    inbox_end_rebalance(c->n.inbox, told);
+    inbox_end_rebalance(c->n.inbox, event);
     run(c, 1);
     assert_int_equal(c->count, 10);
     consumer_stop(c);
 }
 
-/* A partition that comes back begins where its other owner stopped, not where this one did, and not with an
- * answer about the group's offsets from before. */
-static void begins_where_the_last_owner_stopped(void **state)
+/* A reassigned partition starts at the offset that its other owner committed. The member must use neither its
+ * own old position nor an earlier FETCH_OFFSETS response. */
+static void test_member_on_reassignment_starts_at_latest_committed_offset(void **state)
 {
-    struct consumer *c = join(plain, false);
+    struct consumer *c = join(default_options, false);
 
     (void)state;
     consumer_append(c, 0, 10);
@@ -218,10 +224,10 @@ static void begins_where_the_last_owner_stopped(void **state)
     run(c, 20);
     assert_int_equal(committed(c, 1), 10);
     consumer_append(c, 1, 10);
-    c->n.broker.partitions[1].committed[1] = 15; /* by the other one */
+    c->n.broker.partitions[1].committed[1] = 15; /* The other owner commits. */
     c->next[1] = 15;
     consumer_append(c, 2, 10);
-    assign(c, 0x5); /* this asks for the offsets of the topic */
+    assign(c, 0x5); /* This sends FETCH_OFFSETS for the topic. */
     network_step(&c->n, c->n.now + MS / 20);
     c->n.broker.partitions[1].committed[1] = 18;
     c->next[1] = 18;
@@ -232,26 +238,27 @@ static void begins_where_the_last_owner_stopped(void **state)
     consumer_stop(c);
 }
 
-/* The old coordinator's answer about the group's offsets arrives after the new one has assigned more. */
-static void an_answer_from_before_is_too_old(void **state)
+/* The old coordinator's FETCH_OFFSETS response arrives after the new coordinator has assigned another
+ * partition. */
+static void test_member_ignores_offsets_fetched_before_assignment(void **state)
 {
-    struct consumer *c = join(plain, false);
+    struct consumer *c = join(default_options, false);
 
     (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 1, 20);
     run(c, 20);
     c->n.broker.partitions[1].committed[1] = 15;
-    unsigned asked = c->n.broker.fetch_offsets_requests;
+    unsigned requests_before = c->n.broker.fetch_offsets_requests;
     assign(c, 0x1);
-    while (c->n.broker.fetch_offsets_requests == asked)
+    while (c->n.broker.fetch_offsets_requests == requests_before)
         network_step(&c->n, c->n.now + MS / 100);
-    c->n.frozen[1] = true; /* its answer is on the way */
+    c->n.frozen[1] = true; /* Delays the response. */
     c->n.broker.offsets.leader = 2;
     c->n.broker.offsets.epoch++;
     run(c, 600);
     assert_int_equal(member(c)->joins, 2);
-    c->n.broker.partitions[1].committed[1] = 18; /* by the owner before */
+    c->n.broker.partitions[1].committed[1] = 18; /* The previous owner commits. */
     c->next[1] = 18;
     assign(c, 0x3);
     run(c, 10);
@@ -263,9 +270,9 @@ static void an_answer_from_before_is_too_old(void **state)
     consumer_stop(c);
 }
 
-static void comes_back_after_a_lost_connection_unnoticed(void **state)
+static void test_member_after_lost_connection_rejoins_without_rebalance(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     run(c, 20);
@@ -285,25 +292,25 @@ static void comes_back_after_a_lost_connection_unnoticed(void **state)
     consumer_stop(c);
 }
 
-static void follows_the_coordinator_unnoticed(void **state)
+static void test_member_after_coordinator_change_rejoins_without_rebalance(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     run(c, 20);
     assign(c, 0x3);
     run(c, 20);
     unsigned subscriptions = c->n.broker.subscribe_requests;
-    c->n.broker.offsets.leader = 2; /* told by the old one */
+    c->n.broker.offsets.leader = 2; /* The old coordinator announces this move. */
     c->n.broker.offsets.epoch++;
     broker_member_fence(&c->n.broker, member(c), ERR_NOT_LEADER);
     run(c, 100);
     assert_int_equal(member(c)->joins, 2);
-    c->n.broker.offsets.leader = 3; /* found out by a heartbeat */
+    c->n.broker.offsets.leader = 3; /* A heartbeat discovers this move. */
     c->n.broker.offsets.epoch++;
     run(c, 400);
     assert_int_equal(member(c)->joins, 3);
-    network_kill(&c->n, 3); /* dead */
+    network_kill(&c->n, 3); /* The coordinator crashes. */
     c->n.broker.partitions[1].leader = 2;
     c->n.broker.offsets.leader = 1;
     c->n.broker.offsets.epoch++;
@@ -312,13 +319,14 @@ static void follows_the_coordinator_unnoticed(void **state)
     assert_int_equal(member(c)->owned, 0x3);
     assert_int_equal(c->events[FLOTILLA_ASSIGNED], 1);
     assert_int_equal(c->events[FLOTILLA_REVOKED] + c->events[FLOTILLA_LOST], 0);
-    assert_in_range(c->n.broker.subscribe_requests, subscriptions, subscriptions + 1); /* of node 3's */
+    /* Only node 3's partition may subscribe again. */
+    assert_in_range(c->n.broker.subscribe_requests, subscriptions, subscriptions + 1);
     consumer_stop(c);
 }
 
-static void a_fenced_member_owns_nothing_and_joins_anew(void **state)
+static void test_member_when_fenced_loses_partitions_and_rejoins(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
     struct core_commit commit = {.timeout_ns = 1000 * MS};
 
     (void)state;
@@ -327,16 +335,16 @@ static void a_fenced_member_owns_nothing_and_joins_anew(void **state)
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
     struct broker_member *old = member(c);
     broker_member_fence(&c->n.broker, old, ERR_FENCED_MEMBER);
-    old->assigned = 0; /* somebody else's by now */
+    old->assigned = 0; /* Another member owns the partition now. */
     network_run(&c->n, 20 * MS);
     assert_int_equal(owned(c), 0);
     consumer_take(c, held);
-    core_consumer_commit(c->n.consumer, &commit); /* nothing that it could commit */
+    core_consumer_commit(c->n.consumer, &commit); /* The lost partition has no offset to commit. */
     run(c, 50);
     assert_int_equal(c->events[FLOTILLA_LOST], 1);
     assert_int_equal(c->last[FLOTILLA_LOST], 0x1);
     assert_int_equal(committed(c, 0), -1);
-    assert_int_equal(c->n.broker.commits_refused, 0);
+    assert_int_equal(c->n.broker.commits_rejected, 0);
     assert_int_equal(member(c)->owned, 0);
     c->next[0] = 0;
     assign(c, 0x1);
@@ -345,14 +353,14 @@ static void a_fenced_member_owns_nothing_and_joins_anew(void **state)
     consumer_stop(c);
 }
 
-/* The commit of 10 is under way for `outage_ms`, and one of 9 waits for its end, when the coordinator gives
- * the member up, lets somebody else go on to 20, and gives the partition back. Whichever comes first then,
- * the commit or the join. */
+/* Keeps a commit of offset 10 in flight for `outage_ms`, with a commit of offset 9 queued after it. The
+ * coordinator then evicts the member, another member commits offset 20, and the partition is assigned back.
+ * Offset 20 must survive, whether the old commits or the new join arrive first. */
 static void lose_while_committing(unsigned outage_ms)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
     struct core_commit commit = {.timeout_ns = 10000 * MS};
-    struct core_commit behind_it = {.topic = "orders", .offset = 9, .timeout_ns = 10000 * MS};
+    struct core_commit queued_commit = {.topic = "orders", .offset = 9, .timeout_ns = 10000 * MS};
 
     consumer_append(c, 0, 10);
     run(c, 20);
@@ -362,7 +370,7 @@ static void lose_while_committing(unsigned outage_ms)
     struct broker_member *m = member(c);
     c->n.broker.offsets.leader = 0;
     core_consumer_commit(c->n.consumer, &commit);
-    core_consumer_commit(c->n.consumer, &behind_it);
+    core_consumer_commit(c->n.consumer, &queued_commit);
     consumer_append(c, 0, 10);
     run(c, outage_ms);
     assert_int_equal(committed(c, 0), -1);
@@ -378,14 +386,14 @@ static void lose_while_committing(unsigned outage_ms)
     consumer_stop(c);
 }
 
-static void a_commit_of_an_earlier_life_undoes_nothing(void **state)
+static void test_commit_from_earlier_membership_does_not_rewind_offset(void **state)
 {
     (void)state;
     for (unsigned outage_ms = 20; outage_ms < 420; outage_ms += 10)
         lose_while_committing(outage_ms);
 }
 
-static void a_replaced_static_member_stops(void **state)
+static void test_static_member_when_fenced_does_not_rejoin(void **state)
 {
     static const char *const options[] = {"group", "g1", "group.instance.id", "till-7", NULL};
     struct consumer *c = join(options, false);
@@ -405,7 +413,7 @@ static void a_replaced_static_member_stops(void **state)
     consumer_stop(c);
 }
 
-static void an_application_that_does_not_poll_is_replaced(void **state)
+static void test_member_without_polls_leaves_until_next_poll(void **state)
 {
     static const char *const options[] = {"group", "g1", "max.poll.interval.ms", "500", NULL};
     struct consumer *c = join(options, true);
@@ -413,7 +421,7 @@ static void an_application_that_does_not_poll_is_replaced(void **state)
     (void)state;
     run(c, 20);
     assign(c, 0x1);
-    run(c, 1500); /* polls */
+    run(c, 1500); /* The application polls during this time. */
     struct broker_member *first = member(c);
     assert_int_equal(first->leaves, 0);
     network_run(&c->n, 800 * MS);
@@ -434,9 +442,9 @@ static void on_left(void *data, int status, const char *message)
     *(int *)data = status;
 }
 
-static void leaving_commits_and_says_so(void **state)
+static void test_member_on_leave_commits_and_notifies_coordinator(void **state)
 {
-    struct consumer *c = join(plain, false);
+    struct consumer *c = join(default_options, false);
     int status = 1;
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &status};
 
@@ -460,12 +468,12 @@ static void leaving_commits_and_says_so(void **state)
     consumer_stop(c);
 }
 
-/* What it had before it left is somebody else's. */
-static void one_that_joins_again_owns_nothing_yet(void **state)
+/* The partitions of the previous membership may belong to another member by now. */
+static void test_member_rejoining_after_leave_owns_no_partitions(void **state)
 {
     static const char *const topics[] = {"orders"};
-    struct core_join again = {.topics = topics, .topic_count = 1, .tells = true};
-    struct consumer *c = join(plain, true);
+    struct core_join again = {.topics = topics, .topic_count = 1, .queues_rebalances = true};
+    struct consumer *c = join(default_options, true);
     int status = 1;
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &status};
     struct core_commit commit = {.timeout_ns = 1000 * MS};
@@ -475,7 +483,7 @@ static void one_that_joins_again_owns_nothing_yet(void **state)
     run(c, 20);
     assign(c, 0x1);
     run(c, 20);
-    core_consumer_commit(c->n.consumer, &commit); /* so that nothing is left to do when it leaves */
+    core_consumer_commit(c->n.consumer, &commit); /* Commits now, so the leave has nothing to commit. */
     run(c, 20);
     core_consumer_leave(c->n.consumer, &leave);
     run(c, 50);
@@ -484,7 +492,7 @@ static void one_that_joins_again_owns_nothing_yet(void **state)
     core_consumer_join(c->n.consumer, &again);
     consumer_append(c, 0, 10);
     run(c, 50);
-    assert_int_equal(c->n.broker.member_count, 2); /* as somebody new */
+    assert_int_equal(c->n.broker.member_count, 2); /* The consumer joined with a new member id. */
     assert_int_equal(c->events[FLOTILLA_ASSIGNED], assigned);
     assert_false(core_consumer_owns(c->n.consumer, "orders", 0));
     assert_int_equal(c->count, 10);
@@ -494,10 +502,11 @@ static void one_that_joins_again_owns_nothing_yet(void **state)
     consumer_stop(c);
 }
 
-/* Two threads may leave, or one leave and another destroy: nobody waits for ever. */
-static void each_of_two_leaves_ends(void **state)
+/* Two threads may call leave, or one may leave while another destroys the consumer. Both calls must
+ * complete. */
+static void test_member_with_two_concurrent_leaves_completes_both(void **state)
 {
-    struct consumer *c = join(plain, false);
+    struct consumer *c = join(default_options, false);
     int first = 1, second = 1;
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &first};
 
@@ -515,16 +524,17 @@ static void each_of_two_leaves_ends(void **state)
     consumer_stop(c);
 }
 
-/* Of a coordinator that is cut off nothing is heard, and it may have given everything away. */
-static void the_lease_ends_by_itself(void **state)
+/* An unreachable coordinator may have reassigned the partitions, so the member must drop them when its
+ * session expires. */
+static void test_member_without_coordinator_loses_partitions_at_session_timeout(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
 
     (void)state;
     run(c, 20);
     assign(c, 0x3);
     run(c, 20);
-    c->n.broker.offsets.leader = 0; /* nobody coordinates */
+    c->n.broker.offsets.leader = 0; /* The group has no coordinator. */
     c->n.broker.offsets.epoch++;
     run(c, 2500);
     assert_int_equal(owned(c), 0x3);
@@ -538,10 +548,10 @@ static void the_lease_ends_by_itself(void **state)
     consumer_stop(c);
 }
 
-static void topics_of_a_pattern_are_found_by_their_ids(void **state)
+static void test_member_with_pattern_resolves_assigned_topic_ids(void **state)
 {
     struct core_join pattern = {.pattern = "ord*"};
-    struct consumer *c = consumer_start(PARTITIONS, plain);
+    struct consumer *c = consumer_start(PARTITIONS, default_options);
 
     (void)state;
     core_consumer_join(c->n.consumer, &pattern);
@@ -555,10 +565,10 @@ static void topics_of_a_pattern_are_found_by_their_ids(void **state)
     consumer_stop(c);
 }
 
-/* The coordinator may know of partitions that this client's metadata does not name yet. */
-static void partitions_that_were_added_are_waited_for(void **state)
+/* The coordinator may assign partitions that are not in this client's metadata yet. */
+static void test_member_assigned_new_partition_waits_for_metadata(void **state)
 {
-    struct consumer *c = join(plain, false);
+    struct consumer *c = join(default_options, false);
 
     (void)state;
     c->n.broker.partition_count = 2;
@@ -574,10 +584,11 @@ static void partitions_that_were_added_are_waited_for(void **state)
     consumer_stop(c);
 }
 
-/* An offset that the application seeks to when it is told of the assignment counts, not the committed one. */
-static void seeks_and_metadata(void **state)
+/* A seek in response to the assignment event overrides the committed offset. An explicit commit stores its
+ * metadata. */
+static void test_member_after_seek_reads_from_offset_and_commits_metadata(void **state)
 {
-    struct consumer *c = join(plain, true);
+    struct consumer *c = join(default_options, true);
     struct core_commit commit = {
         .timeout_ns = 1000 * MS, .topic = "orders", .offset = 6, .metadata = "by hand"};
 
@@ -586,7 +597,7 @@ static void seeks_and_metadata(void **state)
     run(c, 20);
     assign(c, 0x1);
     network_run(&c->n, 20 * MS);
-    consumer_hear(c);
+    consumer_take_rebalances(c);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, 6);
     c->next[0] = 6;
     run(c, 20);
@@ -603,26 +614,26 @@ static void seeks_and_metadata(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(reads_what_is_assigned),
-        cmocka_unit_test(lets_go_of_what_is_finished_and_committed),
-        cmocka_unit_test(what_moves_waits_for_the_application_to_commit),
-        cmocka_unit_test(a_pause_ends_with_the_assignment),
-        cmocka_unit_test(nobody_gets_a_batch_while_a_rebalance_is_told),
-        cmocka_unit_test(begins_where_the_last_owner_stopped),
-        cmocka_unit_test(an_answer_from_before_is_too_old),
-        cmocka_unit_test(comes_back_after_a_lost_connection_unnoticed),
-        cmocka_unit_test(follows_the_coordinator_unnoticed),
-        cmocka_unit_test(a_fenced_member_owns_nothing_and_joins_anew),
-        cmocka_unit_test(a_commit_of_an_earlier_life_undoes_nothing),
-        cmocka_unit_test(a_replaced_static_member_stops),
-        cmocka_unit_test(an_application_that_does_not_poll_is_replaced),
-        cmocka_unit_test(leaving_commits_and_says_so),
-        cmocka_unit_test(one_that_joins_again_owns_nothing_yet),
-        cmocka_unit_test(each_of_two_leaves_ends),
-        cmocka_unit_test(the_lease_ends_by_itself),
-        cmocka_unit_test(topics_of_a_pattern_are_found_by_their_ids),
-        cmocka_unit_test(partitions_that_were_added_are_waited_for),
-        cmocka_unit_test(seeks_and_metadata),
+        cmocka_unit_test(test_member_reads_only_assigned_partitions),
+        cmocka_unit_test(test_member_on_revocation_releases_partition_after_commit),
+        cmocka_unit_test(test_member_with_manual_commits_keeps_partition_until_next_poll),
+        cmocka_unit_test(test_member_on_reassignment_resumes_paused_partition),
+        cmocka_unit_test(test_poll_during_rebalance_callback_returns_no_batch),
+        cmocka_unit_test(test_member_on_reassignment_starts_at_latest_committed_offset),
+        cmocka_unit_test(test_member_ignores_offsets_fetched_before_assignment),
+        cmocka_unit_test(test_member_after_lost_connection_rejoins_without_rebalance),
+        cmocka_unit_test(test_member_after_coordinator_change_rejoins_without_rebalance),
+        cmocka_unit_test(test_member_when_fenced_loses_partitions_and_rejoins),
+        cmocka_unit_test(test_commit_from_earlier_membership_does_not_rewind_offset),
+        cmocka_unit_test(test_static_member_when_fenced_does_not_rejoin),
+        cmocka_unit_test(test_member_without_polls_leaves_until_next_poll),
+        cmocka_unit_test(test_member_on_leave_commits_and_notifies_coordinator),
+        cmocka_unit_test(test_member_rejoining_after_leave_owns_no_partitions),
+        cmocka_unit_test(test_member_with_two_concurrent_leaves_completes_both),
+        cmocka_unit_test(test_member_without_coordinator_loses_partitions_at_session_timeout),
+        cmocka_unit_test(test_member_with_pattern_resolves_assigned_topic_ids),
+        cmocka_unit_test(test_member_assigned_new_partition_waits_for_metadata),
+        cmocka_unit_test(test_member_after_seek_reads_from_offset_and_commits_metadata),
     };
     return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

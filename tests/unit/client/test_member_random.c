@@ -1,6 +1,6 @@
-/* Partitions move at random between the member under test and another owner, while connections break, leaders
- * and the coordinator move, and the application takes its time: as long as the lease holds, every record is
- * processed exactly once, by one or the other. The seed is printed; the first argument replays one. */
+/* Moves partitions randomly between the member under test and another owner, while connections break, leaders
+ * and the coordinator move, and the application holds batches. As long as the session lease is valid, every
+ * record must be processed exactly once. Each seed is printed, and unit_seed selects the first. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -21,14 +21,14 @@ struct run {
     int64_t produced[PARTITIONS];
     uint8_t processed[PARTITIONS][RECORDS];
     long total;
-    uint32_t others; /* partitions that the other owner has, as bits */
+    uint32_t others; /* Bit mask of the partitions that the other owner has. */
     struct flotilla_batch *held;
 };
 
-static uint32_t random_below(struct run *r, uint32_t bound)
+static uint32_t random_below(struct run *r, uint32_t limit)
 {
     r->random = r->random * 6364136223846793005u + 1442695040888963407u;
-    return (uint32_t)((r->random >> 33) % bound);
+    return (uint32_t)((r->random >> 33) % limit);
 }
 
 static void process(struct run *r, int32_t partition, int64_t offset)
@@ -43,13 +43,13 @@ static struct broker_member *member(struct run *r)
     return r->n.broker.member_count > 0 ? &r->n.broker.members[0] : NULL;
 }
 
-/* What the member has let go of goes to the other owner, who processes some and commits it. */
+/* Gives released partitions to the other owner, which processes and commits a few records. */
 static void other_owner(struct run *r)
 {
     struct broker_member *m = member(r);
 
     for (int32_t i = 0; m != NULL && i < PARTITIONS; i++) {
-        bool is_free = (broker_member_holds(m) >> i & 1) == 0 && m->told_epoch >= m->epoch;
+        bool is_free = (broker_member_holds(m) >> i & 1) == 0 && m->reported_epoch >= m->epoch;
         r->others |= is_free ? 1u << i : 0;
         int64_t *committed = &r->n.broker.partitions[i].committed[1];
         for (uint32_t k = random_below(r, 10); (r->others >> i & 1) != 0 && k > 0; k--) {
@@ -68,7 +68,7 @@ static void assign(struct run *r, uint32_t target)
 
     if (m == NULL || !m->is_known || target == m->assigned)
         return;
-    /* Only what the other owner has, or the member itself, can be given to it. */
+    /* The member can get only partitions that it or the other owner has now. */
     uint32_t given = target & (r->others | m->assigned);
     r->others &= ~given;
     broker_member_push(&r->n.broker, m, given);
@@ -84,7 +84,7 @@ static void finish(struct run *r, struct flotilla_batch *batch)
     flotilla_batch_release(batch);
 }
 
-/* Sometimes a batch is held for a while. */
+/* Processes the available batches, and randomly holds one back for a while. */
 static void application(struct run *r)
 {
     struct flotilla_batch *batch;
@@ -101,7 +101,7 @@ static void application(struct run *r)
     }
 }
 
-static void make_trouble(struct run *r)
+static void inject_random_fault(struct run *r)
 {
     struct broker *b = &r->n.broker;
 
@@ -164,7 +164,7 @@ static void run_once(uint64_t seed)
     core_consumer_join(r->n.consumer, &join);
     for (int step = 0; step < 1500; step++) {
         produce(r);
-        make_trouble(r);
+        inject_random_fault(r);
         network_run(&r->n, (1 + random_below(r, 5000)) * MS / 1000);
         application(r);
         other_owner(r);
@@ -177,15 +177,15 @@ static void run_once(uint64_t seed)
         while (r->produced[i] < RECORDS / PARTITIONS)
             broker_append(&r->n.broker, i, (int)r->produced[i]++, 1, 0);
     network_run_until(&r->n, is_done, r, 60000 * MS);
-    assert_int_equal(r->n.broker.member_count, 1); /* never lost */
-    assert_int_equal(r->n.broker.commits_refused, 0);
+    assert_int_equal(r->n.broker.member_count, 1); /* The member never lost its membership. */
+    assert_int_equal(r->n.broker.commits_rejected, 0);
     if (r->held != NULL)
         flotilla_batch_release(r->held);
     network_close(&r->n);
     free(r);
 }
 
-static void every_record_is_processed_once(void **state)
+static void test_member_under_random_rebalances_processes_each_record_once(void **state)
 {
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
@@ -196,7 +196,8 @@ static void every_record_is_processed_once(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_record_is_processed_once)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_member_under_random_rebalances_processes_each_record_once)};
 
     base_seed = unit_seed();
     return cmocka_run_group_tests_name("client/member_random", tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* A node of an older build does not know each request of this client: whoever asked hears that at once, and
- * everything else goes on over the same connection. */
+/* Tests requests that an older node does not support. Such a request must fail immediately, and other
+ * requests must continue on the same connection. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -57,12 +57,12 @@ static bool has_ended(struct network *n, void *data)
     return f->ends > 0;
 }
 
-static void expect_refusal(struct fixture *f, const char *request)
+static void expect_unsupported(struct fixture *f, const char *request)
 {
     network_run_until(&f->n, has_ended, f, SOON_MS * MS);
     assert_int_equal(f->status, ERR_UNSUPPORTED);
     if (strstr(f->message, request) == NULL || strstr(f->message, "older") == NULL)
-        fail_msg("\"%s\" does not say that %s is not known to an older node", f->message, request);
+        fail_msg("\"%s\" does not report that an older node lacks %s", f->message, request);
 }
 
 static void join(struct fixture *f)
@@ -73,23 +73,23 @@ static void join(struct fixture *f)
     core_consumer_join(f->n.consumer, &join);
 }
 
-static void a_member_is_told(void **state)
+static void test_join_on_older_node_fails_as_unsupported(void **state)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
     (void)state;
     join(f);
-    expect_refusal(f, "join_group");
+    expect_unsupported(f, "join_group");
     teardown(f);
 }
 
-static void a_member_that_cannot_be_heard_is_told(void **state)
+static void test_heartbeat_on_older_node_fails_as_unsupported(void **state)
 {
     struct fixture *f = setup(FRAME_GROUP_HEARTBEAT);
 
     (void)state;
     join(f);
-    expect_refusal(f, "group_heartbeat");
+    expect_unsupported(f, "group_heartbeat");
     teardown(f);
 }
 
@@ -98,24 +98,24 @@ static void on_committed(void *data, int status, const char *message)
     ended(data, status, message);
 }
 
-static void a_commit_ends(void **state)
+static void test_commit_on_older_node_fails_as_unsupported(void **state)
 {
     struct fixture *f = setup(FRAME_COMMIT_OFFSETS);
     struct core_commit commit = {.topic = "orders", .timeout_ns = 60000 * MS, .cb = on_committed, .data = f};
 
     (void)state;
     core_consumer_commit(f->n.consumer, &commit);
-    expect_refusal(f, "commit_offsets");
+    expect_unsupported(f, "commit_offsets");
     teardown(f);
 }
 
-static void a_reader_is_told(void **state)
+static void test_subscribe_on_older_node_fails_as_unsupported(void **state)
 {
     struct fixture *f = setup(FRAME_SUBSCRIBE);
 
     (void)state;
     core_consumer_subscribe(f->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
-    expect_refusal(f, "subscribe");
+    expect_unsupported(f, "subscribe");
     teardown(f);
 }
 
@@ -124,25 +124,25 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     ended(data, d->status, d->message);
 }
 
-static void a_record_is_reported(void **state)
+static void test_produce_on_older_node_fails_as_unsupported(void **state)
 {
     struct fixture *f = setup(FRAME_PRODUCE);
 
     (void)state;
     network_open_producer(&f->n, on_delivery, f);
     assert_int_equal(network_produce(&f->n, 0, 1), 0);
-    expect_refusal(f, "produce");
+    expect_unsupported(f, "produce");
     teardown(f);
 }
 
-/* The connection stays, and with it all that the node does know. */
-static void everything_else_goes_on(void **state)
+/* The connection stays open after the rejection. */
+static void test_connection_after_unsupported_request_stays_usable(void **state)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
     (void)state;
     join(f);
-    expect_refusal(f, "join_group");
+    expect_unsupported(f, "join_group");
     unsigned connects = f->n.connects;
     f->ends = 0;
     network_open_producer(&f->n, on_delivery, f);
@@ -156,9 +156,12 @@ static void everything_else_goes_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_member_is_told),     cmocka_unit_test(a_member_that_cannot_be_heard_is_told),
-        cmocka_unit_test(a_commit_ends),        cmocka_unit_test(a_reader_is_told),
-        cmocka_unit_test(a_record_is_reported), cmocka_unit_test(everything_else_goes_on),
+        cmocka_unit_test(test_join_on_older_node_fails_as_unsupported),
+        cmocka_unit_test(test_heartbeat_on_older_node_fails_as_unsupported),
+        cmocka_unit_test(test_commit_on_older_node_fails_as_unsupported),
+        cmocka_unit_test(test_subscribe_on_older_node_fails_as_unsupported),
+        cmocka_unit_test(test_produce_on_older_node_fails_as_unsupported),
+        cmocka_unit_test(test_connection_after_unsupported_request_stays_usable),
     };
     return cmocka_run_group_tests_name("client/older_node", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What a producer promises for each record: one report, in time, and a bound on what waits. */
+/* Tests the producer's basic guarantees: one timely report per record, and limited buffering. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-static void acknowledges_with_offsets(void **state)
+static void test_producer_on_success_reports_offsets(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -24,7 +24,7 @@ static void acknowledges_with_offsets(void **state)
     producer_stop(p);
 }
 
-static void acks_0_is_done_when_it_is_sent(void **state)
+static void test_producer_with_acks_0_reports_when_sent(void **state)
 {
     static const char *const options[] = {"acks", "0", NULL};
     struct producer *p = producer_start(1, options);
@@ -37,7 +37,7 @@ static void acks_0_is_done_when_it_is_sent(void **state)
     producer_stop(p);
 }
 
-static void who_waits_for_a_record_does_not_wait_for_company(void **state)
+static void test_batch_with_synchronous_record_does_not_linger(void **state)
 {
     static const struct accumulator_record record = {
         .topic = "orders", .partition = 0, .timestamp_ms = 1000, .value = "1", .value_size = 1};
@@ -57,18 +57,18 @@ static void who_waits_for_a_record_does_not_wait_for_company(void **state)
     producer_stop(p);
 }
 
-/* Shortly before one record is acknowledged, `more` are sent. Returns how many of these are acknowledged half
- * a millisecond after the next answer can be there. */
-static int acknowledged_soon(uint64_t answer_ns, int more)
+/* Produces `more` records shortly before an earlier record is acknowledged. Returns how many of them are
+ * acknowledged within 0.5 ms of the earliest possible response. */
+static int acknowledged_soon(uint64_t latency_ns, int more)
 {
     struct producer *p = producer_start(1, NULL);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
-    p->n.latency_ns = answer_ns;
+    p->n.latency_ns = latency_ns;
     producer_send(p, 1);
-    network_run(&p->n, answer_ns - MS / 20);
+    network_run(&p->n, latency_ns - MS / 20);
     producer_send_range(p, 2, 2 + more);
-    network_run(&p->n, answer_ns + MS / 2);
+    network_run(&p->n, latency_ns + MS / 2);
     accumulator_poll(p->n.accumulator, 0);
     int soon = p->r.count - 2;
     producer_await(p, 2 + more, 10);
@@ -76,7 +76,7 @@ static int acknowledged_soon(uint64_t answer_ns, int more)
     return soon;
 }
 
-static void a_single_record_waits_for_company_only_while_answers_are_late(void **state)
+static void test_single_record_lingers_only_when_responses_are_slow(void **state)
 {
     (void)state;
     assert_int_equal(acknowledged_soon(MS / 10, 1), 1);
@@ -84,7 +84,7 @@ static void a_single_record_waits_for_company_only_while_answers_are_late(void *
     assert_int_equal(acknowledged_soon(2 * MS, 1), 0);
 }
 
-static void bounds_its_buffer(void **state)
+static void test_producer_with_full_buffer_rejects_records(void **state)
 {
     static const char *const options[] = {"buffer.bytes", "64k", NULL};
     struct producer *p = producer_start(1, options);
@@ -103,8 +103,9 @@ static void bounds_its_buffer(void **state)
     producer_stop(p);
 }
 
-/* What is acknowledged keeps its memory until it is reported, and who never polls has only this bound. */
-static void bounds_what_waits_to_be_reported(void **state)
+/* An acknowledged batch keeps its memory until it is reported, so buffer.bytes must also limit an application
+ * that never polls. */
+static void test_producer_without_polls_limits_unreported_batches(void **state)
 {
     enum { RECORDS = 100, SIZE = 100 * 1024 };
     static const char *const options[] = {"buffer.bytes", "1m", NULL};
@@ -117,7 +118,8 @@ static void bounds_what_waits_to_be_reported(void **state)
             .topic = "orders", .value = value, .value_size = SIZE, .opaque = (void *)(intptr_t)i};
         assert_int_equal(accumulator_append(p->n.accumulator, &record), 0);
         network_run(&p->n, 10 * MS);
-        assert_in_range(i + 1 - p->r.count, 0, 10); /* acknowledged by now */
+        /* At most 10 acknowledged records may be unreported. */
+        assert_in_range(i + 1 - p->r.count, 0, 10);
     }
     producer_await(p, RECORDS, 1000);
     producer_stop(p);
@@ -125,7 +127,7 @@ static void bounds_what_waits_to_be_reported(void **state)
 
 struct flush {
     struct accumulator *accumulator;
-    atomic_int result; /* 1: not yet */
+    atomic_int result; /* 1 until the flush returns. */
 };
 
 static void *run_flush(void *data)
@@ -136,8 +138,9 @@ static void *run_flush(void *data)
     return NULL;
 }
 
-/* A flush is for what was accepted before it: there is always something under way here. */
-static void a_flush_ends_while_others_produce(void **state)
+/* A flush waits only for records accepted before it, so it must return although later records are always in
+ * flight. */
+static void test_flush_during_concurrent_produce_returns(void **state)
 {
     struct producer *p = producer_create(1, NULL);
     struct flush flush = {.result = 1};
@@ -161,7 +164,7 @@ static void a_flush_ends_while_others_produce(void **state)
     producer_stop(p);
 }
 
-static void destroying_reports_everything(void **state)
+static void test_producer_destroy_reports_all_pending_records(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -178,14 +181,14 @@ static void destroying_reports_everything(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(acknowledges_with_offsets),
-        cmocka_unit_test(acks_0_is_done_when_it_is_sent),
-        cmocka_unit_test(who_waits_for_a_record_does_not_wait_for_company),
-        cmocka_unit_test(a_single_record_waits_for_company_only_while_answers_are_late),
-        cmocka_unit_test(bounds_its_buffer),
-        cmocka_unit_test(bounds_what_waits_to_be_reported),
-        cmocka_unit_test(a_flush_ends_while_others_produce),
-        cmocka_unit_test(destroying_reports_everything),
+        cmocka_unit_test(test_producer_on_success_reports_offsets),
+        cmocka_unit_test(test_producer_with_acks_0_reports_when_sent),
+        cmocka_unit_test(test_batch_with_synchronous_record_does_not_linger),
+        cmocka_unit_test(test_single_record_lingers_only_when_responses_are_slow),
+        cmocka_unit_test(test_producer_with_full_buffer_rejects_records),
+        cmocka_unit_test(test_producer_without_polls_limits_unreported_batches),
+        cmocka_unit_test(test_flush_during_concurrent_produce_returns),
+        cmocka_unit_test(test_producer_destroy_reports_all_pending_records),
     };
     return cmocka_run_group_tests_name("client/producer", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What a producer tells of records that it gives up: why, and whether they may have been written. */
+/* Tests the reports of failed records: the cause, and whether the record may have been written. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -8,24 +8,24 @@
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
 
-static const char *const impatient[] = {"delivery.timeout.ms", "500", NULL};
+static const char *const short_timeout[] = {"delivery.timeout.ms", "500", NULL};
 
-static int refuse_all(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int reject_all(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     (void)partition, (void)h;
     return *(int *)b->data;
 }
 
-static void gives_up_at_the_delivery_timeout_and_says_what_is_certain(void **state)
+static void test_delivery_timeout_reports_whether_outcome_is_known(void **state)
 {
-    struct producer *p = producer_start(1, impatient);
+    struct producer *p = producer_start(1, short_timeout);
     int error = ERR_READ_ONLY;
 
     (void)state;
-    broker_on_produce(&p->n.broker, refuse_all, &error);
+    broker_on_produce(&p->n.broker, reject_all, &error);
     producer_send(p, 0);
     producer_await(p, 1, 600);
-    assert_int_equal(p->r.status[0], ERR_READ_ONLY); /* certainly not written */
+    assert_int_equal(p->r.status[0], ERR_READ_ONLY); /* The record was certainly not written. */
     assert_non_null(strstr(p->r.message, "orders/0"));
     assert_non_null(strstr(p->r.message, "node 1"));
 
@@ -34,7 +34,7 @@ static void gives_up_at_the_delivery_timeout_and_says_what_is_certain(void **sta
     producer_await(p, 2, 600);
     assert_int_equal(p->r.status[1], ERR_OUTCOME_UNKNOWN);
 
-    error = 0; /* and a new sequence begins */
+    error = 0; /* The next record starts a new sequence. */
     producer_send(p, 2);
     producer_await(p, 3, 600);
     assert_int_equal(p->r.status[2], 0);
@@ -42,14 +42,14 @@ static void gives_up_at_the_delivery_timeout_and_says_what_is_certain(void **sta
     producer_stop(p);
 }
 
-/* The oldest goes alone until it is acknowledged: what waits behind it has never been sent. */
-static void what_was_never_sent_is_certainly_not_written(void **state)
+/* Only the oldest batch is sent until it is acknowledged, so the second batch is never sent. */
+static void test_delivery_timeout_of_unsent_batch_reports_not_written(void **state)
 {
-    struct producer *p = producer_start(1, impatient);
+    struct producer *p = producer_start(1, short_timeout);
     int error = ERR_OUTCOME_UNKNOWN;
 
     (void)state;
-    broker_on_produce(&p->n.broker, refuse_all, &error);
+    broker_on_produce(&p->n.broker, reject_all, &error);
     producer_send(p, 0);
     network_run(&p->n, MS / 1000);
     producer_send(p, 1);
@@ -59,7 +59,7 @@ static void what_was_never_sent_is_certainly_not_written(void **state)
     producer_stop(p);
 }
 
-static int refuse_once(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int reject_once(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     int error = *(int *)b->data;
 
@@ -68,13 +68,13 @@ static int refuse_once(struct broker *b, uint32_t partition, const struct batch_
     return error;
 }
 
-static void a_trouble_that_is_over_explains_nothing(void **state)
+static void test_delivery_timeout_after_recovery_omits_earlier_error(void **state)
 {
-    struct producer *p = producer_start(1, impatient);
+    struct producer *p = producer_start(1, short_timeout);
     int error = ERR_READ_ONLY;
 
     (void)state;
-    broker_on_produce(&p->n.broker, refuse_once, &error);
+    broker_on_produce(&p->n.broker, reject_once, &error);
     producer_send(p, 0);
     producer_await(p, 1, 400);
     assert_int_equal(p->r.status[0], 0);
@@ -87,9 +87,9 @@ static void a_trouble_that_is_over_explains_nothing(void **state)
     producer_stop(p);
 }
 
-static void a_leader_that_cannot_be_reached_is_told_by_its_address(void **state)
+static void test_delivery_error_for_unreachable_leader_names_address(void **state)
 {
-    struct producer *p = producer_start(1, impatient);
+    struct producer *p = producer_start(1, short_timeout);
 
     (void)state;
     network_kill(&p->n, 1);
@@ -101,7 +101,7 @@ static void a_leader_that_cannot_be_reached_is_told_by_its_address(void **state)
     producer_stop(p);
 }
 
-static void silent_nodes_are_told_by_their_address(void **state)
+static void test_produce_with_all_nodes_down_reports_connection_error(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     const struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
@@ -118,7 +118,7 @@ static void silent_nodes_are_told_by_their_address(void **state)
     producer_stop(p);
 }
 
-static void goes_on_after_a_batch_that_is_too_large(void **state)
+static void test_producer_after_oversized_batch_continues_in_order(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
@@ -127,24 +127,24 @@ static void goes_on_after_a_batch_that_is_too_large(void **state)
     (void)state;
     producer_send(p, 9000);
     producer_await(p, 1, 1000);
-    broker_on_produce(&p->n.broker, refuse_once, &error);
+    broker_on_produce(&p->n.broker, reject_once, &error);
     producer_send_range(p, 0, 500);
     producer_await(p, 501, 2000);
     assert_true(p->r.failed > 0 && p->r.failed < 200);
     assert_int_equal(p->r.last_error, ERR_TOO_LARGE);
-    for (int i = 1; i < 500; i++) /* what was written is in order */
+    for (int i = 1; i < 500; i++) /* The written records must be in order. */
         if (p->r.status[i] == 0 && p->r.status[i - 1] == 0)
             assert_int_equal(p->r.offset[i], p->r.offset[i - 1] + 1);
     producer_stop(p);
 }
 
-static void ends_when_it_is_fenced(void **state)
+static void test_producer_when_fenced_fails_permanently(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     int error = ERR_FENCED_PRODUCER;
 
     (void)state;
-    broker_on_produce(&p->n.broker, refuse_once, &error);
+    broker_on_produce(&p->n.broker, reject_once, &error);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     assert_int_equal(p->r.status[0], ERR_FENCED_PRODUCER);
@@ -155,13 +155,13 @@ static void ends_when_it_is_fenced(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(gives_up_at_the_delivery_timeout_and_says_what_is_certain),
-        cmocka_unit_test(what_was_never_sent_is_certainly_not_written),
-        cmocka_unit_test(a_trouble_that_is_over_explains_nothing),
-        cmocka_unit_test(a_leader_that_cannot_be_reached_is_told_by_its_address),
-        cmocka_unit_test(silent_nodes_are_told_by_their_address),
-        cmocka_unit_test(goes_on_after_a_batch_that_is_too_large),
-        cmocka_unit_test(ends_when_it_is_fenced),
+        cmocka_unit_test(test_delivery_timeout_reports_whether_outcome_is_known),
+        cmocka_unit_test(test_delivery_timeout_of_unsent_batch_reports_not_written),
+        cmocka_unit_test(test_delivery_timeout_after_recovery_omits_earlier_error),
+        cmocka_unit_test(test_delivery_error_for_unreachable_leader_names_address),
+        cmocka_unit_test(test_produce_with_all_nodes_down_reports_connection_error),
+        cmocka_unit_test(test_producer_after_oversized_batch_continues_in_order),
+        cmocka_unit_test(test_producer_when_fenced_fails_permanently),
     };
     return cmocka_run_group_tests_name("client/producer_errors", tests, NULL, NULL);
 }

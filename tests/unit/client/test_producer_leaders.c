@@ -1,4 +1,4 @@
-/* A producer finds the leader of a partition: soon, and without flooding the others with questions. */
+/* Tests that a producer finds a partition's leader quickly and limits the rate of its metadata requests. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -7,14 +7,14 @@
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 
-static void follows_a_hint_at_once(void **state)
+static void test_producer_with_leader_hint_retries_immediately(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
     (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
-    producer_send(p, 1); /* so that node 2 is connected: */
+    producer_send(p, 1); /* The first move opens a connection to node 2. */
     broker_move_leader(&p->n.broker, 0, 2);
     producer_await(p, 2, 1000);
     broker_move_leader(&p->n.broker, 0, 1);
@@ -27,7 +27,7 @@ static void follows_a_hint_at_once(void **state)
     producer_stop(p);
 }
 
-static void survives_a_dead_leader_within_milliseconds_of_the_election(void **state)
+static void test_producer_after_leader_crash_resumes_soon_after_election(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -47,8 +47,9 @@ static void survives_a_dead_leader_within_milliseconds_of_the_election(void **st
     producer_stop(p);
 }
 
-/* Each node is asked some ten times a second, and says in full only once what does not change. */
-static void asks_for_a_leader_at_a_bounded_rate(void **state)
+/* Each node gets about ten requests per second, and responds with `unchanged` after its first full
+ * response. */
+static void test_metadata_requests_without_leader_are_rate_limited(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     struct broker *b = &p->n.broker;
@@ -69,20 +70,20 @@ static void asks_for_a_leader_at_a_bounded_rate(void **state)
     producer_stop(p);
 }
 
-static int nobody_is_available(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int reject_as_leaderless(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     (void)partition, (void)h;
     return b->data != NULL ? ERR_LEADER_NOT_AVAILABLE : 0;
 }
 
-/* Each of them is stuck anew after every pause of its own: one question serves them all. */
-static void many_that_are_stuck_ask_no_more_than_one(void **state)
+/* Each partition retries on its own backoff timer, but one metadata request serves them all. */
+static void test_metadata_requests_for_many_blocked_partitions_are_shared(void **state)
 {
     struct producer *p = producer_start(BROKER_MAX_PARTITIONS, NULL);
     struct broker *b = &p->n.broker;
 
     (void)state;
-    broker_on_produce(b, nobody_is_available, b);
+    broker_on_produce(b, reject_as_leaderless, b);
     for (int i = 0; i < BROKER_MAX_PARTITIONS; i++)
         assert_int_equal(network_produce(&p->n, i, i), 0);
     network_run(&p->n, 1000 * MS);
@@ -95,8 +96,8 @@ static void many_that_are_stuck_ask_no_more_than_one(void **state)
     producer_stop(p);
 }
 
-/* Long trouble with one partition is no reason to be slow about another. */
-static void a_new_trouble_is_asked_about_at_once(void **state)
+/* A long outage of one partition must not delay the leader discovery of another. */
+static void test_metadata_backoff_on_new_leader_error_is_reset(void **state)
 {
     struct producer *p = producer_start(2, NULL);
     struct broker *b = &p->n.broker;
@@ -115,7 +116,7 @@ static void a_new_trouble_is_asked_about_at_once(void **state)
     producer_stop(p);
 }
 
-static void notices_a_frozen_leader_by_its_silence(void **state)
+static void test_producer_with_frozen_leader_switches_to_new_leader(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -132,21 +133,21 @@ static void notices_a_frozen_leader_by_its_silence(void **state)
     producer_stop(p);
 }
 
-static int say_nothing_at_node_1(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int ignore_at_node_1(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     (void)h;
-    return b->partitions[partition].leader == 1 ? BROKER_SAY_NOTHING : 0;
+    return b->partitions[partition].leader == 1 ? BROKER_IGNORE_REQUEST : 0;
 }
 
-/* It answers pings, so it is not silent; but others know of a newer leader. */
-static void leaves_a_leader_that_is_cut_off_from_its_quorum(void **state)
+/* The leader responds to pings, so the liveness check passes, but other nodes report a newer leader. */
+static void test_producer_with_isolated_leader_switches_to_new_leader(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
 
     (void)state;
     producer_send(p, 0);
-    p->n.broker.on_produce = say_nothing_at_node_1;
+    p->n.broker.on_produce = ignore_at_node_1;
     producer_send_range(p, 1, 300);
     network_run(&p->n, 500 * MS);
     broker_move_leader(&p->n.broker, 0, 2);
@@ -159,13 +160,13 @@ static void leaves_a_leader_that_is_cut_off_from_its_quorum(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(follows_a_hint_at_once),
-        cmocka_unit_test(survives_a_dead_leader_within_milliseconds_of_the_election),
-        cmocka_unit_test(asks_for_a_leader_at_a_bounded_rate),
-        cmocka_unit_test(many_that_are_stuck_ask_no_more_than_one),
-        cmocka_unit_test(a_new_trouble_is_asked_about_at_once),
-        cmocka_unit_test(notices_a_frozen_leader_by_its_silence),
-        cmocka_unit_test(leaves_a_leader_that_is_cut_off_from_its_quorum),
+        cmocka_unit_test(test_producer_with_leader_hint_retries_immediately),
+        cmocka_unit_test(test_producer_after_leader_crash_resumes_soon_after_election),
+        cmocka_unit_test(test_metadata_requests_without_leader_are_rate_limited),
+        cmocka_unit_test(test_metadata_requests_for_many_blocked_partitions_are_shared),
+        cmocka_unit_test(test_metadata_backoff_on_new_leader_error_is_reset),
+        cmocka_unit_test(test_producer_with_frozen_leader_switches_to_new_leader),
+        cmocka_unit_test(test_producer_with_isolated_leader_switches_to_new_leader),
     };
     return cmocka_run_group_tests_name("client/producer_leaders", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* A producer's records stand in the log once and in order, whatever becomes of batches and answers. */
+/* Tests that records appear in the log once and in order when batches or responses are lost or rejected. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -9,21 +9,21 @@
 
 static const char *const small_batches[] = {"batch.bytes", "1k", "linger.ms", "0", NULL};
 
-static int lose_answers(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int lose_responses(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     int *left = b->data;
 
     (void)partition, (void)h;
-    return (*left)-- > 0 ? BROKER_LOSE_ANSWER : 0;
+    return (*left)-- > 0 ? BROKER_LOSE_RESPONSE : 0;
 }
 
-static void repeats_a_lost_answer_under_the_same_sequence(void **state)
+static void test_producer_after_lost_response_retries_without_duplicates(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     int lose = 3;
 
     (void)state;
-    broker_on_produce(&p->n.broker, lose_answers, &lose);
+    broker_on_produce(&p->n.broker, lose_responses, &lose);
     producer_send_range(p, 0, 10);
     producer_await(p, 10, 1000);
     assert_int_equal(p->r.failed, 0);
@@ -32,19 +32,19 @@ static void repeats_a_lost_answer_under_the_same_sequence(void **state)
     producer_stop(p);
 }
 
-static int refuse_nth(struct broker *b, uint32_t partition, const struct batch_header *h)
+static int reject_nth(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     (void)partition, (void)h;
     return b->produce_requests == *(unsigned *)b->data ? ERR_OVERLOADED : 0;
 }
 
-static void keeps_the_order_when_one_of_several_in_flight_fails(void **state)
+static void test_producer_when_pipelined_batch_fails_keeps_order(void **state)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned fails_at = 4;
 
     (void)state;
-    broker_on_produce(&p->n.broker, refuse_nth, &fails_at);
+    broker_on_produce(&p->n.broker, reject_nth, &fails_at);
     producer_send_range(p, 0, 2000);
     producer_await(p, 2000, 2000);
     assert_int_equal(p->r.failed, 0);
@@ -52,16 +52,16 @@ static void keeps_the_order_when_one_of_several_in_flight_fails(void **state)
     producer_stop(p);
 }
 
-/* A leader without memory of the producer takes any sequence as the first: it must see the first batch first.
- */
-static void the_first_batch_of_a_sequence_goes_alone(void **state)
+/* A leader without state for the producer accepts any sequence number as the first, so it must receive the
+ * oldest batch first. */
+static void test_first_batch_of_sequence_is_not_pipelined(void **state)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned fails_at = 1;
 
     (void)state;
-    p->n.broker.is_careless = true;
-    broker_on_produce(&p->n.broker, refuse_nth, &fails_at);
+    p->n.broker.is_lenient = true;
+    broker_on_produce(&p->n.broker, reject_nth, &fails_at);
     producer_send_range(p, 0, 1000);
     producer_await(p, 1000, 2000);
     assert_int_equal(p->r.failed, 0);
@@ -69,8 +69,7 @@ static void the_first_batch_of_a_sequence_goes_alone(void **state)
     producer_stop(p);
 }
 
-static int refuse_second_record_for_a_while(struct broker *b, uint32_t partition,
-                                            const struct batch_header *h)
+static int reject_second_record_repeatedly(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
     unsigned *times = b->data;
 
@@ -81,18 +80,17 @@ static int refuse_second_record_for_a_while(struct broker *b, uint32_t partition
     return ERR_OVERLOADED;
 }
 
-/* With acks=1 the next leader may have lost all that was acknowledged, and know the producer no more than at
- * the beginning. */
-static void the_first_batch_for_another_leader_goes_alone_too(void **state)
+/* With acks=1, the next leader may have lost all acknowledged batches and have no state for the producer. */
+static void test_first_batch_to_new_leader_is_not_pipelined(void **state)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned times = 5;
 
     (void)state;
-    p->n.broker.is_careless = true;
+    p->n.broker.is_lenient = true;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
-    broker_on_produce(&p->n.broker, refuse_second_record_for_a_while, &times);
+    broker_on_produce(&p->n.broker, reject_second_record_repeatedly, &times);
     p->n.broker.partitions[0].batches[0].producer_id = -1;
     broker_move_leader(&p->n.broker, 0, 2);
     producer_send_range(p, 1, 1000);
@@ -103,7 +101,7 @@ static void the_first_batch_for_another_leader_goes_alone_too(void **state)
     producer_stop(p);
 }
 
-static void begins_a_new_sequence_when_the_leader_has_forgotten(void **state)
+static void test_producer_when_leader_lost_its_state_starts_new_epoch(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -111,25 +109,26 @@ static void begins_a_new_sequence_when_the_leader_has_forgotten(void **state)
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     int64_t id = p->n.broker.partitions[0].batches[0].producer_id;
-    p->n.broker.partitions[0].batches[0].producer_id = -1; /* as after acks=1 and a lost leader */
+    /* Simulates the loss of an acks=1 batch in a leader change. */
+    p->n.broker.partitions[0].batches[0].producer_id = -1;
     producer_send(p, 1);
     producer_await(p, 2, 1000);
     assert_int_equal(p->r.failed, 0);
     producer_check_log(p, 0, 0, 2);
-    /* What is still on its way from before is refused by this. */
+    /* The new epoch makes the leader reject delayed batches of the old sequence. */
     assert_int_equal(p->n.broker.partitions[0].batches[1].producer_id, id);
     assert_int_equal(p->n.broker.partitions[0].batches[1].producer_epoch, 1);
     producer_stop(p);
 }
 
-static void without_idempotence_an_unknown_outcome_is_told(void **state)
+static void test_lost_response_without_idempotence_reports_unknown_outcome(void **state)
 {
     static const char *const options[] = {"idempotence", "false", NULL};
     struct producer *p = producer_start(1, options);
     int lose = 1;
 
     (void)state;
-    broker_on_produce(&p->n.broker, lose_answers, &lose);
+    broker_on_produce(&p->n.broker, lose_responses, &lose);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     assert_int_equal(p->r.status[0], ERR_OUTCOME_UNKNOWN);
@@ -143,12 +142,12 @@ static void without_idempotence_an_unknown_outcome_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(repeats_a_lost_answer_under_the_same_sequence),
-        cmocka_unit_test(keeps_the_order_when_one_of_several_in_flight_fails),
-        cmocka_unit_test(the_first_batch_of_a_sequence_goes_alone),
-        cmocka_unit_test(the_first_batch_for_another_leader_goes_alone_too),
-        cmocka_unit_test(begins_a_new_sequence_when_the_leader_has_forgotten),
-        cmocka_unit_test(without_idempotence_an_unknown_outcome_is_told),
+        cmocka_unit_test(test_producer_after_lost_response_retries_without_duplicates),
+        cmocka_unit_test(test_producer_when_pipelined_batch_fails_keeps_order),
+        cmocka_unit_test(test_first_batch_of_sequence_is_not_pipelined),
+        cmocka_unit_test(test_first_batch_to_new_leader_is_not_pipelined),
+        cmocka_unit_test(test_producer_when_leader_lost_its_state_starts_new_epoch),
+        cmocka_unit_test(test_lost_response_without_idempotence_reports_unknown_outcome),
     };
     return cmocka_run_group_tests_name("client/producer_order", tests, NULL, NULL);
 }

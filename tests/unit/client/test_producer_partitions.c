@@ -1,4 +1,4 @@
-/* Which partition a record goes to, and topics or partitions that are not there, or not yet. */
+/* Tests partition selection, and producing to topics or partitions that are missing or not known yet. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -8,7 +8,7 @@
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
 
-static void what_comes_now_and_then_takes_turns(void **state)
+static void test_keyless_records_at_low_rate_are_spread_evenly(void **state)
 {
     struct producer *p = producer_start(4, NULL);
 
@@ -22,7 +22,7 @@ static void what_comes_now_and_then_takes_turns(void **state)
     producer_stop(p);
 }
 
-/* Ten records a millisecond: in how many batches do they go? */
+/* Produces ten records per millisecond. Returns the number of produce requests. */
 static unsigned batches_of_a_stream(int32_t partition)
 {
     enum { RECORDS = 400 };
@@ -39,16 +39,16 @@ static unsigned batches_of_a_stream(int32_t partition)
     return batches;
 }
 
-static void a_stream_goes_in_few_batches(void **state)
+static void test_records_at_high_rate_share_batches(void **state)
 {
     (void)state;
     assert_in_range(batches_of_a_stream(0), 1, 50);
     assert_in_range(batches_of_a_stream(FLOTILLA_PARTITION_ANY), 1, 50);
 }
 
-/* As fast as an application can: no batch is taken before it is full, and none may hold on to its partition.
- */
-static void records_without_key_go_round_the_partitions(void **state)
+/* The application fills batches before the core takes any. Each full batch must advance the sticky
+ * partition. */
+static void test_keyless_records_in_burst_rotate_over_partitions(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(3, options);
@@ -68,7 +68,7 @@ static void records_without_key_go_round_the_partitions(void **state)
     producer_stop(p);
 }
 
-static void an_unknown_topic_is_refused(void **state)
+static void test_produce_to_unknown_topic_is_rejected(void **state)
 {
     struct producer *p = producer_create(1, NULL);
 
@@ -82,15 +82,15 @@ static void an_unknown_topic_is_refused(void **state)
     accumulator_last_error(p->n.accumulator, message, sizeof(message));
     assert_non_null(strstr(message, "orders"));
     p->n.broker.topic_exists = true;
-    assert_int_equal(network_produce(&p->n, 0, 0), ERR_OVERLOADED); /* asked for again */
+    assert_int_equal(network_produce(&p->n, 0, 0), ERR_OVERLOADED); /* Metadata is requested again. */
     network_run(&p->n, 50 * MS);
     assert_int_equal(network_produce(&p->n, 0, 0), 0);
     producer_await(p, 1, 1000);
     producer_stop(p);
 }
 
-/* A new topic's leader may hear of it later than the client. */
-static void a_leader_that_does_not_know_the_topic_yet_is_asked_again(void **state)
+/* The leader of a new topic may receive its metadata later than the client does. */
+static void test_producer_when_leader_lacks_new_topic_retries(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -106,7 +106,7 @@ static void a_leader_that_does_not_know_the_topic_yet_is_asked_again(void **stat
     producer_stop(p);
 }
 
-/* There are three; the nodes tell of one. */
+/* Starts a producer for a topic with three partitions, of which the nodes report only one. */
 static struct producer *start_with_unknown_partitions(void)
 {
     struct producer *p = producer_create(3, NULL);
@@ -116,8 +116,8 @@ static struct producer *start_with_unknown_partitions(void)
     return p;
 }
 
-/* A node that was just restarted, or is cut off, tells of a topic as it was. */
-static void a_partition_that_a_node_does_not_know_yet_is_waited_for(void **state)
+/* A node that has just restarted or is isolated may report an outdated partition count. */
+static void test_producer_with_outdated_metadata_waits_for_partition(void **state)
 {
     struct producer *p = start_with_unknown_partitions();
 
@@ -133,7 +133,7 @@ static void a_partition_that_a_node_does_not_know_yet_is_waited_for(void **state
     producer_stop(p);
 }
 
-static void a_partition_that_nobody_knows_is_refused(void **state)
+static void test_produce_to_unknown_partition_is_rejected(void **state)
 {
     struct producer *p = start_with_unknown_partitions();
     char message[200];
@@ -142,20 +142,21 @@ static void a_partition_that_nobody_knows_is_refused(void **state)
     network_run(&p->n, 5000 * MS);
     assert_int_equal(network_produce(&p->n, 2, 0), ERR_OVERLOADED);
     network_run(&p->n, 1500 * MS);
-    assert_int_equal(network_produce(&p->n, 0, 0), 0); /* others are not in its way */
+    assert_int_equal(network_produce(&p->n, 0, 0), 0); /* Other partitions remain usable. */
     assert_int_equal(network_produce(&p->n, 2, 0), ERR_UNKNOWN_PARTITION);
     accumulator_last_error(p->n.accumulator, message, sizeof(message));
     assert_string_equal(message, "topic orders has no partition 2: it has 1");
     p->n.broker.partition_count = 3;
-    assert_int_equal(network_produce(&p->n, 2, 1), ERR_OVERLOADED); /* asked for again */
+    assert_int_equal(network_produce(&p->n, 2, 1), ERR_OVERLOADED); /* Metadata is requested again. */
     network_run(&p->n, 500 * MS);
     assert_int_equal(network_produce(&p->n, 2, 1), 0);
     producer_await(p, 2, 1000);
     producer_stop(p);
 }
 
-/* Nobody asks once more. */
-static void an_answer_may_tell_of_new_partitions_and_of_one_that_is_missing(void **state)
+/* One result both raises the partition count and confirms that the needed partition is missing. No second
+ * request is required. */
+static void test_produce_to_partition_still_missing_after_growth_is_rejected(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -166,8 +167,9 @@ static void an_answer_may_tell_of_new_partitions_and_of_one_that_is_missing(void
     producer_stop(p);
 }
 
-/* With a third of its partitions: whoever goes on must not wait for the others. */
-static void a_topic_made_again_may_have_fewer_partitions(void **state)
+/* The topic is re-created with one partition instead of three. Records must not wait for the removed
+ * partitions. */
+static void test_producer_on_recreated_smaller_topic_uses_remaining_partitions(void **state)
 {
     struct producer *p = producer_start(3, NULL);
 
@@ -175,7 +177,7 @@ static void a_topic_made_again_may_have_fewer_partitions(void **state)
     for (int i = 0; i < 3; i++)
         assert_int_equal(network_produce(&p->n, i, i), 0);
     producer_await(p, 3, 1000);
-    broker_make_topic_again(&p->n.broker);
+    broker_recreate_topic(&p->n.broker);
     p->n.broker.partition_count = 1;
     assert_int_equal(network_produce(&p->n, 2, 3), 0);
     producer_await(p, 4, 5000);
@@ -185,7 +187,7 @@ static void a_topic_made_again_may_have_fewer_partitions(void **state)
     producer_await(p, 14, 1000);
     assert_int_equal(p->r.failed, 1);
     producer_check_log(p, 0, 4, 10);
-    p->n.broker.partition_count = 3; /* and grow again */
+    p->n.broker.partition_count = 3; /* The topic grows again. */
     assert_int_equal(network_produce(&p->n, 2, 14), ERR_OVERLOADED);
     network_run(&p->n, 500 * MS);
     assert_int_equal(network_produce(&p->n, 2, 14), 0);
@@ -200,7 +202,7 @@ static int32_t always_nine(void *data, const char *topic, const void *key, size_
     return 9;
 }
 
-static void a_partitioner_that_goes_astray_is_told(void **state)
+static void test_partitioner_result_out_of_range_is_rejected(void **state)
 {
     struct producer *p = producer_create(1, NULL);
     char message[200];
@@ -217,16 +219,16 @@ static void a_partitioner_that_goes_astray_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_comes_now_and_then_takes_turns),
-        cmocka_unit_test(a_stream_goes_in_few_batches),
-        cmocka_unit_test(records_without_key_go_round_the_partitions),
-        cmocka_unit_test(an_unknown_topic_is_refused),
-        cmocka_unit_test(a_leader_that_does_not_know_the_topic_yet_is_asked_again),
-        cmocka_unit_test(a_partition_that_a_node_does_not_know_yet_is_waited_for),
-        cmocka_unit_test(a_partition_that_nobody_knows_is_refused),
-        cmocka_unit_test(an_answer_may_tell_of_new_partitions_and_of_one_that_is_missing),
-        cmocka_unit_test(a_topic_made_again_may_have_fewer_partitions),
-        cmocka_unit_test(a_partitioner_that_goes_astray_is_told),
+        cmocka_unit_test(test_keyless_records_at_low_rate_are_spread_evenly),
+        cmocka_unit_test(test_records_at_high_rate_share_batches),
+        cmocka_unit_test(test_keyless_records_in_burst_rotate_over_partitions),
+        cmocka_unit_test(test_produce_to_unknown_topic_is_rejected),
+        cmocka_unit_test(test_producer_when_leader_lacks_new_topic_retries),
+        cmocka_unit_test(test_producer_with_outdated_metadata_waits_for_partition),
+        cmocka_unit_test(test_produce_to_unknown_partition_is_rejected),
+        cmocka_unit_test(test_produce_to_partition_still_missing_after_growth_is_rejected),
+        cmocka_unit_test(test_producer_on_recreated_smaller_topic_uses_remaining_partitions),
+        cmocka_unit_test(test_partitioner_result_out_of_range_is_rejected),
     };
     return cmocka_run_group_tests_name("client/producer_partitions", tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
-/* Random faults against a model that deduplicates like a leader: every record is acknowledged, stands in the
- * log exactly once, in the order in which it was produced, and is read so. The seed is printed; the first
- * argument replays one. */
+/* Injects random faults into a model broker that deduplicates like a real leader. Every record must be
+ * acknowledged, and must be stored and consumed exactly once and in order. Each seed is printed, and
+ * unit_seed selects the first. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -24,10 +24,10 @@ struct run {
     int consumed[BROKER_MAX_PARTITIONS];
 };
 
-static uint32_t random_below(struct run *r, uint32_t bound)
+static uint32_t random_below(struct run *r, uint32_t limit)
 {
     r->random = r->random * 6364136223846793005u + 1442695040888963407u;
-    return (uint32_t)((r->random >> 33) % bound);
+    return (uint32_t)((r->random >> 33) % limit);
 }
 
 static void on_delivery(void *data, const struct flotilla_delivery *d)
@@ -44,15 +44,15 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
 
 static int on_produce(struct broker *b, uint32_t partition, const struct batch_header *h)
 {
-    static const int errors[] = {ERR_OVERLOADED,      ERR_OUTCOME_UNKNOWN, ERR_LEADER_NOT_AVAILABLE,
-                                 BROKER_LOSE_REQUEST, BROKER_LOSE_ANSWER,  ERR_NOT_ENOUGH_REPLICAS};
+    static const int errors[] = {ERR_OVERLOADED,      ERR_OUTCOME_UNKNOWN,  ERR_LEADER_NOT_AVAILABLE,
+                                 BROKER_LOSE_REQUEST, BROKER_LOSE_RESPONSE, ERR_NOT_ENOUGH_REPLICAS};
     struct run *r = b->data;
 
     (void)partition, (void)h;
     return random_below(r, 20) == 0 ? errors[random_below(r, 6)] : 0;
 }
 
-static void make_trouble(struct run *r)
+static void inject_random_fault(struct run *r)
 {
     uint32_t node = 1 + random_below(r, BROKER_NODES);
     uint32_t partition = random_below(r, PARTITIONS);
@@ -147,7 +147,8 @@ static void run_once(uint64_t seed)
     network_open_producer(&r->n, on_delivery, r);
     network_open_consumer(&r->n);
     core_consumer_subscribe(r->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0);
-    r->n.broker.is_careless = seed % 2 == 0; /* then order and uniqueness rest on the client alone */
+    /* A lenient broker leaves the ordering of the first batches to the client. */
+    r->n.broker.is_lenient = seed % 2 == 0;
     broker_on_produce(&r->n.broker, on_produce, r);
     while (produced < RECORDS) {
         for (uint32_t burst = random_below(r, 60); burst > 0 && produced < RECORDS; burst--, produced++)
@@ -155,7 +156,7 @@ static void run_once(uint64_t seed)
         network_run(&r->n, (1 + random_below(r, 3000)) * MS / 1000);
         accumulator_poll(r->n.accumulator, 0);
         consume(r);
-        make_trouble(r);
+        inject_random_fault(r);
     }
     heal(r);
     network_run_until(&r->n, is_done, r, 20000 * MS);
@@ -165,7 +166,7 @@ static void run_once(uint64_t seed)
     free(r);
 }
 
-static void every_record_once_and_in_order(void **state)
+static void test_client_under_random_faults_delivers_once_and_in_order(void **state)
 {
     (void)state;
     for (uint64_t i = 0; i < ROUNDS; i++) {
@@ -176,7 +177,8 @@ static void every_record_once_and_in_order(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_record_once_and_in_order)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_client_under_random_faults_delivers_once_and_in_order)};
 
     base_seed = unit_seed();
     return cmocka_run_group_tests_name("client/random", tests, NULL, NULL);
