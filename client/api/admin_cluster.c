@@ -26,7 +26,8 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
     return rc;
 }
 
-/* The node that received the request predates feature levels, so the client has to list the obstacles. */
+/* Returns ERR_UPGRADE_BLOCKED with a list of the nodes that are down or too old. The client builds the list
+ * because the node that received the request predates feature levels. */
 static int explain_old_nodes(struct flotilla_client *client, int timeout_ms, char *error, size_t error_size)
 {
     const struct flotilla_cluster_info *info;

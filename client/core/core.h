@@ -180,9 +180,9 @@ void core_consumer_wake(struct core_consumer *consumer);
  * (inbox_take_finished). Commits run in the order of submission. `cb` may be NULL and must not call the
  * core. */
 struct core_commit {
-    struct core_commit *next; /* private */
-    int64_t member_epoch;     /* private */
-    uint64_t deadline_ns;     /* private */
+    struct core_commit *next; /* Private. */
+    int64_t member_epoch;     /* Private. */
+    uint64_t deadline_ns;     /* Private. */
     struct core_consumer *consumer;
     /* The topic of the explicit offset, or "" to commit all finished offsets. */
     char topic[CORE_TOPIC_SIZE];

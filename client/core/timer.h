@@ -10,7 +10,7 @@
 struct core;
 
 struct core_timer {
-    uint64_t at_ns;                                          /* read-only */
+    uint64_t at_ns;                                          /* The deadline. Read-only. */
     void (*cb)(struct core *core, struct core_timer *timer); /* The owner sets this once. */
     size_t heap_index; /* Private. Index in the heap, or 0 if the timer is not armed. */
 };

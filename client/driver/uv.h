@@ -14,8 +14,8 @@ struct driver;
 
 /* A recurring wakeup. It is embedded in its owner, so driver_wake does not allocate. */
 struct driver_source {
-    TAILQ_ENTRY(driver_source) link; /* private */
-    bool is_woken;                   /* private */
+    TAILQ_ENTRY(driver_source) link; /* Private. */
+    bool is_woken;                   /* Private. */
     void (*run)(void *data);         /* Runs on the background thread. */
     void *data;
 };

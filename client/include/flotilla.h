@@ -575,7 +575,7 @@ struct flotilla_node_info {
     int answered;
     const struct flotilla_listener_info *const *listeners; /* Empty if not reported yet. */
     size_t listener_count;
-    uint32_t max_feature_level; /* The highest that the node supports; 0 if unknown. */
+    uint32_t max_feature_level; /* Highest feature level that the node supports; 0 if unknown. */
 };
 struct flotilla_problem {
     uint32_t node_id;    /* 0 for a problem of the whole cluster. */

@@ -140,14 +140,14 @@ void core_consumer_partition_stop(struct core_consumer_partition *p, int status,
 void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_t from_node,
                                       const Flotilla__Status *status, int64_t log_start_offset);
 
-/* stream.c */
+/* ---- stream.c ---- */
 void core_consumer_stream_begin(struct core_consumer_partition *p, struct core_endpoint *e);
 void core_consumer_stream_end(struct core_consumer_partition *p, bool send_unsubscribe);
 void core_consumer_give_credit(struct core_consumer_partition *p);
 void core_consumer_on_subscribe(struct core *core, struct core_request *request, int status,
                                 const struct core_frame *frame);
 
-/* commit.c */
+/* ---- commit.c ---- */
 void core_consumer_commits_init(struct core_consumer *consumer);
 void core_consumer_commit_start(struct core_consumer *consumer, const struct core_commit *commit);
 void core_consumer_commits_cancel(struct core_consumer *consumer);

@@ -62,16 +62,18 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
 /* [io] Marks all records before `offset` as finished, so the next commit stores the start offset of a
  * partition that has no committed offset. */
 void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
-void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, void *owner); /* [io] */
+/* [io] Sets the pointer that the callbacks below receive for this partition. */
+void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, void *owner);
 /* [io] Sets the prefetch window in bytes. The core is woken whenever a quarter of it has been released. */
 void inbox_partition_set_window(struct inbox *inbox, struct inbox_partition *p, size_t window);
 /* [io] Creates a batch with a reference to `buffer`, which is NULL for an event. inbox_push queues the batch
  * and takes ownership of it. */
 struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer);
 void inbox_push(struct inbox *inbox, struct inbox_partition *p, struct flotilla_batch *batch);
-void inbox_set_high_watermark(struct inbox *inbox, struct inbox_partition *p,
-                              int64_t high_watermark);                                    /* [io] */
-void inbox_set_committed(struct inbox *inbox, struct inbox_partition *p, int64_t offset); /* [io] */
+/* [io] Records the partition's high watermark for inbox_progress. */
+void inbox_set_high_watermark(struct inbox *inbox, struct inbox_partition *p, int64_t high_watermark);
+/* [io] Records the partition's committed offset. */
+void inbox_set_committed(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
 /* [io] Returns the bytes of a partition that are queued or held by the application. */
 size_t inbox_held(struct inbox *inbox, struct inbox_partition *p);
 /* [io] Calls `released` for the owner of each partition that has released enough bytes to grant credit. The
@@ -94,13 +96,14 @@ bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partitio
 
 /* A change of the member's assignment, which the application must handle before it gets the next batch. */
 struct inbox_rebalance {
-    TAILQ_ENTRY(inbox_rebalance) link; /* private */
+    TAILQ_ENTRY(inbox_rebalance) link; /* Private. */
     enum flotilla_rebalance event;
     struct inbox_partition **partitions;
     size_t count;
 };
+/* [io] Queues a rebalance event. The array is copied. */
 void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
-                          struct inbox_partition *const *partitions, size_t count); /* [io] */
+                          struct inbox_partition *const *partitions, size_t count);
 /* [app] Returns the next rebalance event, or NULL if none arrives within timeout_ms. The caller must pass the
  * event to inbox_end_rebalance. */
 struct inbox_rebalance *inbox_take_rebalance(struct inbox *inbox, int timeout_ms);
@@ -116,7 +119,8 @@ bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, 
 int inbox_fd(struct inbox *inbox); /* [app] See flotilla_consumer_fd. */
 /* [app] Returns the next batch. Returns NULL on timeout, or if a rebalance event must be handled first. */
 struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms);
-void inbox_release(struct flotilla_batch *batch); /* [app] */
+/* [app] Marks the returned records as finished and frees the batch. */
+void inbox_release(struct flotilla_batch *batch);
 /* [app] Returns true unless the partition was repositioned, unsubscribed or lost after the batch was
  * queued. */
 bool inbox_batch_is_current(struct flotilla_batch *batch);
@@ -127,8 +131,8 @@ struct inbox_progress {
     int64_t high_watermark;
     int64_t committed;
 };
-bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index,
-                    struct inbox_progress *progress); /* [app] */
+/* [app] Copies a partition's offsets to `progress`. Returns false if the partition is not known. */
+bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress);
 const char *inbox_partition_topic(const struct inbox_partition *p);
 int32_t inbox_partition_index(const struct inbox_partition *p);
 

@@ -68,7 +68,7 @@ void core_member_wake(struct core_member *m);            /* Queues the member's 
 const char *core_member_id(const struct core_member *m); /* Returns "" for NULL. */
 int64_t core_member_epoch(const struct core_member *m);  /* Returns 0 for NULL. */
 
-/* member.c */
+/* ---- member.c ---- */
 /* Initializes the member in state MEMBER_OUT. */
 void core_member_init(struct core_member *m, struct core_consumer *consumer);
 void core_member_begin(struct core_member *m); /* Starts to join with a new member id. */
@@ -77,7 +77,7 @@ void core_member_detach(struct core_member *m);
 /* Completes a pending leave by calling its callback. Does nothing if the member is not leaving. */
 void core_member_leave_end(struct core_member *m, int status, const char *message);
 
-/* member_assignment.c */
+/* ---- member_assignment.c ---- */
 void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *const *assigned, size_t count);
 /* Starts newly assigned partitions, revokes unassigned ones, and releases revoked partitions that are
  * drained. */

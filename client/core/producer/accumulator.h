@@ -101,11 +101,17 @@ struct accumulator_record {
 int accumulator_append_and_wait(struct accumulator *a, struct accumulator_record *record, int64_t *offset,
                                 char *error, size_t error_size);
 int accumulator_fd(struct accumulator *a); /* [app] See flotilla_producer_fd. */
-int accumulator_append(struct accumulator *a, const struct accumulator_record *record); /* [app] */
-int accumulator_poll(struct accumulator *a, int timeout_ms);                            /* [app] */
-int accumulator_flush(struct accumulator *a, int timeout_ms);                           /* [app] */
-uint64_t accumulator_pending(const struct accumulator *a);                              /* [app] */
-void accumulator_last_error(struct accumulator *a, char *error, size_t error_size);     /* [app] */
+/* [app] Copies a record into a batch, waiting up to block.ms for metadata and space. Returns 0 or an error.
+ */
+int accumulator_append(struct accumulator *a, const struct accumulator_record *record);
+/* [app] See flotilla_producer_poll. */
+int accumulator_poll(struct accumulator *a, int timeout_ms);
+/* [app] See flotilla_producer_flush. */
+int accumulator_flush(struct accumulator *a, int timeout_ms);
+/* [app] Returns the number of records that are accepted and not yet reported. */
+uint64_t accumulator_pending(const struct accumulator *a);
+/* [app] Copies the message of the last error to `error`. */
+void accumulator_last_error(struct accumulator *a, char *error, size_t error_size);
 
 /* [io] Reports the changes since the last call: topics that need metadata, and partitions with a new or newly
  * full batch. The callbacks run with the lock held. */
@@ -132,7 +138,8 @@ enum accumulator_waiting accumulator_peek(struct accumulator *a, struct accumula
 /* [io] Removes and returns the partition's oldest batch, even if it is still open. Returns NULL if there is
  * none. */
 struct core_batch *accumulator_take(struct accumulator *a, struct accumulator_partition *p);
-bool accumulator_is_flushing(struct accumulator *a); /* [io] */
+/* [io] Returns true while a thread waits in accumulator_flush. */
+bool accumulator_is_flushing(struct accumulator *a);
 /* [io] Takes back a completed batch and reports its records. The caller must fill in the report fields
  * first. */
 void accumulator_complete(struct accumulator *a, struct core_batch *batch);

@@ -69,11 +69,11 @@ struct core_producer {
     struct producer_id_call *id_call;
 };
 
-/* producer.c */
+/* ---- producer.c ---- */
 /* Fails the producer permanently. All unacknowledged batches fail, and new records are rejected. */
 void core_producer_fail(struct core_producer *producer, int status, const char *message);
 
-/* partition.c */
+/* ---- partition.c ---- */
 struct core_producer_partition *core_producer_partition_get(struct core_producer *producer,
                                                             struct accumulator_partition *shared);
 /* Frees a partition, which must hold no batches. */
@@ -82,7 +82,7 @@ void core_producer_partition_fail(struct core *core, struct core_producer_partit
                                   const char *why);
 void core_producer_partition_drop_waiting(struct core_producer_partition *p, int status, const char *why);
 
-/* batch.c */
+/* ---- batch.c ---- */
 void core_producer_batch_send(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                               struct core_endpoint *e);
 void core_producer_batch_unsend(struct core_batch *batch);
@@ -95,7 +95,7 @@ uint64_t core_producer_batch_deadline(const struct core_producer_partition *p,
 void core_producer_on_produce(struct core *core, struct core_request *request, int status,
                               const struct core_frame *frame);
 
-/* sequence.c */
+/* ---- sequence.c ---- */
 void core_producer_request_id(struct core_producer *producer);
 void core_producer_cancel_id_request(
     struct core_producer *producer); /* Discards the result of an INIT_PRODUCER call in flight. */

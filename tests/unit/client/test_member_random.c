@@ -1,6 +1,7 @@
 /* Moves partitions randomly between the member under test and another owner, while connections break, leaders
  * and the coordinator move, and the application holds batches. As long as the session lease is valid, every
- * record must be processed exactly once. Each seed is printed, and unit_seed selects the first. */
+ * record must be processed exactly once. Each seed is printed, and the SEED environment variable replays it.
+ */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Injects random faults into a model broker that deduplicates like a real leader. Every record must be
- * acknowledged, and must be stored and consumed exactly once and in order. Each seed is printed, and
- * unit_seed selects the first. */
+ * acknowledged, and must be stored and consumed exactly once and in order. Each seed is printed, and the SEED
+ * environment variable replays it. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
