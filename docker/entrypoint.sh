@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts a node in a container. Settings are environment variables (see docs/configuration.md) or flags. Two special values
+# Starts a node in a container. Settings are environment variables (see docs/reference/configuration.md) or flags. Two special values
 # are derived from the container's host name:
 #   FLOTILLA_NODE_ID=ordinal       the number at the end of the name, plus one: the StatefulSet's pod flotilla-0 is node 1
 #   FLOTILLA_ADVERTISE_HOST=fqdn   the fully qualified name

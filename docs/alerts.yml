@@ -1,5 +1,5 @@
 # Prometheus rules for a Flotilla cluster whose nodes are scraped (port 9392, /metrics) by a job called flotilla. What to do for
-# each: docs/operations.md, "Runbook". tests/cluster/test_alerts.py makes each of them true on a real cluster.
+# each: docs/how-to/monitor.md, "Runbook". tests/cluster/test_alerts.py makes each of them true on a real cluster.
 groups:
   - name: flotilla
     rules:

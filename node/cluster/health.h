@@ -13,7 +13,7 @@ enum problem_severity {
     SEVERITY_NOT_READY, /* the node does not carry its share: /readyz fails */
 };
 
-/* X(NAME, code, severity, what to do next). The codes are public: docs/operations.md lists them. */
+/* X(NAME, code, severity, what to do next). The codes are public: docs/reference/problems.md lists them. */
 #define PROBLEM_TABLE(X)                                                                                     \
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \

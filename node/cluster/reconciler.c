@@ -295,7 +295,7 @@ static void start(struct cluster *c, struct replica *replica)
     if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
         char name[REPLICA_NAME_SIZE];
         LOG(c->logger, LOG_ERROR,
-            "a contradicted replica stays stopped; see 'A lost majority' in docs/operations.md", "group=%s",
+            "a contradicted replica stays stopped; see docs/how-to/lost-majority.md", "group=%s",
             replica_name(c, replica->raft_group_id, name));
         replica->state = REPLICA_FAILED;
         replica->retry_ns = UINT64_MAX;

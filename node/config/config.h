@@ -1,6 +1,6 @@
 /* The node's settings: from a YAML file (--config), the environment (FLOTILLA_*) and flags, in rising
  * precedence. One table (config.c) holds each setting's name, kind, default, range, unit and help; flags,
- * environment names, file keys, `--help`, the man page and docs/configuration.md all come from it. Unknown
+ * environment names, file keys, `--help`, the man page and docs/reference/configuration.md all come from it. Unknown
  * names are refused with the nearest known one. */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
@@ -110,7 +110,7 @@ const struct config_peer *config_own_peer(const struct node_config *config);
 void config_print_help(int fd);
 /* The man page; docs/man/flotillad.8 is this output, which a test checks. */
 void config_print_man(int fd);
-/* name, default, range, unit and help of each setting: for docs/configuration.md (kept in step by a test). */
+/* name, default, range, unit and help of each setting: for docs/reference/configuration.md (kept in step by a test). */
 void config_print_table(int fd);
 /* A commented configuration file that sets nothing but defaults. */
 void config_print_defaults(int fd);

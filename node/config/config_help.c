@@ -1,4 +1,4 @@
-/* What is printed from the table of settings: --help, --print-defaults and docs/configuration.md. */
+/* What is printed from the table of settings: --help, --print-defaults and docs/reference/configuration.md. */
 #include "node/config/config.h"
 #include "node/config/settings.h"
 #include <inttypes.h>

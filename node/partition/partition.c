@@ -136,7 +136,7 @@ static void on_failed(void *data, int status, const char *message)
             "the replica's files are damaged or do not fit its leader's: it is opened again, to be repaired";
     else if (status == RAFT_GROUP_CONTRADICTED)
         what = "a leader contradicts committed records: the replica keeps its files and stays stopped; see "
-               "'A lost majority' in docs/operations.md";
+               "docs/how-to/lost-majority.md";
     else if (status == ERR_NO_SPACE)
         what = "disk full, as a sync of the replica's log found: it is opened again, until there is room";
     LOG(p->broker->options.logger, LOG_ERROR, what, "group=%s error=%s reason=%s", p->name,

@@ -1,4 +1,4 @@
-/* Names and small structures on disk: docs/disk-format.md. All integers are big-endian. */
+/* Names and small structures on disk: docs/reference/disk-format.md. All integers are big-endian. */
 #ifndef STORAGE_FORMAT_H
 #define STORAGE_FORMAT_H
 

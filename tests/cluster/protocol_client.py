@@ -1,4 +1,4 @@
-"""A second client of the native protocol, written from docs/protocol.md, docs/disk-format.md and
+"""A second client of the native protocol, written from docs/reference/protocol.md, docs/reference/disk-format.md and
 proto/client.proto alone, with nothing but Python's standard library. It shows that they suffice, and fails when
 the node and the documents part ways. Arguments: the path of client.proto, HOST:PORT."""
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """test_alerts.py BUILD_DIR: each rule of docs/alerts.yml is false on a healthy cluster and true after what it is there for has been
-done to a real one; every metric that a node exports is in docs/metrics.md, and each alert has its place in the runbook.
-Skipped (77) without PyYAML.  --write: writes docs/metrics.md anew."""
+done to a real one; every metric that a node exports is in docs/reference/metrics.md, and each alert has its place in the runbook.
+Skipped (77) without PyYAML.  --write: writes docs/reference/metrics.md anew."""
 import json
 import os
 import re
@@ -239,7 +239,7 @@ def provoke_lag(before):
 
 def write_metrics_page(text):
     page = ["# Metrics", "", "What `/metrics` exports, from the node's own help texts (`tests/cluster/test_alerts.py BUILD_DIR --write` prints this",
-            "page anew). What to watch and what to do: [operations.md](operations.md); rules: [alerts.yml](alerts.yml).", "",
+            "page anew). What to watch and what to do: [operations.md](../how-to/monitor.md); rules: [alerts.yml](../alerts.yml).", "",
             "| Metric | Type | Meaning |", "|---|---|---|"]
     kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M))
     meanings = dict(re.findall(r"^# HELP (\S+) (.*)$", text, re.M))
@@ -253,15 +253,15 @@ def write_metrics_page(text):
 def check_pages():
     with urllib.request.urlopen(f"http://127.0.0.1:{ports[1]['http']}/metrics") as answer:
         page = write_metrics_page(answer.read().decode())
-    path = f"{source}/docs/metrics.md"
+    path = f"{source}/docs/reference/metrics.md"
     if "--write" in sys.argv:
         open(path, "w").write(page)
     if open(path).read() != page:
-        fail("docs/metrics.md is not what a node exports; test_alerts.py BUILD_DIR --write puts it right")
-    runbook = open(f"{source}/docs/operations.md").read()
+        fail("docs/reference/metrics.md is not what a node exports; test_alerts.py BUILD_DIR --write puts it right")
+    runbook = open(f"{source}/docs/how-to/monitor.md").read()
     for alert in rules:
         if f"| `{alert}` |" not in runbook:
-            fail(f"docs/operations.md has no runbook for {alert}")
+            fail(f"docs/how-to/monitor.md has no runbook for {alert}")
 
 
 trigger = f"{directory}/disk"

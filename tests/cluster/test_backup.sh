@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# "Back up and restore a partition" of docs/operations.md: a topic's records into another topic, and whole nodes byte for byte.
+# docs/how-to/back-up.md: a topic's records into another topic, and whole nodes byte for byte.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The README's first cluster and first failover, and the first steps of docs/kafka.md, as they stand there.
+# The README's first cluster and first failover, and the first steps of docs/reference/kafka.md, as they stand there.
 set -euo pipefail
 export PATH=$1:$PATH
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -18,7 +18,7 @@ grep -qx 1000 "$directory/out" || { cat "$directory/out" >&2; exit 1; }
 
 if command -v kcat >/dev/null; then
     cd "$directory"
-    awk '/^## /{ exit } /^    /' "$root/docs/kafka.md" >commands
+    awk '/^## /{ exit } /^    /' "$root/docs/reference/kafka.md" >commands
     bash -euo pipefail commands >out 2>&1 && grep -q '3 brokers' out || { cat out >&2; exit 1; }
 fi
 echo "the README holds"

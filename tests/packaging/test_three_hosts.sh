@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_three_hosts.sh BUILD_DIR: runs the settings and commands of "Three hosts" in docker/README.md on three hosts, each with its
 # own name, address and systemd, and on a fourth host with only the tool. Then it runs the upgrade procedure of
-# docs/operations.md while a producer writes. Skipped (77) where no host can be booted.
+# docs/how-to/upgrade.md while a producer writes. Skipped (77) where no host can be booted.
 set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/../..")
 . "$source/tests/packaging/hosts.sh"
@@ -15,7 +15,7 @@ step() {
         "$source/docker/README.md" | grep '^    '
 }
 settings() { awk '/^```/ { on = $0 == "```yaml"; next } on' "$source/docker/README.md"; }
-upgrade() { awk '/^##/ { on = /^## Restart a node, upgrade$/ } on' "$source/docs/operations.md" | grep '^    '; }
+upgrade() { awk '/^##/ { on = /^## Restart a node, upgrade$/ } on' "$source/docs/how-to/upgrade.md" | grep '^    '; }
 
 type_on() { on "$1" bash -euo pipefail -c "$(cat)" </dev/null; }
 tool() { on client flotilla "$@" --bootstrap ten:9192,eleven:9192,twelve:9192; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every line that a node logs is explained in docs/operations.md, and nothing is explained that no node logs.
+"""Every line that a node logs is explained in docs/reference/log-messages.md, and nothing is explained that no node logs.
 
 Messages are looked up in the sources: the message argument of LOG, LOG_LIMITED and LOG_REFUSAL, or what the variable that
 stands there is set to in the same file. Debug lines are for engineers and need no entry."""
@@ -73,9 +73,8 @@ def logged():
 
 
 def explained():
-    text = (ROOT / "docs/operations.md").read_text()
-    section = text.split("### Log lines", 1)[1].split("\n## ", 1)[0]
-    rows = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
+    text = (ROOT / "docs/reference/log-messages.md").read_text()
+    rows = [line.split("|")[1] for line in text.splitlines() if line.startswith("| `")]
     return [entry for row in rows for entry in re.findall(r"`([^`]+)`", row)]
 
 
@@ -88,9 +87,9 @@ def main():
     messages, problems = logged()
     problems = [f"{where}: what does this line say? (not found in the same file)" for where in problems]
     entries = explained()
-    problems += [f'{where}: "{m}" is not in the table of docs/operations.md'
+    problems += [f'{where}: "{m}" is not in the table of docs/reference/log-messages.md'
                  for m, where in messages.items() if not any(covers(e, m) for e in entries)]
-    problems += [f"docs/operations.md explains `{e}`, which no node logs"
+    problems += [f"docs/reference/log-messages.md explains `{e}`, which no node logs"
                  for e in entries if not any(covers(e, m) for m in messages)]
     print("\n".join(problems) or f"{len(messages)} log lines, all explained")
     return 1 if problems else 0

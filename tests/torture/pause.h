@@ -6,7 +6,7 @@
 
 #include "client/cli/workload/verifier.h"
 
-/* docs/testing.md explains the value. */
+/* docs/internals/testing.md explains the value. */
 enum { PAUSE_LIMIT_MS = 15000 };
 
 /* The value of `available_since_ns` during an outage. */

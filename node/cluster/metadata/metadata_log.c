@@ -175,7 +175,7 @@ static void on_failed(void *data, int status, const char *message)
         is_reopened ? "the metadata replica of this node failed and will be opened again"
         : status == RAFT_GROUP_CONTRADICTED
             ? "a leader contradicts the committed metadata: the replica keeps its files and stays stopped; "
-              "see 'A lost majority' in docs/operations.md"
+              "see docs/how-to/lost-majority.md"
         : status == ERR_UNSUPPORTED_VERSION
             ? "the metadata replica stopped at an entry that it cannot interpret: install the version that "
               "the "

@@ -135,7 +135,7 @@ void repair_tick(struct raft_group *g)
         LOG(g->consensus->options.logger, LOG_ERROR,
             "a damaged replica waits for a leader to repair it: start the nodes of its other replicas; if a "
             "majority of them is damaged, put no older backup in place, and see 'A damaged majority' in "
-            "docs/operations.md",
+            "docs/how-to/repair-corruption.md",
             "group=%s", g->name);
     }
 }

@@ -1,4 +1,4 @@
-/* The journal's bytes (docs/disk-format.md). A frame is what one sync made durable; its CRC covers all of it,
+/* The journal's bytes (docs/reference/disk-format.md). A frame is what one sync made durable; its CRC covers all of it,
  * so a frame that was torn is the last one, and any valid frame behind a bad one proves damage. */
 #ifndef STORAGE_JOURNAL_JOURNAL_FORMAT_H
 #define STORAGE_JOURNAL_JOURNAL_FORMAT_H

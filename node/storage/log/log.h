@@ -1,4 +1,4 @@
-/* The log of one partition replica: Raft entries as record batches in segment files (docs/disk-format.md).
+/* The log of one partition replica: Raft entries as record batches in segment files (docs/reference/disk-format.md).
  *
  * What it is not: it knows nothing of terms being right, of commits or of clients. Entries get consecutive
  * Raft indexes; data batches get consecutive offsets; control batches take an index and no offset.

@@ -1,4 +1,4 @@
-/* What is in a replica's directory, and what has to be done about it (docs/disk-format.md, "Recovery"). In
+/* What is in a replica's directory, and what has to be done about it (docs/reference/disk-format.md, "Recovery"). In
  * two steps, so that damage is in the journal before anything is changed: inspect only reads, repair cuts,
  * renames and rebuilds. */
 #ifndef STORAGE_RECOVERY_RECOVERY_H

@@ -199,7 +199,7 @@ static void lose_majority(struct disaster *d)
     check_nodes(d);
 }
 
-/* ---- the operator: docs/operations.md, "A lost majority" ---- */
+/* ---- the operator: docs/how-to/lost-majority.md ---- */
 
 static void force_recover(struct disaster *d, struct sim_node *n)
 {

@@ -49,7 +49,7 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
         fail_msg("refused: %s", l->message);
 }
 
-#define DOCUMENTATION GOLDEN_DIR "/../../docs/configuration.md"
+#define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
 #define PEERS         "1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9294"
 
 static void test_quota_settings_under_former_names_are_accepted(void **state)
@@ -448,7 +448,7 @@ static void test_documentation_is_in_step(void **state)
     fclose(file);
     char *text = printed(config_print_table);
     if (strcmp(text, page) != 0)
-        fail_msg("docs/configuration.md is not what the table prints; write it anew with: unit_config_config "
+        fail_msg("docs/reference/configuration.md is not what the table prints; write it anew with: unit_config_config "
                  "--write");
     free(text);
 }

@@ -48,11 +48,11 @@ static void test_table_is_sound(void **state)
     assert_null(kafka_api_find(INT16_MAX));
 }
 
-/* docs/kafka.md says what is served. */
+/* docs/reference/kafka.md says what is served. */
 static void test_documentation_names_every_version(void **state)
 {
     char *text = calloc(1, GOLDEN_MAX_SIZE), row[128];
-    FILE *file = fopen(GOLDEN_DIR "/../../docs/kafka.md", "r");
+    FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/kafka.md", "r");
 
     (void)state;
     assert_non_null(file);
@@ -63,7 +63,7 @@ static void test_documentation_names_every_version(void **state)
         snprintf(row, sizeof(row), "\n| %d | %s | %d to %d |", api->key, api->name, api->oldest_version,
                  api->newest_version);
         if (strstr(text, row) == NULL)
-            fail_msg("docs/kafka.md lacks the row%s", row);
+            fail_msg("docs/reference/kafka.md lacks the row%s", row);
     }
     free(text);
 }
