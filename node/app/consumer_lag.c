@@ -1,3 +1,4 @@
+/* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
 #include "node/app/consumer_lag.h"
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator.h"
@@ -12,17 +13,17 @@
 
 enum {
     QUERY_TIMEOUT_MS = CONSUMER_LAG_REFRESH_MS / 2,
-    REQUEST_BYTES_MAX = 16 + 10 * CONSUMER_LAG_SERIES_MAX, /* a varint for each */
-    GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* longer names are omitted */
+    REQUEST_BYTES_MAX = 16 + 10 * CONSUMER_LAG_SERIES_MAX, /* One varint per series, plus overhead. */
+    GROUP_LABEL_SIZE = 3 * 255 + 1,                        /* Groups with longer names are omitted. */
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
 
-/* Of a partition for which a series exists. */
+/* The high watermark of a partition for which a series exists. */
 struct lag_watermark {
     uint64_t raft_group_id;
-    int64_t offset;  /* the last one known; -1: none yet */
-    uint32_t source; /* the node to ask in this round; 0: none */
-    uint64_t round;  /* in which it was last needed */
+    int64_t offset;      /* Last known high watermark, or -1. */
+    uint32_t source;     /* Node to query in this refresh, or 0. */
+    uint64_t generation; /* Last refresh that needed this watermark. */
     UT_hash_handle hh;
 };
 
@@ -30,7 +31,7 @@ struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
     int64_t committed;
-    uint64_t round; /* in which the committed offset was last found */
+    uint64_t generation; /* Last refresh that found the committed offset. */
     UT_hash_handle hh;
     char labels[];
 };
@@ -54,14 +55,14 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag, uint
         w->offset = -1;
         HASH_ADD(hh, lag->watermarks, raft_group_id, sizeof(w->raft_group_id), w);
     }
-    if (w->round == lag->round)
+    if (w->generation == lag->generation)
         return w;
     const struct partition *p = broker_partition(s->broker, raft_group_id);
     bool is_local = p != NULL && consensus_in_sync(s->consensus, raft_group_id, cluster_self(s->cluster));
     if (is_local)
         w->offset = partition_high_watermark(p);
     w->source = is_local ? 0 : cluster_leader(s->cluster, raft_group_id, NULL);
-    w->round = lag->round;
+    w->generation = lag->generation;
     return w;
 }
 
@@ -113,7 +114,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         rpc_respond(call, ERR_PROTOCOL, NULL);
         return;
     }
-    response.group_ids = m->group_ids; /* filtered in place */
+    response.group_ids = m->group_ids; /* The request's array is filtered in place. */
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
     for (size_t i = 0; i < m->n_group_ids; i++) {
         const struct partition *p = broker_partition(lag->service->broker, m->group_ids[i]);
@@ -143,8 +144,8 @@ static double read_omitted(void *data)
     return (double)((const struct consumer_lag *)data)->omitted_groups;
 }
 
-/* Percent-encodes what is not plain ASCII: a single label that is not UTF-8 makes Prometheus discard the
- * whole scrape. Returns false if the name is too long. */
+/* Percent-encodes special and non-ASCII bytes, because a single label that is not UTF-8 makes Prometheus
+ * discard the entire scrape. Returns false if the name is too long. */
 static bool encode_group(const char *name, char out[GROUP_LABEL_SIZE])
 {
     size_t used = 0;
@@ -164,8 +165,8 @@ static bool encode_group(const char *name, char out[GROUP_LABEL_SIZE])
 struct walk {
     struct consumer_lag *lag;
     struct partition *coordinator;
-    unsigned budget; /* offsets that may still be visited */
-    bool is_cut;     /* the current group has more */
+    unsigned budget;   /* Number of offsets that may still be visited. */
+    bool is_truncated; /* True if offsets of the current group were omitted. */
     char group[GROUP_LABEL_SIZE];
 };
 
@@ -174,7 +175,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
     struct walk *walk = data;
     struct consumer_lag *lag = walk->lag;
     if (walk->budget == 0) {
-        walk->is_cut = true;
+        walk->is_truncated = true;
         return;
     }
     const struct topic_meta *topic =
@@ -199,24 +200,24 @@ static void visit_offset(void *data, const struct offset_commit *commit)
     }
     series->watermark = need_watermark(lag, topic->partitions[commit->partition].raft_group_id);
     series->committed = commit->offset;
-    series->round = lag->round;
+    series->generation = lag->generation;
 }
 
 static void visit_group(void *data, const struct group_info *info)
 {
     struct walk *walk = data;
-    walk->is_cut = walk->budget == 0 || !encode_group(info->name, walk->group);
-    if (!walk->is_cut)
+    walk->is_truncated = walk->budget == 0 || !encode_group(info->name, walk->group);
+    if (!walk->is_truncated)
         offsets_each(walk->coordinator, info->name, NULL, visit_offset, walk);
-    walk->lag->omitted_groups += walk->is_cut;
+    walk->lag->omitted_groups += walk->is_truncated;
 }
 
-/* Deletes the series and watermarks that the current round has not visited. */
+/* Deletes the series and watermarks that the current refresh has not visited. */
 static void sweep(struct consumer_lag *lag)
 {
     struct lag_series *series, *next_series;
     HASH_ITER (hh, lag->series, series, next_series) {
-        if (series->round == lag->round)
+        if (series->generation == lag->generation)
             continue;
         metrics_remove(&series->metric);
         HASH_DEL(lag->series, series);
@@ -224,7 +225,7 @@ static void sweep(struct consumer_lag *lag)
     }
     struct lag_watermark *w, *next_watermark;
     HASH_ITER (hh, lag->watermarks, w, next_watermark) {
-        if (w->round == lag->round)
+        if (w->generation == lag->generation)
             continue;
         HASH_DEL(lag->watermarks, w);
         free(w);
@@ -237,7 +238,7 @@ static void on_refresh(struct env_timer *timer)
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
     struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX};
-    lag->round++;
+    lag->generation++;
     lag->omitted_groups = 0;
     for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++) {
         walk.coordinator = broker_partition(s->broker, offsets->partitions[i].raft_group_id);
@@ -269,7 +270,7 @@ void consumer_lag_stop(struct consumer_lag *lag)
     env_timer_stop(lag->service->env, &lag->timer);
     rpc_set_request_handler(lag->rpc, RPC_REQUEST_WATERMARKS, NULL, NULL);
     metrics_remove(&lag->omitted_metric);
-    lag->round++;
+    lag->generation++;
     sweep(lag);
     lag->service = NULL;
 }

@@ -1,9 +1,9 @@
-/* The metric flotilla_consumer_lag_records: high watermark minus committed offset, for each consumer group
- * and partition. The group's coordinator exports it, because only that node knows the committed offsets. It
- * takes the high watermark from its own replica if that is in sync, and otherwise asks the partition's
- * leader.
+/* Exports the metric flotilla_consumer_lag_records: the high watermark minus the committed offset, for each
+ * consumer group and partition. The group's coordinator exports it, because only that node knows the
+ * committed offsets. It takes the high watermark from its own replica if that is in sync, and otherwise
+ * queries the partition's leader.
  *
- * Clients choose group names, so the number of series is limited. Loop only. */
+ * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
 #ifndef APP_CONSUMER_LAG_H
 #define APP_CONSUMER_LAG_H
 
@@ -14,7 +14,7 @@
 
 enum {
     CONSUMER_LAG_REFRESH_MS = 2000,
-    CONSUMER_LAG_SERIES_MAX = 10000, /* per node */
+    CONSUMER_LAG_SERIES_MAX = 10000, /* Limit per node. */
 };
 
 /* A request for high watermarks; at most one is in flight to each peer. */
@@ -24,18 +24,19 @@ struct lag_query {
 };
 
 struct consumer_lag {
-    struct service *service; /* private; NULL while stopped */
+    struct service *service; /* NULL while stopped. All fields are private. */
     struct rpc *rpc;
     struct env_timer timer;
-    uint64_t round;                   /* counts refreshes */
-    struct lag_series *series;        /* by labels */
-    struct lag_watermark *watermarks; /* by Raft group id */
+    uint64_t generation;              /* Incremented at every refresh. */
+    struct lag_series *series;        /* Hash table, keyed by labels. */
+    struct lag_watermark *watermarks; /* Hash table, keyed by Raft group id. */
     uint64_t omitted_groups;
     struct metric omitted_metric;
-    struct lag_query queries[CONFIG_PEERS_MAX]; /* in the order of the configured peers */
+    struct lag_query queries[CONFIG_PEERS_MAX]; /* One entry per configured peer, in the same order. */
 };
 
-/* `lag` must be zeroed, and must stay in place until `rpc` is closed, which completes its requests. */
+/* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which
+ * completes its requests. */
 void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);

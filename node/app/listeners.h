@@ -15,7 +15,8 @@ int listeners_open(struct node *n, char *message, size_t message_size);
 void listeners_describe(struct node *n, struct node_meta *self);
 /* Logs one line per listener. */
 void listeners_log(const struct node *n);
-/* Writes the message for a port that cannot be bound, and returns `status`. `label` names the setting. */
+/* Writes the error message for a port that cannot be bound, and returns `status`. `label` is the name of the
+ * setting. */
 int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
                              size_t message_size);
 

@@ -1,4 +1,5 @@
-/* flotillad: flags, signals, and one node on a real environment. */
+/* The entry point of flotillad. It parses the command line, handles signals, and runs one node on the libuv
+ * environment. */
 #include "node/app/node.h"
 #include "node/app/repair_command.h"
 #include "node/config/config.h"
@@ -25,7 +26,7 @@ enum exit_status {
     EXIT_FAILED = 3,
 };
 
-/* For closing everything, once leadership is handed over. */
+/* Time allowed for closing the node after its leaderships have been transferred. */
 enum { CLOSE_TIMEOUT_MS = 20000 };
 
 struct daemon {
@@ -46,12 +47,12 @@ static void on_stopped(void *data)
     env_stop(d->env);
 }
 
-/* A disk may stay full, or never answer. */
-static void on_stop_overdue(struct env_timer *timer)
+/* Exits if the shutdown hangs, which happens when the disk stays full or stops responding. */
+static void on_stop_timeout(struct env_timer *timer)
 {
     (void)timer;
-    fprintf(stderr, "flotillad: the files could not be closed in time: the disk is full or does not answer. "
-                    "Nothing acknowledged is lost; check the disk, then start the node again\n");
+    fprintf(stderr, "flotillad: the files could not be closed in time: the disk is full or does not respond. "
+                    "No acknowledged record is lost; check the disk, then start the node again\n");
     _exit(EXIT_FAILED);
 }
 
@@ -60,11 +61,12 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
-    env_timer_start(d->env, &d->stop_timer, d->stop_timeout_ms * NS_PER_MS, on_stop_overdue);
+    env_timer_start(d->env, &d->stop_timer, d->stop_timeout_ms * NS_PER_MS, on_stop_timeout);
     node_stop(d->node, planned, on_stopped, d);
 }
 
-/* The second signal means it: nothing that was acknowledged depends on an orderly end. */
+/* Starts a planned stop. A second signal exits immediately, which is safe because acknowledged records do not
+ * depend on a clean shutdown. */
 static void on_signal(void *data, int number)
 {
     struct daemon *d = data;
@@ -92,9 +94,9 @@ static uint64_t raise_file_limit(void)
     return setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : limit.rlim_cur;
 }
 
-/* Batches come and go in buffers of some 100 KiB. Given back to the kernel and taken again each time, every
- * page of them would cost a fault and be cleared anew. What lies idle for seconds is given back all the same.
- */
+/* Makes malloc keep freed memory. Batches use short-lived buffers of a few hundred KiB. If each were returned
+ * to the kernel, every reuse would cost page faults and page zeroing. A timer still releases memory that
+ * stays unused for several seconds. */
 static void keep_freed_memory(void)
 {
     enum { KEEP_BYTES = 32 * 1024 * 1024 };
@@ -102,8 +104,9 @@ static void keep_freed_memory(void)
     mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
 }
 
-/* sd_notify(3): `systemctl start` waits for this, and says so when the node ends before. */
-static void tell_systemd(void)
+/* Reports readiness as in sd_notify(3). `systemctl start` waits for this message, and fails if the node exits
+ * first. */
+static void notify_systemd(void)
 {
     const char *path = getenv("NOTIFY_SOCKET"), ready[] = "READY=1";
     struct sockaddr_un to = {.sun_family = AF_UNIX};
@@ -112,7 +115,7 @@ static void tell_systemd(void)
         return;
     memcpy(to.sun_path, path, size);
     if (path[0] == '@')
-        to.sun_path[0] = 0; /* an abstract address */
+        to.sun_path[0] = 0; /* The socket is in the abstract namespace. */
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return;
@@ -129,7 +132,7 @@ static int run(struct node_config *config)
                        .status = EXIT_STOPPED};
     char message[1024];
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN); /* survives the terminal that it was started from */
+    signal(SIGHUP, SIG_IGN); /* Keep running when the terminal closes. */
     keep_freed_memory();
     if (node_start(d.env, config, &d.node, message, sizeof(message)) != 0) {
         fprintf(stderr, "flotillad: %s\n", message);
@@ -140,7 +143,7 @@ static int run(struct node_config *config)
     node_on_fatal(d.node, on_fatal, &d);
     env_on_signal(d.env, SIGTERM, on_signal, &d);
     env_on_signal(d.env, SIGINT, on_signal, &d);
-    tell_systemd();
+    notify_systemd();
     while (d.node != NULL)
         env_run(d.env);
     slack_timer_stop(&d.slack_timer);

@@ -1,3 +1,4 @@
+/* Starts a node: creates its modules in dependency order and connects their callbacks. */
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
@@ -18,16 +19,16 @@ struct start {
     size_t message_size;
 };
 
-/* ---- callbacks of the rooms below ---- */
+/* ---- callbacks from the lower layers ---- */
 
-/* Something that the node can't go on without has failed. */
+/* Reports an unrecoverable error to the node's owner. Only the first error is reported. */
 static void node_fail(struct node *n, const char *message)
 {
     char quoted[320];
     if (n->failed)
         return;
     n->failed = true;
-    LOG(n->logger, LOG_ERROR, "the node can't go on", "reason=%s",
+    LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
         logger_quote(quoted, sizeof(quoted), message));
     if (n->fatal != NULL)
         n->fatal(n->fatal_data, message);
@@ -44,10 +45,11 @@ static void on_journal_failed(void *data, int status)
 {
     struct node *n = data;
     char message[1400];
-    snprintf(message, sizeof(message),
-             "the journal in %.1000s can't be written (%s), so votes can't be kept: check the disk, then "
-             "start the node again",
-             n->config.data_dir, error_text(status));
+    snprintf(
+        message, sizeof(message),
+        "the journal in %.1000s can't be written (%s), so Raft votes can't be stored: check the disk, then "
+        "start the node again",
+        n->config.data_dir, error_text(status));
     node_fail(n, message);
 }
 
@@ -76,7 +78,7 @@ static void on_cluster_started(void *data, int status, const char *message)
         node_fail(n, message != NULL && message[0] != '\0' ? message : error_text(status));
 }
 
-/* ---- the steps of a start, in order ---- */
+/* ---- startup steps, in order ---- */
 
 static int check_file_limit(struct start *s)
 {
@@ -101,13 +103,14 @@ static int open_data_dir(struct start *s)
         cluster_id_explain_mismatch(n->env, &n->config, s->message, s->message_size);
     if (rv == 0 && s->message[0] != '\0') {
         char quoted[300];
-        LOG(n->logger, LOG_WARN, "the data directory has been mended", "reason=%s",
+        LOG(n->logger, LOG_WARN, "the data directory has been repaired", "reason=%s",
             logger_quote(quoted, sizeof quoted, s->message));
     }
     return rv;
 }
 
-/* data_dir_open has checked the limit of the binary; the simulator sets a lower one. */
+/* Checks the data directory against config.max_feature_level. data_dir_open has checked the limit of the
+ * binary, but the simulator sets a lower one. */
 static int check_feature_level(struct start *s)
 {
     uint32_t level = data_dir_feature_level(s->node->data_dir);
@@ -239,7 +242,8 @@ static int create_broker(struct start *s)
     return 0;
 }
 
-/* What the others are told of this node; its ports are known by now, also where the setting was 0. */
+/* Fills the node record that is published to the cluster. The listeners are bound by now, so ports that were
+ * configured as 0 are known. */
 static void describe_self(struct node *n)
 {
     const struct config_peer *own = config_own_peer(&n->config);
@@ -297,7 +301,7 @@ static int start_cluster(struct start *s)
         return rv;
     }
     n->service.cluster = n->cluster;
-    /* Added last, so that the layers below have handled an event before clients are notified. */
+    /* The observer is added last, so the lower layers handle an event before clients are notified. */
     n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = on_peer_changed};
     rpc_add_observer(n->rpc, &n->peer_observer);
     n->endpoints.service = &n->service;
@@ -322,16 +326,16 @@ static struct node *create(struct env *env, const struct node_config *config)
     return n;
 }
 
-static void on_undone(void *data)
+static void on_start_aborted(void *data)
 {
     *(bool *)data = true;
 }
 
-static void undo(struct node *n)
+static void abort_start(struct node *n)
 {
     struct env *env = n->env;
     bool done = false;
-    node_stop(n, false, on_undone, &done);
+    node_stop(n, false, on_start_aborted, &done);
     while (!done)
         env_run_once(env, true);
 }
@@ -360,7 +364,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
         rv = steps[i](&s);
     if (rv != 0) {
-        undo(s.node);
+        abort_start(s.node);
         return rv;
     }
     node_metrics_add(s.node);
@@ -372,7 +376,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     return 0;
 }
 
-/* ---- questions ---- */
+/* ---- accessors ---- */
 
 void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data)
 {

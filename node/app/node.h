@@ -1,5 +1,6 @@
-/* One whole node: everything that main.c wires together, without signals and flags, so that several fit in
- * one process (the simulator, tests). Owns every other room's objects. */
+/* A complete node. `struct node` (node_internal.h) creates, connects and owns the objects of all other
+ * modules. It uses no signals, flags or global state, so the simulator and tests can run several nodes in one
+ * process. */
 #ifndef APP_NODE_H
 #define APP_NODE_H
 
@@ -9,19 +10,21 @@
 
 struct node;
 
-/* Opens the data directory and the journal, starts consensus, cluster, broker and listeners. Returns 0 or an
- * error with a message that says what failed, why, and what to do next; on error everything is released
- * again. */
+/* Opens the data directory, the listeners and the journal, and starts consensus, the broker and the cluster
+ * module. Returns 0, or an error and a message for the operator. After an error, all resources have been
+ * released. */
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size);
-/* Planned: no new connections, leaderships handed over (bounded), replicas closed clean. At once (`planned`
- * false): closes without handing over. `stopped` is called when nothing of the node is left. */
+/* Stops the node. A planned stop rejects new connections, transfers leaderships for up to shutdown-timeout,
+ * and closes the replicas cleanly. If `planned` is false, the node closes without transferring leaderships.
+ * `stopped` is called after the node has been freed. */
 void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *data);
-/* Called when the node can't go on by itself (journal failure): the owner exits. */
+/* Registers a callback for errors from which the node cannot recover, such as a journal failure. The owner
+ * should then stop the node. */
 void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data);
 
 uint16_t node_peer_port(const struct node *n);
-/* Return the bound port of the first listener of each protocol, or 0 if there is none. */
+/* These functions return the bound port of the first listener of each protocol, or 0 if there is none. */
 uint16_t node_client_port(const struct node *n);
 uint16_t node_kafka_port(const struct node *n);
 uint16_t node_http_port(const struct node *n);

@@ -1,4 +1,4 @@
-/* struct node, shared by node.c (start), node_stop.c and node_metrics.c. */
+/* The definition of struct node, which is private to node/app. */
 #ifndef APP_NODE_INTERNAL_H
 #define APP_NODE_INTERNAL_H
 
@@ -35,7 +35,7 @@ struct node {
     struct server server;
     bool server_open;
     struct consumer_lag consumer_lag;
-    struct listener_list listeners; /* resolved, with the ports in use */
+    struct listener_list listeners; /* The resolved listeners, with the ports in use. */
     struct endpoint advertised[LISTENERS_MAX];
     struct http *http[LISTENERS_MAX];
     unsigned http_count;
@@ -53,7 +53,7 @@ struct node {
     void *stopped_data;
 };
 
-/* node_metrics.c: what no room below registers by itself. */
+/* These functions register and remove the node-level metrics (node_metrics.c). */
 void node_metrics_add(struct node *n);
 void node_metrics_remove(struct node *n);
 

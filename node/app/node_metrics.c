@@ -1,4 +1,5 @@
-/* Metrics of what the rooms below count but do not register: the flusher, the guards, the node itself. */
+/* Registers the metrics that no lower layer registers: those of the process, the flusher and the Raft
+ * guards. */
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include <math.h>
@@ -47,7 +48,8 @@ static double read_uptime(void *data)
 
 /* ---- resources of the host ---- */
 
-/* NaN if the disk cannot be queried: 0 would mean that it is full. */
+/* Returns the free or total disk space in bytes. Returns NaN if the query fails, because 0 would mean that
+ * the disk is full. */
 static double read_disk(const struct node *n, bool free_only)
 {
     struct env_disk_usage disk;
@@ -66,7 +68,8 @@ static double read_disk_size(void *data)
     return read_disk(data, false);
 }
 
-/* Sampled once per loop iteration, for the three gauges that share it. */
+/* Returns the process's resource usage. It is sampled at most once per loop iteration, because three gauges
+ * share it. */
 static const struct env_process_usage *process_usage(const struct node *n)
 {
     struct node_metrics *m = n->registered;
@@ -117,17 +120,18 @@ static void add_resources(struct node *n, struct node_metrics *m)
                           n);
 }
 
-/* ---- the modules below ---- */
+/* ---- lower layers ---- */
 
 static void add_flusher(struct node *n, struct node_metrics *m)
 {
     const struct flusher_stats *stats = flusher_stats(n->flusher);
     metrics_add_histogram(&n->metrics, &m->write, "flotilla_log_write_seconds",
-                          "Writing one log's round to its file.", "", &stats->write_ns);
-    metrics_add_histogram(&n->metrics, &m->sync, "flotilla_log_sync_seconds", "fdatasync of one log's round.",
-                          "", &stats->sync_ns);
+                          "Time to write the batches of one flush to a log's file.", "", &stats->write_ns);
+    metrics_add_histogram(&n->metrics, &m->sync, "flotilla_log_sync_seconds",
+                          "Time of the fdatasync that ends one flush of a log.", "", &stats->sync_ns);
     metrics_add_counter(&n->metrics, &m->rounds, "flotilla_log_rounds_total",
-                        "Group commits: writes with their sync.", "", &stats->rounds);
+                        "Log flushes (group commits), each of which is a write followed by a sync.", "",
+                        &stats->rounds);
     metrics_add_counter(&n->metrics, &m->bytes, "flotilla_log_written_bytes_total", "Bytes written to logs.",
                         "", &stats->bytes);
     metrics_add_counter(&n->metrics, &m->failures, "flotilla_log_sync_failures_total",
@@ -141,7 +145,8 @@ static void add_guards(struct node *n, struct node_metrics *m)
         char labels[64];
         snprintf(labels, sizeof(labels), "guard=\"%s\"", guard_names[i]);
         metrics_add_counter(&n->metrics, &m->guards[i], "flotilla_raft_guard_total",
-                            "Times that a guard around the consensus core stepped in.", labels, &counts[i]);
+                            "Times that a safety check around libraft took effect, by guard.", labels,
+                            &counts[i]);
     }
 }
 
@@ -150,9 +155,9 @@ void node_metrics_add(struct node *n)
     struct node_metrics *m = memory_zalloc(sizeof(*m));
     char labels[96];
     snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", FLOTILLA_VERSION, n->config.node_id);
-    metrics_add_gauge(&n->metrics, &m->build, "flotilla_build_info", "1; the version is in the labels.",
-                      labels, read_one, NULL);
-    metrics_add_gauge(&n->metrics, &m->uptime, "flotilla_uptime_seconds", "Since this node started.", "",
+    metrics_add_gauge(&n->metrics, &m->build, "flotilla_build_info",
+                      "Always 1. The labels hold the version and the node id.", labels, read_one, NULL);
+    metrics_add_gauge(&n->metrics, &m->uptime, "flotilla_uptime_seconds", "Time since this node started.", "",
                       read_uptime, n);
     add_resources(n, m);
     add_flusher(n, m);

@@ -1,8 +1,8 @@
-/* The end of a node, step by step; each goes on when the room below has called back. Also undoes a start that
- * failed half-way, so every step passes over what is not there.
+/* Stops a node in a chain of asynchronous steps, each of which starts from the callback of the previous one.
+ * The same chain cleans up after a failed start, so every step skips objects that were never created.
  *
- *   hand leaderships over -> answer and close clients -> close replicas and group 0 -> links -> journal ->
- * the rest */
+ *    transfer leaderships -> drain clients -> close replicas and the metadata log
+ *      -> close consensus and peer connections -> close the journal -> free the node */
 #include "node/app/node_internal.h"
 #include "node/service/groups/coordinators.h"
 #include <inttypes.h>
@@ -96,10 +96,10 @@ static void drain_clients(struct node *n, uint64_t timeout_ms)
         stop_http(n);
 }
 
-static void on_handed_over(void *data, unsigned still_leads)
+static void on_leaderships_transferred(void *data, unsigned still_leads)
 {
     struct node *n = data;
-    LOG(n->logger, still_leads == 0 ? LOG_INFO : LOG_WARN, "leaderships handed over", "still_leads=%u",
+    LOG(n->logger, still_leads == 0 ? LOG_INFO : LOG_WARN, "leaderships transferred", "still_leads=%u",
         still_leads);
     drain_clients(n, DRAIN_CLIENTS_MS);
 }
@@ -113,11 +113,11 @@ void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *
     n->stopped_data = data;
     if (n->server_open)
         server_stop_listening(&n->server);
-    bool others = n->config.peer_count > 1;
-    if (planned && others && n->cluster != NULL && n->config.shutdown_timeout_ms > 0 && !n->failed) {
-        LOG(n->logger, LOG_INFO, "stopping: handing leaderships over", "timeout_ms=%" PRIu64,
+    bool has_peers = n->config.peer_count > 1;
+    if (planned && has_peers && n->cluster != NULL && n->config.shutdown_timeout_ms > 0 && !n->failed) {
+        LOG(n->logger, LOG_INFO, "stopping: transferring leaderships", "timeout_ms=%" PRIu64,
             n->config.shutdown_timeout_ms);
-        cluster_hand_over(n->cluster, n->config.shutdown_timeout_ms, on_handed_over, n);
+        cluster_hand_over(n->cluster, n->config.shutdown_timeout_ms, on_leaderships_transferred, n);
     } else {
         drain_clients(n, planned ? DRAIN_CLIENTS_MS : 0);
     }

@@ -1,3 +1,4 @@
+/* The offline repair commands; see repair_command.h. */
 #include "node/app/repair_command.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/storage/data_dir.h"
@@ -13,9 +14,9 @@ struct repair {
     const struct node_config *config;
     struct data_dir *data_dir;
     struct journal *journal;
-    unsigned count;    /* of replicas that the command changed */
-    uint64_t sequence; /* of the last journal record */
-    int status;        /* the first error */
+    unsigned count;    /* Number of replicas that the command changed. */
+    uint64_t sequence; /* Sequence number of the last journal record written. */
+    int status;        /* The first error, or 0. */
     bool is_closed;
     char *message;
     size_t message_size;
@@ -33,7 +34,8 @@ static void note_partition(void *data, uint64_t group_id)
     *(bool *)data |= group_id != METADATA_GROUP_ID;
 }
 
-/* A node that has been part of a cluster has partitions, or has seen metadata committed. */
+/* Returns true if the node has been part of a cluster: it has partitions, or committed or corrupt
+ * metadata. */
 static bool holds_data(const struct repair *r)
 {
     struct journal_group metadata;
@@ -81,13 +83,13 @@ static int force_recover(struct repair *r)
     journal_each(r->journal, mark_for_recovery, r);
     snprintf(r->message, r->message_size,
              "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
-             "lost disks had are given up. Start all nodes, this one without --force-recover",
+             "lost disks had will be lost. Start all nodes, this one without --force-recover",
              r->count, r->config->node_id);
     return 0;
 }
 
-/* Moves the files before the journal changes: after a crash in between, the replica is still stopped and the
- * command can be repeated. */
+/* Renames the replica's directory to discarded-ID-TIME. This precedes the journal update, so after a crash in
+ * between the replica is still stopped and the command can be repeated. */
 static int move_aside(const struct repair *r, uint64_t group_id)
 {
     char from[FORMAT_PATH_MAX], groups[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX], name[64];
@@ -143,7 +145,7 @@ static int discard_stopped_replicas(struct repair *r)
 
 static void on_journal_durable(void *data, uint64_t sequence)
 {
-    (void)data, (void)sequence; /* journal_durable has it */
+    (void)data, (void)sequence; /* sync_journal polls journal_durable instead. */
 }
 
 static void on_journal_failed(void *data, int status)

@@ -1,3 +1,4 @@
+/* Parses and formats host names and HOST:PORT pairs. */
 #include "node/config/address.h"
 #include "proto/error.h"
 #include <arpa/inet.h>
@@ -15,7 +16,7 @@ static bool is_name(const char *text)
     return true;
 }
 
-/* Accepts a zone as well, as in fe80::1%eth0. */
+/* Returns true for an IPv6 address, with or without a zone as in fe80::1%eth0. */
 static bool is_ipv6_literal(const char *text)
 {
     char literal[INET6_ADDRSTRLEN];
@@ -83,7 +84,7 @@ int address_parse(const char *text, struct address *address, char *message, size
     address->port = 0;
     if (colon != NULL && !parse_port(colon + 1, &address->port))
         return reject(text, "has an invalid port; use a number from 1 to 65535", message, message_size);
-    /* One character more than a host may have, so that host_parse sees an overlong one. */
+    /* The buffer holds one character more than a host may have, so host_parse can detect an overlong name. */
     char host[ADDRESS_HOST_SIZE + 1];
     snprintf(host, sizeof(host), "%.*s", colon != NULL ? (int)(colon - text) : ADDRESS_HOST_SIZE, text);
     return host_parse(host, address->host, message, message_size);

@@ -1,3 +1,4 @@
+/* Derives the default cluster id, and explains a mismatch with the data directory. */
 #include "node/config/cluster_id.h"
 #include "node/base/assert.h"
 #include "node/storage/identity.h"
@@ -46,14 +47,14 @@ void cluster_id_derive(struct node_config *config)
     unsigned char d[EVP_MAX_MD_SIZE];
     ASSERT(EVP_Digest(name.data, name.size, d, NULL, EVP_sha1(), NULL) == 1);
     bytes_close(&name);
-    d[6] = (unsigned char)((d[6] & 0x0f) | 0x50); /* version 5 */
-    d[8] = (unsigned char)((d[8] & 0x3f) | 0x80); /* the RFC's variant */
+    d[6] = (unsigned char)((d[6] & 0x0f) | 0x50); /* Set the UUID version to 5. */
+    d[8] = (unsigned char)((d[8] & 0x3f) | 0x80); /* Set the RFC 9562 variant. */
     snprintf(config->cluster_id, sizeof(config->cluster_id),
              "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-%02x%02x%02x%02x%02x%02x", d[0], d[1], d[2], d[3],
              d[4], d[5], d[6], d[7], d[8], d[9], d[10], d[11], d[12], d[13], d[14], d[15]);
 }
 
-/* The data directory is of the cluster that this node is without peers. */
+/* Returns true if the data directory has the cluster id that this node derives when it has no peers. */
 static bool has_run_alone(struct env *env, const struct node_config *config)
 {
     struct node_config alone = {.node_id = config->node_id};
@@ -71,7 +72,7 @@ void cluster_id_explain_mismatch(struct env *env, const struct node_config *conf
         snprintf(
             message, message_size,
             "%.1000s holds a cluster of its own, because this node has run without peers, and can't become "
-            "part of another: to see its topics and save them, start the node without peers again; to join "
-            "the others without them, choose an empty directory",
+            "part of another: to export its topics, start the node without peers again; to join the other "
+            "nodes without this data, choose an empty directory",
             config->data_dir);
 }

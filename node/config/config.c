@@ -1,3 +1,4 @@
+/* Loads settings from flags and the environment, derives defaults, and validates the result. */
 #include "node/config/config.h"
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
@@ -21,8 +22,8 @@ void config_defaults(struct node_config *config)
     config->max_feature_level = FEATURE_LEVEL_MAX;
     for (size_t i = 0; i < count; i++) {
         char message[320];
-        if (table[i].standard[0] != '\0')
-            ASSERT(setting_set(&table[i], config, table[i].standard, message, sizeof(message)) == 0);
+        if (table[i].default_value[0] != '\0')
+            ASSERT(setting_set(&table[i], config, table[i].default_value, message, sizeof(message)) == 0);
     }
 }
 
@@ -36,7 +37,8 @@ struct arguments {
     size_t message_size;
 };
 
-/* Splits "--name=value", or takes the next argument as the value. */
+/* Consumes one flag and returns its name. Sets `value` to the text after '=', or to NULL if there is none.
+ * Returns 0 or ERR_INVALID_CONFIG. */
 static int take_flag(struct arguments *a, char *name, size_t name_size, const char **value)
 {
     const char *text = a->values[a->at++];
@@ -63,7 +65,7 @@ static enum repair_command repair_command_named(const char *name)
                                                            : REPAIR_NONE;
 }
 
-static bool take_switch(struct node_config *config, const char *name, const char *value)
+static bool apply_switch(struct node_config *config, const char *name, const char *value)
 {
     enum repair_command repair = repair_command_named(name);
     if (repair != REPAIR_NONE && value == NULL) {
@@ -103,33 +105,35 @@ static int take_config(struct arguments *a, bool config_pass, const char *value,
     return 0;
 }
 
-/* One flag with its value. An unknown name is refused before its value is looked at. */
+/* Parses one flag and its value. An unknown name is rejected before a missing value is. */
 static int parse_flag(struct settings_state *state, struct arguments *a, bool config_pass, const char **path)
 {
-    static const char place[] = "the command line";
+    static const char origin[] = "the command line";
     char name[64];
     const char *value;
     int rv = take_flag(a, name, sizeof(name), &value);
-    if (rv != 0 || take_switch(state->config, name, value))
+    if (rv != 0 || apply_switch(state->config, name, value))
         return rv;
     bool is_config = strcmp(name, "config") == 0;
     if (!is_config && settings_find(name) == NULL)
-        return settings_assign(state, name, "", SOURCE_FLAG, place, a->message, a->message_size);
+        return settings_assign(state, name, "", SOURCE_FLAG, origin, a->message, a->message_size);
     if ((rv = take_value(a, name, &value)) != 0)
         return rv;
     if (is_config)
         return take_config(a, config_pass, value, path);
-    return config_pass ? 0
-                       : settings_assign(state, name, value, SOURCE_FLAG, place, a->message, a->message_size);
+    return config_pass
+               ? 0
+               : settings_assign(state, name, value, SOURCE_FLAG, origin, a->message, a->message_size);
 }
 
-/* `config_pass`: only looks for --config, whose settings must be known before the flags overrule them. */
+/* Parses the command line. With `config_pass` it assigns no settings and only finds --config, because the
+ * file must be loaded before the flags override it. */
 static int parse_flags(struct settings_state *state, struct arguments *a, bool config_pass, const char **path)
 {
     for (a->at = 1; a->at < a->count;) {
         const char *text = a->values[a->at];
         if (strcmp(text, "-h") == 0 || strcmp(text, "-V") == 0) {
-            take_switch(state->config, text[1] == 'h' ? "help" : "version", NULL);
+            apply_switch(state->config, text[1] == 'h' ? "help" : "version", NULL);
             a->at++;
             continue;
         }
@@ -152,8 +156,9 @@ static bool is_client_variable(const char *name)
     return false;
 }
 
-/* Kubernetes describes a service called "flotilla" to every pod in variables that look like ours:
- * FLOTILLA_PORT=tcp://..., FLOTILLA_SERVICE_HOST, FLOTILLA_CLIENT_PORT_9192_TCP_ADDR. */
+/* Returns true for a variable that Kubernetes injects into every pod for a service named "flotilla". These
+ * have the same prefix as settings: FLOTILLA_PORT=tcp://..., FLOTILLA_SERVICE_HOST,
+ * FLOTILLA_CLIENT_PORT_9192_TCP_ADDR. */
 static bool is_service_link(const char *name, const char *value)
 {
     bool is_url = strncmp(value, "tcp://", 6) == 0 || strncmp(value, "udp://", 6) == 0;
@@ -176,7 +181,7 @@ static void setting_of_variable(const char *variable, char *name, size_t name_si
 static int parse_variable(struct settings_state *state, const char *text, const char **path, char *message,
                           size_t message_size)
 {
-    char variable[128], name[128], place[160];
+    char variable[128], name[128], origin[160];
     const char *equals = strchr(text, '=');
     if (equals == NULL || (size_t)(equals - text) >= sizeof(variable))
         return 0;
@@ -187,11 +192,11 @@ static int parse_variable(struct settings_state *state, const char *text, const 
     if (is_client_variable(variable) || is_service_link(variable, equals + 1))
         return 0;
     setting_of_variable(variable, name, sizeof(name));
-    snprintf(place, sizeof(place), "the environment's %s", variable);
-    return settings_assign(state, name, equals + 1, SOURCE_ENVIRONMENT, place, message, message_size);
+    snprintf(origin, sizeof(origin), "the environment's %s", variable);
+    return settings_assign(state, name, equals + 1, SOURCE_ENVIRONMENT, origin, message, message_size);
 }
 
-/* With `state` NULL only FLOTILLA_CONFIG is looked for. */
+/* Applies the FLOTILLA_ variables. If `state` is NULL, it only reads FLOTILLA_CONFIG into `path`. */
 static int parse_environment(struct settings_state *state, char **environment, const char **path,
                              char *message, size_t message_size)
 {
@@ -221,25 +226,26 @@ const struct config_peer *config_own_peer(const struct node_config *config)
     return NULL;
 }
 
-/* IPv6 only where the node is known by such an address: a firewall for IPv4 would not guard it. */
-static const char *default_listen_host(const struct node_config *config, const struct config_peer *own)
+/* Returns the default address to bind. It is IPv6 only if the node's entry in `peers` is, because an IPv4
+ * firewall would not protect an IPv6 socket. */
+static const char *default_listen_host(const struct node_config *config, const struct config_peer *self)
 {
     bool local = true;
     for (unsigned i = 0; i < config->peer_count; i++)
         local = local && host_is_loopback(config->peers[i].host);
-    if (own != NULL && strchr(own->host, ':') != NULL)
+    if (self != NULL && strchr(self->host, ':') != NULL)
         return local ? "::1" : "::";
     return local ? "127.0.0.1" : "0.0.0.0";
 }
 
 static void complete_hosts(struct node_config *config)
 {
-    const struct config_peer *own = config_own_peer(config);
+    const struct config_peer *self = config_own_peer(config);
     if (config->listen_host[0] == '\0')
-        snprintf(config->listen_host, sizeof(config->listen_host), "%s", default_listen_host(config, own));
+        snprintf(config->listen_host, sizeof(config->listen_host), "%s", default_listen_host(config, self));
     if (config->advertise_host[0] != '\0')
         return;
-    const char *host = own != NULL                             ? own->host
+    const char *host = self != NULL                            ? self->host
                        : host_is_wildcard(config->listen_host) ? "127.0.0.1"
                                                                : config->listen_host;
     snprintf(config->advertise_host, sizeof(config->advertise_host), "%s", host);
@@ -364,7 +370,7 @@ static int check_port_settings(const struct settings_state *state, char *message
     return 0;
 }
 
-/* ---- the whole configuration ---- */
+/* ---- loading and validation ---- */
 
 int config_complete(struct node_config *config, char *message, size_t message_size)
 {
@@ -394,9 +400,9 @@ int config_complete(struct node_config *config, char *message, size_t message_si
 
 static void complete_peer_port(struct settings_state *state)
 {
-    const struct config_peer *own = config_own_peer(state->config);
+    const struct config_peer *self = config_own_peer(state->config);
     if (settings_source(state, "peer-port") == SOURCE_DEFAULT)
-        state->config->peer_port = own != NULL ? own->port : 9292;
+        state->config->peer_port = self != NULL ? self->port : 9292;
 }
 
 int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,

@@ -1,7 +1,9 @@
-/* The node's settings: from a YAML file (--config), the environment (FLOTILLA_*) and flags, in rising
- * precedence. One table (config.c) holds each setting's name, kind, default, range, unit and help; flags,
- * environment names, file keys, `--help`, the man page and docs/reference/configuration.md all come from it. Unknown
- * names are refused with the nearest known one. */
+/* The node's configuration, `struct node_config`. Settings come from a YAML file (--config), the environment
+ * (FLOTILLA_*) and flags; later sources override earlier ones.
+ *
+ * One table (settings.c) defines each setting's name, type, default, range and help text. Flags, variable
+ * names, file keys, `--help`, the man page and docs/reference/configuration.md are all derived from it. An
+ * unknown name is rejected, and the error suggests the most similar known name. */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
 
@@ -23,27 +25,29 @@ struct config_peer {
     uint16_t port;
 };
 
-/* What flotillad does to the data directory instead of running the node: repair_command.h. */
+/* An offline repair that flotillad performs instead of running the node; see app/repair_command.h. */
 enum repair_command { REPAIR_NONE, REPAIR_FORCE_BOOTSTRAP, REPAIR_FORCE_RECOVER, REPAIR_DISCARD_STOPPED };
 
 struct node_config {
     uint32_t node_id;
     char data_dir[1024];
-    char cluster_id[64]; /* config_load fills it: from the peer list when it is not set */
+    char cluster_id[64]; /* If it is not set, config_complete derives it from the peer list. */
     struct config_peer
-        peers[CONFIG_PEERS_MAX]; /* --peers 1@host:9292,2@host:9292,...; empty: a single node */
+        peers[CONFIG_PEERS_MAX]; /* All nodes of the cluster, from --peers. Empty for a single node. */
     unsigned peer_count;
-    char listen_host[ADDRESS_HOST_SIZE];         /* config_complete fills it if it is empty */
-    char advertise_host[ADDRESS_HOST_SIZE];      /* likewise */
-    bool advertise_host_is_derived;              /* advertise-host was not set */
-    struct listener_list listeners;              /* as configured, possibly empty; use config_listeners */
-    uint16_t client_port, kafka_port, http_port; /* used only if `listeners` is empty; 0: any free port */
+    char listen_host[ADDRESS_HOST_SIZE];    /* config_complete fills this if it is empty. */
+    char advertise_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
+    bool advertise_host_is_derived;         /* True if advertise-host was not set. */
+    /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
+    struct listener_list listeners;
+    /* Used only if `listeners` is empty. 0 selects any free port. */
+    uint16_t client_port, kafka_port, http_port;
     uint16_t peer_port;
     char rack[64];
     enum log_level log_level;
     uint32_t default_partitions;
     uint32_t default_replicas;
-    bool auto_create_topics; /* for clients that allow it */
+    bool auto_create_topics; /* Applies only to clients that allow it. */
     bool allow_fault_injection;
     uint32_t offsets_partitions;
     uint64_t heartbeat_ms;
@@ -53,18 +57,19 @@ struct node_config {
     uint64_t entry_memory_total_bytes;
     uint64_t inflight_bytes;
     uint64_t produce_bytes;
-    uint64_t connection_bytes; /* unanswered bytes per client connection before reading stops */
-    uint64_t clients_bytes;    /* of all clients: requests half-way in and answers half-way out */
+    /* Limit on one connection's pending requests or unsent responses. Reading stops above it. */
+    uint64_t connection_bytes;
+    uint64_t clients_bytes; /* Limit on the partial requests and unsent responses of all clients. */
     uint32_t max_connections;
     uint32_t max_replicas;
-    uint64_t quota_produce_bytes_per_s; /* of a client id on this node; 0: no quota */
+    uint64_t quota_produce_bytes_per_s; /* Limit per client id on this node. 0 disables the quota. */
     uint64_t quota_fetch_bytes_per_s;
     uint64_t throttle_min_bytes_per_s;
     uint64_t throttle_max_bytes_per_s;
     uint64_t producer_expiry_ms;
     uint64_t producer_state_bytes;
     uint64_t retention_check_ms;
-    uint64_t scrub_interval_ms; /* 0: never */
+    uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
     uint64_t group_initial_delay_ms;
     uint64_t group_session_timeout_ms;
@@ -76,25 +81,28 @@ struct node_config {
     uint64_t offsets_retention_ms;
     uint64_t shutdown_timeout_ms;
     uint32_t flush_threads;
-    bool help, version, print_defaults, man; /* what the command line asked for instead of running */
-    enum repair_command repair;              /* likewise; never read from a file or the environment */
+    /* Command-line actions that print text instead of running the node. */
+    bool help, version, print_defaults, man;
+    enum repair_command repair; /* Set only by the command line, never by a file or the environment. */
 
-    uint64_t file_limit; /* not a setting: RLIMIT_NOFILE of the process; 0: unlimited */
+    uint64_t file_limit; /* RLIMIT_NOFILE of the process, or 0 for unlimited. This is not a setting. */
 
-    /* Not settings, but what the simulator needs: its network does not reach the HTTP library, and with a
-     * guard of consensus switched off (a mask of enum consensus_guard) it must find what that prevents. */
+    /* These fields are for the simulator and are not settings. `http_off` disables HTTP, because
+     * libmicrohttpd cannot use the simulated network. `guards_off` is a mask of enum consensus_guard: it
+     * disables those guards, to prove that the simulator detects the faults that they prevent. */
     bool http_off;
     unsigned guards_off;
-    uint32_t max_feature_level; /* FEATURE_LEVEL_MAX; a lower one imitates an older binary */
+    uint32_t max_feature_level; /* Normally FEATURE_LEVEL_MAX. A lower level imitates an older binary. */
 };
 
-/* All settings at their defaults, those that depend on others left empty. */
+/* Sets every setting to its default. Settings that are derived from others stay empty. */
 void config_defaults(struct node_config *config);
-/* Fills what depends on other settings and is still empty, and checks what must fit together. config_load
- * calls it. */
+/* Fills the derived settings that are still empty, and checks the constraints between settings. Returns 0, or
+ * ERR_INVALID_CONFIG and a message. config_load calls this. */
 int config_complete(struct node_config *config, char *message, size_t message_size);
-/* Parses everything; on error a message that names the setting, the value, the allowed range and, for an
- * unknown one, the nearest name. */
+/* Loads the configuration from the file, the environment and the flags. Returns 0, or ERR_INVALID_CONFIG and
+ * a message with the setting, the value and the allowed range. For an unknown setting, the message suggests
+ * the most similar name. */
 int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
                 size_t message_size);
 /* Resolves the listeners of a complete configuration: the `listeners` setting with omitted hosts and ports
@@ -108,11 +116,12 @@ const char *config_listener_label(const struct node_config *config, const struct
 /* Returns this node's entry in `peers`, or NULL if the node runs alone. */
 const struct config_peer *config_own_peer(const struct node_config *config);
 void config_print_help(int fd);
-/* The man page; docs/man/flotillad.8 is this output, which a test checks. */
+/* Prints the man page. A test checks that docs/man/flotillad.8 equals this output. */
 void config_print_man(int fd);
-/* name, default, range, unit and help of each setting: for docs/reference/configuration.md (kept in step by a test). */
+/* Prints the settings reference as Markdown. A test checks that docs/reference/configuration.md equals this
+ * output. */
 void config_print_table(int fd);
-/* A commented configuration file that sets nothing but defaults. */
+/* Prints a commented configuration file in which every setting has its default. */
 void config_print_defaults(int fd);
 
 #endif

@@ -1,5 +1,5 @@
-/* The configuration file: a YAML mapping of settings, read event by event so that every complaint has
- * its line. */
+/* Reads the configuration file, a YAML mapping of settings. It uses libyaml's event API, so every error has a
+ * line number. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/config/settings.h"
@@ -21,9 +21,9 @@ struct file_reader {
     unsigned long key_line;
 };
 
-static int fail(struct file_reader *r, unsigned long line, const char *what)
+static int fail(struct file_reader *r, unsigned long line, const char *text)
 {
-    snprintf(r->message, r->message_size, "%s line %lu: %s", r->path, line, what);
+    snprintf(r->message, r->message_size, "%s line %lu: %s", r->path, line, text);
     return ERR_INVALID_CONFIG;
 }
 
@@ -37,12 +37,13 @@ static int next_event(struct file_reader *r, yaml_event_t *event)
 
 static int assign(struct file_reader *r, const char *value)
 {
-    char place[300];
-    snprintf(place, sizeof(place), "%.200s line %lu", r->path, r->key_line);
-    return settings_assign(r->state, r->key, value, SOURCE_FILE, place, r->message, r->message_size);
+    char origin[300];
+    snprintf(origin, sizeof(origin), "%.200s line %lu", r->path, r->key_line);
+    return settings_assign(r->state, r->key, value, SOURCE_FILE, origin, r->message, r->message_size);
 }
 
-/* A list is another way to write a comma-separated value. The SEQUENCE-START event is consumed already. */
+/* Reads a list and assigns it as a comma-separated value. The caller has consumed the SEQUENCE-START
+ * event. */
 static int read_list(struct file_reader *r)
 {
     char joined[4096] = "";
@@ -74,9 +75,9 @@ static int read_list(struct file_reader *r)
 
 static int fail_listener(struct file_reader *r, const yaml_event_t *event, const char *reason)
 {
-    char what[REASON_SIZE + sizeof("listeners: ")];
-    snprintf(what, sizeof(what), "listeners: %s", reason);
-    return fail(r, event->start_mark.line + 1, what);
+    char text[REASON_SIZE + sizeof("listeners: ")];
+    snprintf(text, sizeof(text), "listeners: %s", reason);
+    return fail(r, event->start_mark.line + 1, text);
 }
 
 static int read_listener_value(struct file_reader *r, struct listener_draft *draft, const yaml_event_t *key)
@@ -122,7 +123,7 @@ static int read_listener(struct file_reader *r, const yaml_event_t *start)
     return listener_list_add(list, &draft, reason, sizeof(reason)) == 0 ? 0 : fail_listener(r, start, reason);
 }
 
-/* The caller has consumed the SEQUENCE-START event. */
+/* Reads the list of listeners. The caller has consumed the SEQUENCE-START event. */
 static int read_listeners(struct file_reader *r)
 {
     /* Assigning an empty list records that the file sets `listeners`; the items are then appended. */
@@ -145,7 +146,7 @@ static int read_value(struct file_reader *r)
     int rv = next_event(r, &event);
     if (rv != 0)
         return rv;
-    char what[160];
+    char text[160];
     switch (event.type) {
     case YAML_SCALAR_EVENT:
         rv = assign(r, (const char *)event.data.scalar.value);
@@ -154,8 +155,8 @@ static int read_value(struct file_reader *r)
         yaml_event_delete(&event);
         return strcmp(r->key, "listeners") == 0 ? read_listeners(r) : read_list(r);
     default:
-        snprintf(what, sizeof(what), "\"%s\" must be a single value or a list, not a nested block", r->key);
-        rv = fail(r, event.start_mark.line + 1, what);
+        snprintf(text, sizeof(text), "\"%s\" must be a single value or a list, not a nested block", r->key);
+        rv = fail(r, event.start_mark.line + 1, text);
     }
     yaml_event_delete(&event);
     return rv;
@@ -190,7 +191,7 @@ static int read_mapping(struct file_reader *r)
     }
 }
 
-/* An empty document, or one that holds "~", sets nothing. */
+/* Returns true for the empty scalar that libyaml reports for an empty document. */
 static bool is_null(const yaml_event_t *event)
 {
     return event->type == YAML_SCALAR_EVENT && event->data.scalar.length == 0;

@@ -1,4 +1,4 @@
-/* What is printed from the table of settings: --help, --print-defaults and docs/reference/configuration.md. */
+/* Generates --help, --print-defaults and docs/reference/configuration.md from the table of settings. */
 #include "node/config/config.h"
 #include "node/config/settings.h"
 #include <inttypes.h>
@@ -25,7 +25,7 @@ static const char help_head[] =
     "            --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
     "\n"
     "Each setting is read from the file (node-id: 1), then the environment\n"
-    "(FLOTILLA_NODE_ID=1), then the command line (--node-id 1); the later one counts.\n"
+    "(FLOTILLA_NODE_ID=1), then the command line (--node-id 1); later sources override earlier ones.\n"
     "Sizes take KiB, MiB, GiB; durations ms, s, min, h, d.\n"
     "\n"
     "  --config FILE      YAML file of settings (or FLOTILLA_CONFIG)\n"
@@ -36,36 +36,36 @@ static const char help_head[] =
     "On a stopped node, these change the data directory and exit (see flotillad(8)):\n"
     "  --force-bootstrap           start a new cluster although some peers are down\n"
     "  --force-recover             recover from this node after most disks were lost\n"
-    "  --discard-stopped-replicas  move replicas aside that a leader contradicts\n"
+    "  --discard-stopped-replicas  set aside replicas that conflict with a leader\n"
     "\n"
     "Settings:\n";
 
 static const char help_tail[] =
     "\n"
-    "SIGTERM or SIGINT hands leadership to the other nodes and stops; a second one\n"
-    "stops at once.\n"
-    "Exit status: 0 stopped as asked; 1 could not start (the message says why);\n"
-    "             2 bad configuration; 3 stopped because the disk failed under the\n"
-    "             node's journal, or kept it from closing its files.\n";
+    "SIGTERM or SIGINT transfers leadership to the other nodes and stops the node;\na second signal exits "
+    "immediately.\n"
+    "Exit status: 0 stopped by a signal; 1 could not start (see the message);\n"
+    "             2 bad configuration; 3 fatal error, such as a disk failure that\n"
+    "             prevents writing the journal or closing the files.\n";
 
 static const char table_head[] =
     "# Configuration of flotillad\n"
     "\n"
-    "Each setting can stand in a YAML file (`--config FILE` or `FLOTILLA_CONFIG`), in the environment and on "
+    "Each setting can be given in a YAML file (`--config FILE` or `FLOTILLA_CONFIG`), in the environment and "
+    "on "
     "the command\n"
-    "line; a later one of these overrules an earlier one. The name is the file's key; `--name` is the flag, "
+    "line; later sources override earlier ones. The name is the file's key; `--name` is the flag, "
     "and `FLOTILLA_` with\n"
     "the name in capitals and underscores is the variable: `node-id: 1`, `FLOTILLA_NODE_ID=1`, `--node-id "
     "1`. A name that\n"
-    "is not in this table is refused with the nearest one; so are a setting given twice in one place and a "
-    "value out of range.\n"
+    "is not in this table is rejected, and the error suggests the most similar name. A setting that appears "
+    "twice\nin one source and a value out of range are also errors.\n"
     "Variables that Kubernetes sets for a service called flotilla (`FLOTILLA_SERVICE_HOST`, "
     "`FLOTILLA_PORT=tcp://...`) are\n"
-    "passed over, as are the tool's own `FLOTILLA_BOOTSTRAP` and `FLOTILLA_HTTP`.\n"
+    "ignored, as are the flotilla command's `FLOTILLA_BOOTSTRAP` and `FLOTILLA_HTTP`.\n"
     "\n"
     "Sizes are bytes or take `KiB`, `MiB`, `GiB`; durations take `ms`, `s`, `min`, `h`, `d`. This page is "
-    "printed from the\n"
-    "program's own table; a test keeps the two in step.\n"
+    "generated from\nthe table of settings in the program, and a test checks that it is current.\n"
     "\n"
     "```yaml\n"
     "node-id: 2\n"
@@ -177,7 +177,7 @@ static void print_wrapped(int fd, const char *text, const char *indent, int widt
 
 static void print_default(const struct setting *s, char *out, size_t out_size)
 {
-    snprintf(out, out_size, "%s", s->standard[0] != '\0' ? s->standard : s->derived);
+    snprintf(out, out_size, "%s", s->default_value[0] != '\0' ? s->default_value : s->derived);
 }
 
 void config_print_help(int fd)
@@ -186,10 +186,10 @@ void config_print_help(int fd)
     const struct setting *table = settings_table(&count);
     dprintf(fd, "%s", help_head);
     for (size_t i = 0; i < count; i++) {
-        char range[96], standard[160], text[800];
+        char range[96], default_value[160], text[800];
         setting_range(&table[i], range, sizeof(range));
-        print_default(&table[i], standard, sizeof(standard));
-        snprintf(text, sizeof(text), "%s [%s; default: %s]", table[i].help, range, standard);
+        print_default(&table[i], default_value, sizeof(default_value));
+        snprintf(text, sizeof(text), "%s [%s; default: %s]", table[i].help, range, default_value);
         dprintf(fd, "  --%s\n", table[i].name);
         print_wrapped(fd, text, "      ", 74);
     }
@@ -202,11 +202,11 @@ void config_print_table(int fd)
     const struct setting *table = settings_table(&count);
     dprintf(fd, "%s", table_head);
     for (size_t i = 0; i < count; i++) {
-        char range[96], standard[160];
+        char range[96], default_value[160];
         setting_range(&table[i], range, sizeof(range));
-        print_default(&table[i], standard, sizeof(standard));
-        const char *quote = table[i].standard[0] != '\0' ? "`" : "";
-        dprintf(fd, "| `%s` | %s%s%s | %s | %s |\n", table[i].name, quote, standard, quote, range,
+        print_default(&table[i], default_value, sizeof(default_value));
+        const char *quote = table[i].default_value[0] != '\0' ? "`" : "";
+        dprintf(fd, "| `%s` | %s%s%s | %s | %s |\n", table[i].name, quote, default_value, quote, range,
                 table[i].help);
     }
     dprintf(fd, "%s", table_tail);
@@ -217,12 +217,12 @@ void config_print_defaults(int fd)
     size_t count;
     const struct setting *table = settings_table(&count);
     for (size_t i = 0; i < count; i++) {
-        char standard[160];
-        print_default(&table[i], standard, sizeof(standard));
+        char default_value[160];
+        print_default(&table[i], default_value, sizeof(default_value));
         print_wrapped(fd, table[i].help, "# ", 96);
-        if (table[i].standard[0] != '\0')
-            dprintf(fd, "%s: %s\n\n", table[i].name, standard);
+        if (table[i].default_value[0] != '\0')
+            dprintf(fd, "%s: %s\n\n", table[i].name, default_value);
         else
-            dprintf(fd, "# %s: (%s)\n\n", table[i].name, standard);
+            dprintf(fd, "# %s: (%s)\n\n", table[i].name, default_value);
     }
 }

@@ -1,4 +1,4 @@
-/* flotillad's man page, printed from the table of settings. */
+/* Generates flotillad's man page from the table of settings. */
 #include "node/config/config.h"
 #include "node/config/settings.h"
 #include <stdio.h>
@@ -10,7 +10,7 @@ static const char head[] =
     ".SH SYNOPSIS\n"
     "\\fBflotillad\\fR [\\fB\\-\\-config\\fR \\fIFILE\\fR] [\\fB\\-\\-\\fISETTING\\fR \\fIVALUE\\fR]...\n"
     ".SH DESCRIPTION\n"
-    "Keeps replicas of partitions, elects their leaders with the other nodes, and serves clients. A record "
+    "Stores replicas of partitions, elects their leaders with the other nodes, and serves clients. A record "
     "is "
     "acknowledged once\n"
     "a majority of its partition\\(aqs replicas has it on disk. The node runs in the foreground and logs to "
@@ -18,7 +18,8 @@ static const char head[] =
     ".PP\n"
     "Each setting is read from the file (node\\-id: 1), then the environment (FLOTILLA_NODE_ID=1), then the "
     "command line\n"
-    "(\\-\\-node\\-id 1); the later one counts. Sizes take KiB, MiB, GiB; durations ms, s, min, h, d.\n"
+    "(\\-\\-node\\-id 1); later sources override earlier ones. Sizes take KiB, MiB, GiB; durations ms, s, "
+    "min, h, d.\n"
     ".SH OPTIONS\n"
     ".TP\n\\fB\\-\\-config\\fR \\fIFILE\\fR\nYAML file of settings.\n"
     ".TP\n\\fB\\-\\-print\\-defaults\\fR\nPrint a configuration file with every setting at its default.\n"
@@ -30,25 +31,26 @@ static const char head[] =
     ".TP\n\\fB\\-\\-force\\-bootstrap\\fR\nLet this empty node bootstrap a new cluster with a majority of "
     "empty nodes, although other peers do not respond.\n"
     ".TP\n\\fB\\-\\-force\\-recover\\fR\nLet this node's replicas lead after a majority of disks was lost. "
-    "Records that only the lost disks had are given up.\n"
-    ".TP\n\\fB\\-\\-discard\\-stopped\\-replicas\\fR\nMove the replicas aside that stopped because a leader "
-    "contradicts their committed records. Their leaders then refill them.\n"
+    "Records that only the lost disks had will be lost.\n"
+    ".TP\n\\fB\\-\\-discard\\-stopped\\-replicas\\fR\nSet aside the replicas that stopped because their "
+    "committed records conflict with the leader's. They are then copied again from their leaders.\n"
     ".SH SETTINGS\n";
 
 static const char tail[] =
     ".SH SIGNALS\n"
-    ".TP\nSIGTERM, SIGINT\nHand leadership to the other nodes, then stop; a second one stops at once.\n"
+    ".TP\nSIGTERM, SIGINT\nTransfer leadership to the other nodes, then stop. A second signal exits "
+    "immediately.\n"
     ".SH EXIT STATUS\n"
-    ".TP\n0\nStopped as asked.\n"
-    ".TP\n1\nCould not start; the message says why.\n"
-    ".TP\n2\nThe configuration is wrong.\n"
-    ".TP\n3\nStopped because the disk failed under the node\\(aqs journal, or kept it from closing its "
-    "files.\n"
+    ".TP\n0\nStopped by a signal.\n"
+    ".TP\n1\nCould not start; the error message gives the reason.\n"
+    ".TP\n2\nThe configuration is invalid.\n"
+    ".TP\n3\nStopped after a fatal error, such as a disk failure that prevents writing the journal or "
+    "closing the files.\n"
     ".SH ENVIRONMENT\n"
     ".TP\n\\fBFLOTILLA_CONFIG\\fR\nThe configuration file, as with \\fB\\-\\-config\\fR.\n"
     ".TP\n\\fBFLOTILLA_\\fISETTING\\fR\nA setting in capitals, with underscores.\n"
     ".SH EXAMPLES\n"
-    "One of three nodes on machines of their own:\n"
+    "One node of a cluster on three machines:\n"
     ".PP\n.nf\n"
     "  flotillad \\-\\-node\\-id 1 \\-\\-peers 1@ten:9292,2@eleven:9292,3@twelve:9292 \\-\\-data\\-dir "
     "/var/lib/flotilla\n"
@@ -56,8 +58,8 @@ static const char tail[] =
     ".SH SEE ALSO\n"
     "\\fBflotilla\\fR(1)\n";
 
-/* A minus that can be copied into a shell. */
-static void put(int fd, const char *text)
+/* Prints text with each '-' escaped, so roff renders it as an ASCII minus that can be pasted into a shell. */
+static void print_escaped(int fd, const char *text)
 {
     for (const char *c = text; *c != '\0'; c++)
         if (*c == '-')
@@ -76,13 +78,13 @@ void config_print_man(int fd)
         char range[96];
         setting_range(s, range, sizeof(range));
         dprintf(fd, ".TP\n\\fB\\-\\-");
-        put(fd, s->name);
+        print_escaped(fd, s->name);
         dprintf(fd, "\\fR\n");
-        put(fd, s->help);
+        print_escaped(fd, s->help);
         dprintf(fd, " [");
-        put(fd, range);
+        print_escaped(fd, range);
         dprintf(fd, "; default: ");
-        put(fd, s->standard[0] != '\0' ? s->standard : s->derived);
+        print_escaped(fd, s->default_value[0] != '\0' ? s->default_value : s->derived);
         dprintf(fd, "]\n");
     }
     dprintf(fd, "%s", tail);

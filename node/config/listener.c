@@ -1,3 +1,4 @@
+/* Parses and validates listener definitions. */
 #include "node/config/listener.h"
 #include "node/base/assert.h"
 #include "proto/error.h"

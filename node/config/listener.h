@@ -31,8 +31,8 @@ struct endpoint {
 struct listener_config {
     struct endpoint advertised;
     struct address bind;
-    /* The listener binds all addresses, but no host to advertise is configured and the default is a loopback
-     * address, which remote clients cannot use. */
+    /* True if the listener binds all addresses, but no host to advertise is configured and the default is a
+     * loopback address, which remote clients cannot use. */
     bool advertises_local_address;
 };
 
@@ -59,7 +59,7 @@ int listener_list_parse(struct listener_list *list, const char *text, char *mess
 /* A listener that is being read key by key. Start with a zeroed struct. */
 struct listener_draft {
     struct listener_config listener;
-    unsigned keys_seen; /* one bit per key */
+    unsigned keys_seen; /* One bit for each key that has been set. */
 };
 
 /* Sets one of the keys name, protocol, bind, advertise and security. */

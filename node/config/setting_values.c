@@ -1,4 +1,4 @@
-/* Values of settings: text to field, and ranges to text. */
+/* Parses the values of settings, and formats their allowed ranges. */
 #include "node/base/assert.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
@@ -15,7 +15,7 @@ struct unit {
     uint64_t factor;
 };
 
-/* For printing only; units_parse_size parses sizes. */
+/* These units are used only for printing; units_parse_size parses sizes. */
 static const struct unit size_units[] = {{"GiB", (uint64_t)1 << 30},
                                          {"MiB", (uint64_t)1 << 20},
                                          {"KiB", (uint64_t)1 << 10},
@@ -33,7 +33,8 @@ static const struct unit *units_of(enum setting_kind kind)
     return kind == SETTING_DURATION ? duration_units : no_units;
 }
 
-/* Digits followed by one of the units. */
+/* Parses digits followed by one of the units. Returns false if the text is malformed or the value
+ * overflows. */
 static bool parse_quantity(const char *text, const struct unit *units, uint64_t *value)
 {
     if (!isdigit((unsigned char)text[0]))
@@ -51,7 +52,7 @@ static bool parse_quantity(const char *text, const struct unit *units, uint64_t 
     return false;
 }
 
-/* In the largest unit that divides it. */
+/* Formats the value in the largest unit that divides it evenly. */
 static void print_quantity(uint64_t value, const struct unit *units, char *out, size_t out_size)
 {
     const struct unit *best = units;
@@ -104,7 +105,8 @@ static bool parse_port(const char *text, uint16_t *port)
     return true;
 }
 
-/* "2@host:9292", "2@[::1]:9292" */
+/* Parses a peer such as "2@host:9292" or "2@[::1]:9292". Modifies `text`. Returns false if it is
+ * malformed. */
 static bool parse_peer(char *text, struct config_peer *peer)
 {
     char *at = strchr(text, '@');
@@ -153,11 +155,11 @@ static int set_peers(struct node_config *config, const char *text, char *message
     while ((item = strsep(&rest, ",")) != NULL) {
         item += strspn(item, " ");
         struct config_peer peer = {0};
-        char shown[80];
-        snprintf(shown, sizeof(shown), "%s", item);
+        char original[80];
+        snprintf(original, sizeof(original), "%s", item);
         if (!parse_peer(item, &peer)) {
             snprintf(message, message_size,
-                     "\"%s\" is not a peer; use ID@HOST:PORT, for example 2@10.0.0.2:9292", shown);
+                     "\"%s\" is not a peer; use ID@HOST:PORT, for example 2@10.0.0.2:9292", original);
             return ERR_INVALID_CONFIG;
         }
         if (config->peer_count == CONFIG_PEERS_MAX) {
@@ -172,7 +174,7 @@ static int set_peers(struct node_config *config, const char *text, char *message
     return 0;
 }
 
-/* ---- the others ---- */
+/* ---- other types ---- */
 
 static int set_text(const struct setting *s, void *field, const char *text, char *message,
                     size_t message_size)

@@ -1,3 +1,4 @@
+/* Selects the address of a node that matches a session's listener. */
 #include "node/service/addresses.h"
 #include "node/cluster/cluster.h"
 #include "node/service/service.h"
@@ -5,15 +6,16 @@
 
 static const struct node_address no_address = {"", 0};
 
-/* This node's record in the metadata can be out of date or lack the list, so its own description is used. */
+/* Returns the node's record, or NULL. For this node it returns the local description, because the record in
+ * the metadata can be stale or lack the listeners. */
 static const struct node_meta *find_node(const struct cluster *cluster, uint32_t node_id)
 {
     return node_id == cluster_self(cluster) ? cluster_self_node(cluster)
                                             : metadata_node(cluster_metadata(cluster), node_id);
 }
 
-/* A record without a list describes the node's primary listeners but does not name them. They are assumed to
- * have the same name as the primary listeners of this node. */
+/* Returns the address from a node record that has no listener list. Such a record describes the node's
+ * primary listeners without their name, which is assumed to equal that of this node's primary listeners. */
 static struct node_address primary_address(const struct session *session, const struct node_meta *node,
                                            enum listener_protocol protocol)
 {

@@ -7,7 +7,7 @@
 #include "node/service/session.h"
 
 struct node_address {
-    const char *host; /* valid until control returns to the event loop */
+    const char *host; /* Valid until control returns to the event loop. */
     uint16_t port;
 };
 

@@ -1,3 +1,4 @@
+/* The waits for metadata, partition leaders and group coordinators; see discovery.h. */
 #include "node/service/discovery.h"
 #include "node/base/memory.h"
 #include "node/service/groups/groups.h"
@@ -5,8 +6,8 @@
 #include "proto/util/units.h"
 
 enum {
-    /* Longer than an election after a restart of all nodes: each closed connection doubles the client's
-     * reconnect backoff, which has already grown during the outage. */
+    /* This is longer than an election after a restart of all nodes. Giving up earlier is costly: each closed
+     * connection doubles the client's reconnect backoff, which has already grown during the outage. */
     METADATA_WAIT_MS = 3000,
     METADATA_POLL_MS = 20,
 };
@@ -61,7 +62,7 @@ static const struct topic_meta *find_topic(const struct service *s, const struct
 static bool topics_have_leaders(struct leader_wait *wait, uint64_t *raft_group_id)
 {
     const struct discovery *d = container_of(wait, struct discovery, wait);
-    uint32_t budget = TOPIC_PARTITIONS_MAX; /* limits the time of one check */
+    uint32_t budget = TOPIC_PARTITIONS_MAX; /* Limits the CPU time of one check. */
     for (size_t i = 0; i < d->count; i++) {
         const struct topic_meta *topic = find_topic(d->service, &d->topics[i]);
         for (uint32_t k = 0; topic != NULL && k < topic->partition_count && budget > 0; k++, budget--) {

@@ -1,9 +1,9 @@
-/* Waits that precede a response which tells a client where to connect.
+/* Delays responses that direct a client to a node, until the metadata or the leaders are known.
  *
  * A client treats such a response as a fact and backs off if it is unusable, so a short wait on the node is
  * cheaper than a retry. After the callback, the frontend builds its response from the metadata view.
  *
- * The caller owns the `struct discovery`, and keeps it and the arguments in place until the callback. The
+ * The caller owns the `struct discovery`, and keeps it and the arguments valid until the callback. The
  * callback runs exactly once and never from inside the submitting call, unless discovery_stop comes first. */
 #ifndef SERVICE_DISCOVERY_H
 #define SERVICE_DISCOVERY_H
@@ -15,8 +15,8 @@
 enum { DISCOVERY_NAMES_MAX = 100 };
 
 struct topic_ref {
-    const uint8_t *id; /* NULL: by name */
-    const char *name;  /* NULL: not a possible name */
+    const uint8_t *id; /* Topic id, or NULL to look up the topic by name. */
+    const char *name;  /* NULL if the client sent an invalid name. */
 };
 
 struct discovery;
@@ -45,7 +45,8 @@ void discovery_await_metadata(const struct session *session, struct discovery *d
 void discovery_await_leaders(const struct session *session, struct discovery *d,
                              const struct topic_ref *topics, size_t count,
                              const struct auto_create_req *creation, discovery_cb cb);
-/* Waits likewise until the consumer groups have live coordinators. Ignores names that are NULL. */
+/* Waits, as leader_wait.h describes, until the consumer groups have live coordinators. Ignores names that are
+ * NULL. */
 void discovery_await_coordinators(const struct session *session, struct discovery *d,
                                   const char *const *groups, size_t count, discovery_cb cb);
 /* Stops a wait whose callback has not run. The callback will not run. */

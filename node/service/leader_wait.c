@@ -1,10 +1,11 @@
+/* Probes the peers and then waits for elections; see leader_wait.h. */
 #include "node/service/leader_wait.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/service.h"
 #include <stdlib.h>
 
-/* Allocated separately, so that leader_wait.h does not include the headers of lower layers. */
+/* The probe is allocated separately, so leader_wait.h does not need the headers of lower layers. */
 struct leader_probe {
     struct rpc_probe req;
     struct leader_wait *wait;

@@ -17,11 +17,11 @@
 
 struct leader_probe;
 
-/* Owned by the caller, who keeps it in place until the callback. */
+/* The caller owns this and keeps it valid until the callback. */
 struct leader_wait {
     void *data;
 
-    struct service *service; /* private from here */
+    struct service *service; /* This field and the following ones are private. */
     struct leader_probe *probe;
     struct waiter waiter;
     bool (*settled)(struct leader_wait *w, uint64_t *raft_group_id);

@@ -1,3 +1,4 @@
+/* Implements the metadata view on top of the cluster module and the local replicas. */
 #include "node/service/metadata_view.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
@@ -172,7 +173,7 @@ size_t view_nodes(const struct service *s, struct node_view *nodes)
 
 /* ---- health ---- */
 
-struct census {
+struct partition_counter {
     const struct service *service;
     struct cluster_status *status;
     struct node_list nodes;
@@ -186,22 +187,23 @@ static struct node_view *find_node(const struct node_list *nodes, uint32_t id)
     return NULL;
 }
 
-static void count_partition(struct census *census, const struct partition_meta *partition)
+static void count_partition(struct partition_counter *partition_counter,
+                            const struct partition_meta *partition)
 {
-    const struct service *s = census->service;
+    const struct service *s = partition_counter->service;
     uint32_t in_sync[PARTITION_REPLICAS_MAX];
     uint32_t leader_id = view_live_leader(s, partition);
-    census->status->partitions++;
-    census->status->leaderless += leader_id == 0;
+    partition_counter->status->partitions++;
+    partition_counter->status->leaderless += leader_id == 0;
     if (leader_id == s->config->node_id &&
         cluster_in_sync(s->cluster, partition, in_sync) < partition->replica_count)
-        census->status->under_replicated++;
+        partition_counter->status->under_replicated++;
 
-    struct node_view *node = find_node(&census->nodes, leader_id);
+    struct node_view *node = find_node(&partition_counter->nodes, leader_id);
     if (node != NULL)
         node->leaders++;
     for (unsigned i = 0; i < partition->replica_count; i++) {
-        node = find_node(&census->nodes, partition->replicas[i]);
+        node = find_node(&partition_counter->nodes, partition->replicas[i]);
         if (node == NULL)
             continue;
         node->replicas++;
@@ -211,19 +213,19 @@ static void count_partition(struct census *census, const struct partition_meta *
 
 static void count_topic(void *data, const struct topic_meta *topic)
 {
-    struct census *census = data;
-    census->status->topics++;
+    struct partition_counter *partition_counter = data;
+    partition_counter->status->topics++;
     for (uint32_t i = 0; i < topic->partition_count; i++)
-        count_partition(census, &topic->partitions[i]);
+        count_partition(partition_counter, &topic->partitions[i]);
 }
 
 void view_cluster_status(const struct service *s, struct cluster_status *status, struct node_view *nodes,
                          size_t node_count)
 {
-    struct census census = {s, status, {nodes, node_count}};
+    struct partition_counter partition_counter = {s, status, {nodes, node_count}};
     *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
     if (view_is_loaded(s))
-        metadata_each_topic(view_metadata(s), count_topic, &census);
+        metadata_each_topic(view_metadata(s), count_topic, &partition_counter);
 }
 
 void view_problems(const struct service *s, struct problem_list *list)

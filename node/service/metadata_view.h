@@ -2,7 +2,7 @@
  * health. All frontends build their metadata responses from it.
  *
  * The view has no state of its own. It combines the cluster metadata (`struct metadata`, which changes only
- * through the metadata log) with what this node has observed of its peers and replicas. Every function
+ * through the metadata log) with this node's observations of its peers and replicas. Every function
  * returns immediately and changes nothing. Returned pointers are valid until control returns to the event
  * loop.
  *
@@ -27,8 +27,8 @@ bool view_is_loaded(const struct service *s);
 bool view_is_current(const struct service *s);
 /* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
 bool view_has_failed(const struct service *s);
-/* Returns a nonzero number that grows whenever the metadata, a leader or the liveness of a node changes. It
- * restarts with the process. */
+/* Returns a nonzero number that grows whenever the metadata, a leader or the liveness of a node changes. The
+ * count restarts with the process. */
 uint64_t view_version(const struct service *s);
 
 /* ---- topics and partitions ---- */
@@ -36,7 +36,7 @@ uint64_t view_version(const struct service *s);
 /* Returns the error for a topic or partition that is missing from the view: `error` if the view is loaded and
  * current, otherwise the retriable ERR_LEADER_NOT_AVAILABLE. */
 int view_missing_error(const struct service *s, int error);
-/* Returns NULL if the topic is missing, or if the `size` bytes are not a possible name. */
+/* Returns the topic, or NULL if it is missing or the `size` bytes are not a valid name. */
 const struct topic_meta *view_topic_by_name(const struct service *s, const char *name, size_t size);
 /* Finds a topic in order to describe it to a client. Returns 0, ERR_INVALID_TOPIC, or view_missing_error of
  * ERR_UNKNOWN_TOPIC. */
@@ -50,13 +50,15 @@ uint32_t view_leader(const struct service *s, const struct partition_meta *parti
 uint32_t view_live_leader(const struct service *s, const struct partition_meta *partition);
 
 struct partition_view {
-    uint32_t leader_id; /* see view_leader */
+    uint32_t leader_id; /* Last known leader; see view_leader. */
     int32_t leader_epoch;
     bool leader_is_alive;
-    bool awaits_first_leader;                 /* new, and its preferred replica is about to campaign */
-    uint32_t in_sync[PARTITION_REPLICAS_MAX]; /* node ids in replica order; empty without a live leader */
+    /* True if the partition is new and its preferred replica is about to campaign. */
+    bool awaits_first_leader;
+    /* Node ids in replica order; empty if there is no live leader. */
+    uint32_t in_sync[PARTITION_REPLICAS_MAX];
     unsigned in_sync_count;
-    uint32_t offline[PARTITION_REPLICAS_MAX]; /* replicas on nodes that this node cannot reach */
+    uint32_t offline[PARTITION_REPLICAS_MAX]; /* Replicas on nodes that this node cannot reach. */
     unsigned offline_count;
 };
 void view_partition(const struct service *s, const struct partition_meta *partition,
@@ -78,8 +80,8 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
 uint32_t view_controller(const struct service *s);
 /* Returns true for this node, and for a peer whose connection is up. */
 bool view_node_is_alive(const struct service *s, uint32_t node_id);
-/* Returns true if the node is known to have been down for at least `for_ns`. Unreachable from here is not
- * enough: the controller must have lost it too. */
+/* Returns true if the node is known to have been down for at least `for_ns`. That requires that both this
+ * node and the controller cannot reach it. */
 bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns);
 /* Returns the highest feature level that the node supports; for one that is down, as of its last
  * registration. Returns 0 if that is unknown. */
@@ -87,10 +89,11 @@ uint32_t view_max_feature_level(const struct service *s, uint32_t node_id);
 
 struct node_view {
     uint32_t id;
-    const struct node_meta *meta; /* NULL: a configured peer that has not registered yet */
-    const char *peer_host;        /* set only if `meta` is NULL */
+    const struct node_meta *meta; /* NULL for a configured peer that has not registered yet. */
+    const char *peer_host;        /* Host from the peer list. Set only if `meta` is NULL. */
     bool is_alive;
-    uint32_t replicas, leaders, preferred_leaders; /* partitions; counted only by view_cluster_status */
+    /* Partition counts, which only view_cluster_status fills. */
+    uint32_t replicas, leaders, preferred_leaders;
 };
 /* Returns the capacity that view_nodes needs. */
 size_t view_max_nodes(const struct service *s);
@@ -103,8 +106,9 @@ struct cluster_status {
     uint32_t topics;
     uint32_t partitions;
     uint32_t leaderless;
-    uint32_t under_replicated; /* only partitions that this node leads, so that the nodes' counts add up */
-    uint64_t uptime_ms;        /* of this node */
+    /* Counts only partitions that this node leads, so the counts of all nodes can be summed. */
+    uint32_t under_replicated;
+    uint64_t uptime_ms; /* Uptime of this node. */
 };
 /* Counts the partitions, in total and for each of `nodes` (from view_nodes). All counts are 0 until the view
  * is loaded. */

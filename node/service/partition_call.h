@@ -32,15 +32,15 @@ struct partition_id partition_id_by_name(const struct session *session, const ch
                                          uint32_t index);
 
 enum route_kind {
-    ROUTE_UNKNOWN,   /* the partition is not in this node's metadata */
-    ROUTE_LOCAL,     /* this node is the leader and is ready */
-    ROUTE_REMOTE,    /* another node is the leader: the client should be redirected to it */
-    ROUTE_NO_LEADER, /* no leader is known, or this node was elected and is not ready yet */
+    ROUTE_UNKNOWN,   /* The partition is not in this node's metadata. */
+    ROUTE_LOCAL,     /* This node is the leader and is ready. */
+    ROUTE_REMOTE,    /* Another node is the leader, and the client should be redirected to it. */
+    ROUTE_NO_LEADER, /* No leader is known, or this node was elected and is not ready yet. */
 };
 
 struct route {
     enum route_kind kind;
-    uint32_t leader_id; /* 0: none */
+    uint32_t leader_id; /* 0 if no leader is known. */
     int32_t leader_epoch;
 };
 
@@ -55,16 +55,16 @@ struct partition_call_ops;
 struct partition_call {
     /* Set by partition_call_init; the caller may change them before it submits the call. */
     struct partition_id id;
-    int32_t expected_epoch; /* negative: any */
+    int32_t expected_epoch; /* A negative value accepts any leader epoch. */
     bool may_wait;
 
-    /* Result. After an error it names the current leader, unless the call was canceled. */
+    /* The resulting route. After an error it holds the current leader, unless the call was canceled. */
     struct route route;
 
     /* Private. */
     const struct partition_call_ops *ops;
     struct service *service;
-    const struct session *session; /* NULL once the call is canceled */
+    const struct session *session; /* NULL once the call is canceled. */
     uint64_t raft_group_id;
     struct waiter waiter;
     struct env_task task;
@@ -74,7 +74,7 @@ struct partition_call {
 void partition_call_init(struct partition_call *call, struct partition_id id);
 /* Detaches a submitted call from its session and keeps it from waiting. The callback still fires. Returns
  * true if the call was waiting: it then has no effect and fails in this loop iteration, with the error that
- * made it wait. Otherwise the partition has the call already, and it runs to its end. */
+ * made it wait. Returns false if the partition already has the call, which then runs to completion. */
 bool partition_call_cancel(struct partition_call *call);
 
 #endif

@@ -1,3 +1,4 @@
+/* The per-client token buckets of a quota; see quota.h. */
 #include "node/service/quota.h"
 #include "node/base/hash.h"
 #include "node/base/memory.h"
@@ -8,22 +9,22 @@
 struct quota_client {
     UT_hash_handle hh;
     struct queue node;
-    uint64_t even_ns; /* when all that it has moved is paid */
+    uint64_t paid_until_ns; /* Time at which all charged bytes are covered by the allowed rate. */
     unsigned char id[];
 };
 
 void quota_init(struct quota *q, uint64_t bytes_per_s)
 {
     *q = (struct quota){.bytes_per_s = bytes_per_s};
-    queue_init(&q->by_use);
+    queue_init(&q->lru);
 }
 
-static struct quota_client *longest_unused(struct quota *q)
+static struct quota_client *least_recently_used(struct quota *q)
 {
-    return QUEUE_ENTRY(queue_first(&q->by_use), struct quota_client, node);
+    return QUEUE_ENTRY(queue_first(&q->lru), struct quota_client, node);
 }
 
-static void forget(struct quota *q, struct quota_client *c)
+static void evict(struct quota *q, struct quota_client *c)
 {
     HASH_DEL(q->clients, c);
     queue_remove(&c->node);
@@ -34,20 +35,20 @@ static void forget(struct quota *q, struct quota_client *c)
 void quota_close(struct quota *q)
 {
     while (q->count > 0)
-        forget(q, longest_unused(q));
+        evict(q, least_recently_used(q));
 }
 
-/* From here on it counts: what was not used before is lost. */
+/* Returns the start of the burst window. Allowance that was not used before this time has expired. */
 static uint64_t burst_start(uint64_t now_ns)
 {
     return now_ns > QUOTA_BURST_MS * NS_PER_MS ? now_ns - QUOTA_BURST_MS * NS_PER_MS : 0;
 }
 
-static void make_room(struct quota *q, uint64_t now_ns)
+static void evict_unused(struct quota *q, uint64_t now_ns)
 {
     while (q->count > 0 &&
-           (q->count >= QUOTA_CLIENTS_MAX || longest_unused(q)->even_ns <= burst_start(now_ns)))
-        forget(q, longest_unused(q));
+           (q->count >= QUOTA_CLIENTS_MAX || least_recently_used(q)->paid_until_ns <= burst_start(now_ns)))
+        evict(q, least_recently_used(q));
 }
 
 static struct quota_client *find(struct quota *q, uint64_t now_ns, const void *id, size_t size)
@@ -56,14 +57,14 @@ static struct quota_client *find(struct quota *q, uint64_t now_ns, const void *i
     HASH_FIND(hh, q->clients, id, size, c);
     if (c != NULL) {
         queue_remove(&c->node);
-        queue_push(&q->by_use, &c->node);
+        queue_push(&q->lru, &c->node);
         return c;
     }
-    make_room(q, now_ns);
+    evict_unused(q, now_ns);
     c = memory_zalloc(sizeof(*c) + size);
     memcpy(c->id, id, size);
     HASH_ADD_KEYPTR(hh, q->clients, c->id, size, c);
-    queue_push(&q->by_use, &c->node);
+    queue_push(&q->lru, &c->node);
     q->count++;
     return c;
 }
@@ -74,10 +75,11 @@ uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t i
         return 0;
     size_t size = id_size < QUOTA_ID_MAX ? id_size : QUOTA_ID_MAX;
     struct quota_client *c = find(q, now_ns, size > 0 ? id : "", size);
-    if (c->even_ns < burst_start(now_ns))
-        c->even_ns = burst_start(now_ns);
-    c->even_ns += bytes * NS_PER_S / q->bytes_per_s;
-    uint64_t wait_ms = c->even_ns > now_ns ? (c->even_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
+    if (c->paid_until_ns < burst_start(now_ns))
+        c->paid_until_ns = burst_start(now_ns);
+    c->paid_until_ns += bytes * NS_PER_S / q->bytes_per_s;
+    uint64_t wait_ms =
+        c->paid_until_ns > now_ns ? (c->paid_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
     return wait_ms < QUOTA_WAIT_MAX_MS ? (uint32_t)wait_ms : QUOTA_WAIT_MAX_MS;
 }
 

@@ -1,8 +1,11 @@
-/* How many bytes per second each client id may move on this node.
+/* Limits the bytes per second that each client id may transfer on this node.
  *
- * A client is one instant: when all it has moved would have been moved at its rate. It may run ahead of that
- * by a second; how far it is ahead beyond that is how long it has to wait. Who is not ahead at all is not
- * remembered. Needs no clock of its own. Internal to this room. */
+ * The limiter is a token bucket, stored as one timestamp per client id in a hash table: the time at which all
+ * bytes charged so far would have been transferred at the allowed rate. The client must wait while that time
+ * is in the future. The timestamp never lags by more than QUOTA_BURST_MS, which limits the burst after an
+ * idle period. A client whose bucket is full again needs no entry and may be evicted.
+ *
+ * The caller supplies the time. Internal to the service layer. */
 #ifndef SERVICE_QUOTA_H
 #define SERVICE_QUOTA_H
 
@@ -12,29 +15,30 @@
 
 enum {
     QUOTA_BURST_MS = 1000,
-    /* Longer waits come in pieces: clients give up a connection that says nothing for half a minute. */
+    /* Longer delays are split into several, because clients close a connection that is silent for 30 s. */
     QUOTA_WAIT_MAX_MS = 10 * 1000,
-    /* Beyond this many, the client that has been silent longest is forgotten. */
+    /* Beyond this many client ids, the least recently used one is evicted. */
     QUOTA_CLIENTS_MAX = 10000,
-    /* Longer ids are told apart by their beginnings. */
+    /* Longer client ids are truncated to this size. */
     QUOTA_ID_MAX = 255,
 };
 
 struct quota_client;
 
 struct quota {
-    uint64_t bytes_per_s; /* 0: no quota */
+    uint64_t bytes_per_s; /* 0 disables the quota. */
     struct quota_client *clients;
-    struct queue by_use; /* the longest unused first */
+    struct queue lru; /* Clients, least recently used first. */
     unsigned count;
 };
 
 void quota_init(struct quota *q, uint64_t bytes_per_s);
 void quota_close(struct quota *q);
-/* A client has moved so many bytes: how long it has to wait now, in milliseconds. `id` may be NULL when its
- * size is 0. */
+/* Charges `bytes` to a client id. Returns how long the client must now wait, in milliseconds. `id` may be
+ * NULL if `id_size` is 0. */
 uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t id_size, uint64_t bytes);
-/* As much as a client should be given at a time. */
+/* Returns the size of one burst, which is the most that a client should receive at a time; SIZE_MAX if there
+ * is no quota. */
 size_t quota_portion(const struct quota *q);
 
 #endif

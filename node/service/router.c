@@ -1,3 +1,4 @@
+/* Resolves partitions, and runs, queues and cancels the calls to them; see router.h. */
 #include "node/service/router.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"
@@ -19,7 +20,7 @@ struct partition_id partition_id_of(const uint8_t topic_id[PARTITION_ID_TOPIC_SI
 struct partition_id partition_id_by_name(const struct session *session, const char *name, size_t name_size,
                                          uint32_t index)
 {
-    const struct partition_id missing = {.index = index}; /* no topic has the all-zero id */
+    const struct partition_id missing = {.index = index}; /* No topic has the all-zero id. */
     const struct topic_meta *topic = view_topic_by_name(session->service, name, name_size);
     return topic != NULL ? partition_id_of(topic->id, index) : missing;
 }
@@ -92,7 +93,8 @@ void router_finish_later(struct partition_call *call, int status)
     env_defer(call->service->env, &call->task, on_finish_task);
 }
 
-/* A canceled call may complete while the node stops, when the cluster is already closed. */
+/* Refreshes the route after an error. A canceled call is skipped, because it may complete while the node
+ * stops and the cluster module is already closed. */
 static void update_route(struct partition_call *call, int status)
 {
     if (status != 0 && call->session != NULL)

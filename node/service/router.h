@@ -39,15 +39,15 @@ struct route router_route(const struct service *s, uint64_t raft_group_id);
 
 void router_start(struct partition_call *call, const struct session *session,
                   const struct partition_call_ops *ops);
-/* Returns the local replica of a call that has run. NULL if the replica has stopped or the call was canceled.
- */
+/* Returns the local replica of a call that has run, or NULL if the replica has stopped or the call was
+ * canceled. */
 struct partition *router_replica(const struct partition_call *call);
 /* Calls ops->done immediately. Must not be called from inside ops->run. */
 void router_finish(struct partition_call *call, int status);
 /* Calls ops->done at the end of the loop iteration. */
 void router_finish_later(struct partition_call *call, int status);
-/* Like router_finish, but runs the call again later if `status` means that the partition rejected it for lack
- * of a leader or of capacity, and the call may still wait. */
+/* Finishes the call like router_finish, unless `status` means that the partition lacked a leader or capacity
+ * and the call may still wait. In that case the call is queued and runs again later. */
 void router_retry_or_finish(struct partition_call *call, int status);
 
 #endif

@@ -1,3 +1,4 @@
+/* The life cycle and metrics of the service layer. */
 #include "node/service/service.h"
 #include "node/base/assert.h"
 #include "node/config/config.h"

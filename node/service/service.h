@@ -46,20 +46,20 @@ struct service {
     struct cluster *cluster;
     struct broker *broker;
     struct throttle *throttle;
-    struct coordinators *coordinators; /* groups/coordinators.h */
+    struct coordinators *coordinators; /* See groups/coordinators.h. */
 
     /* Read-only. */
-    bool draining; /* the node is stopping: calls no longer wait */
+    bool draining; /* True while the node is stopping. Calls no longer wait then. */
 
     /* Private to the service layer. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;
-    size_t fetched_bytes; /* records that fetches have read and not delivered yet */
-    uint64_t fetch_waits; /* fetches that had to wait for records */
+    size_t fetched_bytes; /* Bytes that fetches have read and not delivered yet. */
+    uint64_t fetch_waits; /* Number of fetches that had to wait for records. */
     struct metric waits_metric, fetch_waits_metric;
     uint64_t started_ns;
-    uint64_t liveness_changes; /* of partition leaders and of peers */
+    uint64_t liveness_changes; /* Number of partition leader changes and peer connection changes. */
 };
 
 void service_init(struct service *s);
@@ -71,7 +71,7 @@ void service_peer_changed(struct service *s);
 size_t service_read_bytes(const struct service *s);
 /* Makes waiting calls complete soon, and keeps new calls from waiting. */
 void service_drain(struct service *s);
-/* Requires that every call has completed. */
+/* Frees the service's resources. Every call must have completed. */
 void service_close(struct service *s);
 
 #endif

@@ -1,3 +1,4 @@
+/* The identity of a client session, and the charging of its quotas. */
 #include "node/service/session.h"
 #include "node/service/service.h"
 #include "proto/util/units.h"

@@ -12,7 +12,7 @@
 #define SESSION_ANONYMOUS "ANONYMOUS"
 
 enum {
-    SESSION_CLIENT_ID_SIZE = 256, /* including the terminating zero */
+    SESSION_CLIENT_ID_SIZE = 256, /* Includes the terminating zero. */
     SESSION_PEER_SIZE = 64,
 };
 
@@ -23,13 +23,13 @@ struct service;
 /* All fields are read-only. */
 struct session {
     struct service *service;
-    const char *principal;        /* the authenticated user; always SESSION_ANONYMOUS */
-    const char *listener;         /* name of the listener that accepted the connection */
-    char peer[SESSION_PEER_SIZE]; /* the client's address, as host:port */
-    /* If not empty, the host to report for this node instead of the advertised one: session_set_local_host.
-     */
+    const char *principal;        /* The authenticated user; always SESSION_ANONYMOUS. */
+    const char *listener;         /* Name of the listener that accepted the connection. */
+    char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
+    /* If not empty, this host is reported for this node instead of the advertised one; see
+     * session_set_local_host. */
     char local_host[SESSION_PEER_SIZE];
-    char client_id[SESSION_CLIENT_ID_SIZE]; /* chosen by the client, not verified; may be empty */
+    char client_id[SESSION_CLIENT_ID_SIZE]; /* Chosen by the client and not verified. May be empty. */
 };
 
 /* Starts an anonymous session with an empty client id. `listener` must outlive the service; `peer` is copied.
@@ -37,14 +37,14 @@ struct session {
 void session_init(struct session *session, struct service *service, const char *listener, const char *peer);
 /* Reports this node to the client under `host`, the address that the client connected to. */
 void session_set_local_host(struct session *session, const char *host);
-/* Copies `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
+/* Sets the client id to a copy of `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
 void session_set_client_id(struct session *session, const char *id, size_t size);
 
 /* Charges bytes to the quota of the session's client id. Returns how long the client must now wait, in
  * milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data calls charge their bytes
  * themselves; a frontend may charge 0 bytes to get the remaining delay. */
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);
-/* Returns the most that the session should fetch at a time under its quota; SIZE_MAX if it has none. */
+/* Returns the most bytes that the session should fetch at a time under its quota; SIZE_MAX if it has none. */
 size_t session_fetch_limit(const struct session *session);
 /* Writes the peer address without its port. */
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE]);

@@ -1,3 +1,4 @@
+/* The per-partition wait queues and their retry timer; see wait_queue.h. */
 #include "node/service/wait_queue.h"
 #include "node/base/assert.h"
 #include "node/base/hash.h"
@@ -92,7 +93,8 @@ bool wait_queue_must_follow(const struct wait_queues *q, const struct waiter *w,
 
 /* ---- retries ---- */
 
-/* A waiter that must keep waiting is back in the queue before the next one is examined. */
+/* Retries the waiters in order. A waiter that must keep waiting is back in the queue before the next one is
+ * examined. */
 static void retry_queue(struct wait_queue *queue)
 {
     struct queue waiters;
@@ -107,7 +109,8 @@ static void retry_queue(struct wait_queue *queue)
     }
 }
 
-/* After a node fails, thousands of partitions may have waiters, and their elections need the loop. */
+/* Returns a poll interval that grows with the number of queues. After a node fails, thousands of partitions
+ * may have waiters, and polling must leave CPU time for their elections. */
 static uint64_t poll_interval_ns(const struct wait_queues *q)
 {
     uint64_t ms = WAIT_QUEUE_POLL_MS * (1 + (uint64_t)HASH_COUNT(q->by_group) / QUEUES_PER_POLL_STEP);

@@ -6,24 +6,25 @@
  *
  * Invariant: an ordered waiter is not retried while an earlier waiter of its partition is still queued.
  *
- * This module only queues. The router (router.h) and leader_wait.h decide what waits, and for how long. */
+ * This module only queues. The router (router.h) and leader_wait.h decide which calls wait, and for how
+ * long. */
 #ifndef SERVICE_WAIT_QUEUE_H
 #define SERVICE_WAIT_QUEUE_H
 
 #include "node/env/env.h"
 
 enum {
-    WAIT_QUEUE_POLL_MS = 5, /* the interval grows with the number of queues */
+    WAIT_QUEUE_POLL_MS = 5, /* Shortest retry interval. It grows with the number of queues. */
 };
 
 struct wait_queue;
 
 struct wait_queues {
-    uint64_t waits; /* read-only: calls of wait_queue_add, for metrics */
+    uint64_t waits; /* Number of wait_queue_add calls, for metrics. Read-only. */
 
-    struct env *env; /* private from here */
+    struct env *env; /* This field and the following ones are private. */
     struct wait_queue *by_group;
-    struct queue changed; /* queues whose leader has changed since their last retry */
+    struct queue changed; /* Queues whose leader has changed since their last retry. */
     struct env_timer poll;
     struct env_task retry;
     uint64_t next_sequence;
@@ -32,14 +33,14 @@ struct wait_queues {
 /* Embedded in a call that may have to wait. All fields are private. */
 struct waiter {
     struct queue node;
-    uint64_t sequence; /* order of arrival at the node */
+    uint64_t sequence; /* Position in the order of arrival at the node. */
     uint64_t arrived_ns;
     bool ordered;
     void (*retry)(struct waiter *w);
 };
 
 void wait_queues_init(struct wait_queues *q, struct env *env);
-/* Requires that no waiter is queued. */
+/* Frees the queues. No waiter may be queued. */
 void wait_queues_close(struct wait_queues *q);
 
 /* Records the arrival of a call. The waiter is removed from its queue before `retry` is called; `retry` may
@@ -52,7 +53,7 @@ bool waiter_is_within(const struct wait_queues *q, const struct waiter *w, uint6
 /* Returns true if the waiter is ordered and an earlier waiter of the partition is queued. */
 bool wait_queue_must_follow(const struct wait_queues *q, const struct waiter *w, uint64_t raft_group_id);
 void wait_queue_add(struct wait_queues *q, struct waiter *w, uint64_t raft_group_id);
-/* Has no effect if the waiter is not queued. */
+/* Removes the waiter from its queue. Has no effect if it is not queued. */
 void wait_queue_remove(struct waiter *w);
 /* Retries the partition's waiters at the end of this loop iteration. */
 void wait_queue_wake(struct wait_queues *q, uint64_t raft_group_id);

@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
 """Every line that a node logs is explained in docs/reference/log-messages.md, and nothing is explained that no node logs.
 
-Messages are looked up in the sources: the message argument of LOG, LOG_LIMITED and LOG_REFUSAL, or what the variable that
+Messages are looked up in the sources: the message argument of LOG, LOG_LIMITED and LOG_REJECTION, or what the variable that
 stands there is set to in the same file. Debug lines are for engineers and need no entry."""
 import pathlib
 import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-MESSAGE_AT = {"LOG": 2, "LOG_LIMITED": 5, "LOG_REFUSAL": 1}
+MESSAGE_AT = {"LOG": 2, "LOG_LIMITED": 5, "LOG_REJECTION": 1}
 LITERAL = re.compile(r'"((?:[^"\\]|\\.)*)"')
 
 

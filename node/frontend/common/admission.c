@@ -1,3 +1,4 @@
+/* Accepts, reclassifies and rejects client connections; see admission.h. */
 #include "node/frontend/common/admission.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
@@ -25,9 +26,9 @@ static void set_admission(struct connection *c, enum admission admission)
 
 static void count_rejection(struct server *s, struct env_stream *stream)
 {
-    s->counters.refused++;
-    LOG_LIMITED(&s->refusals, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
-                "refused a client connection: too many", "peer=%s max_connections=%" PRIu32,
+    s->counters.rejected++;
+    LOG_LIMITED(&s->rejection_log, env_now_ms(s->env), env_stream_peer(stream), s->logger, LOG_WARN,
+                "rejected a client connection: max-connections reached", "peer=%s max_connections=%" PRIu32,
                 env_stream_peer(stream), s->config->max_connections);
 }
 
@@ -35,7 +36,8 @@ static void reject(struct connection *c)
 {
     char message[120];
     count_rejection(c->server, c->stream);
-    snprintf(message, sizeof(message), "this node has %" PRIu32 " client connections, its max-connections",
+    snprintf(message, sizeof(message),
+             "this node has %" PRIu32 " client connections and has reached max-connections",
              c->server->config->max_connections);
     connection_fail(c, ERR_OVERLOADED, message);
 }

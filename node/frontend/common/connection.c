@@ -1,3 +1,5 @@
+/* The life cycle of a client connection, and its input: parsing, backpressure, and fair scheduling among
+ * connections. */
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -7,19 +9,20 @@
 #include <stdlib.h>
 
 enum {
-    /* Once a loop turn has lasted this long, further input waits for the next one, so that heartbeats are not
-     * late. */
-    INPUT_TURN_MS = 10,
-    /* A connection that has sent only this little is served until the turn has lasted INPUT_LITTLE_TURN_MS:
-     * it need not queue behind heavy senders. */
-    INPUT_LITTLE_BYTES = 4096,
-    INPUT_LITTLE_TURN_MS = 100,
-    /* A connection trickles when so many reads in a row end within a frame and bring less than any network
-     * carries in one segment. A read costs the same whatever it brings, and everybody waits for it: so all
-     * who trickle share a few reads per millisecond, and their bytes gather in the kernel meanwhile. */
-    TRICKLE_READS = 8,
-    TRICKLE_BYTES = 512,
-    TRICKLERS_PER_MS = 4,
+    /* Once a loop iteration has lasted this long, further input is deferred to the next one, so Raft
+     * heartbeats are not delayed. */
+    INPUT_SLICE_MS = 10,
+    /* A read of at most this size is still processed until the iteration has lasted INPUT_SMALL_SLICE_MS, so
+     * light clients do not queue behind heavy senders. */
+    INPUT_SMALL_BYTES = 4096,
+    INPUT_SMALL_SLICE_MS = 100,
+    /* A connection is a slow sender after SLOW_SENDER_READS consecutive reads that return fewer than
+     * SLOW_SENDER_BYTES (less than a TCP segment) and end in the middle of a frame. A read costs about the
+     * same CPU time at any size, and delays all other clients. Slow senders therefore share a few reads
+     * per millisecond, and their bytes accumulate in the kernel meanwhile. */
+    SLOW_SENDER_READS = 8,
+    SLOW_SENDER_BYTES = 512,
+    SLOW_SENDER_READS_PER_MS = 4,
 };
 
 static void on_alloc(void *data, unsigned char **into, size_t *size);
@@ -39,7 +42,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->stream = stream;
     session_init(&c->session, s->service, listener->config->advertised.name, env_stream_peer(stream));
     queue_init(&c->writes);
-    queue_init(&c->input_turn);
+    queue_init(&c->input_node);
     queue_init(&c->overflow_node);
     queue_push(&s->connections, &c->node);
     s->admitted[c->admission]++;
@@ -68,7 +71,7 @@ void connection_close(struct connection *c)
     env_timer_stop(s->env, &c->timer);
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
-    queue_remove(&c->input_turn);
+    queue_remove(&c->input_node);
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
@@ -93,7 +96,7 @@ void connection_finish(struct connection *c)
     if (c->paused && !c->input_ended)
         env_stream_read_resume(c->stream);
     env_timer_start(c->server->env, &c->timer, CONNECTION_FINISH_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
-    connection_flush_later(c); /* notices when there is nothing to send */
+    connection_flush_later(c); /* The flush also detects that no output is left. */
 }
 
 void connection_fail(struct connection *c, int error, const char *message)
@@ -119,7 +122,7 @@ void connection_drain(struct connection *c)
     finish_when_drained(c);
 }
 
-/* ---- a leaving client ---- */
+/* ---- clients that are leaving ---- */
 
 static void restart_stall_timer(struct connection *c)
 {
@@ -143,7 +146,7 @@ static void report_input_error(struct connection *c)
 static void begin_leaving(struct connection *c)
 {
     restart_stall_timer(c);
-    connection_flush_later(c); /* closes it if nothing is pending */
+    connection_flush_later(c); /* The flush closes the connection if nothing is pending. */
     c->protocol->end_waits(c);
 }
 
@@ -172,7 +175,8 @@ void connection_output_failed(struct connection *c)
     }
 }
 
-/* Reading stops while complete frames are unparsed, so the input holds at most a part of one by now. */
+/* Handles the end of the stream. Reading stops while complete frames are unparsed, so the input holds at most
+ * a partial frame here. */
 static void end_input(struct connection *c, int reason)
 {
     LOG(c->server->logger, LOG_DEBUG, "client connection ended", "peer=%s reason=%s",
@@ -187,24 +191,25 @@ static void end_input(struct connection *c, int reason)
 
 /* ---- input ---- */
 
-static size_t load(const struct connection *c)
+static size_t used_bytes(const struct connection *c)
 {
     return c->charged_bytes > c->unsent_bytes ? c->charged_bytes : c->unsent_bytes;
 }
 
-static size_t limit(const struct connection *c)
+static size_t limit_bytes(const struct connection *c)
 {
-    size_t own = c->server->config->connection_bytes;
+    size_t configured = c->server->config->connection_bytes;
     size_t share = server_fair_share(c->server);
-    return own > share && (server_is_full(c->server) || server_is_busy(c->server)) ? share : own;
+    return configured > share && (server_is_full(c->server) || server_is_busy(c->server)) ? share
+                                                                                          : configured;
 }
 
 bool connection_output_full(const struct connection *c)
 {
-    return c->unsent_bytes > limit(c);
+    return c->unsent_bytes > limit_bytes(c);
 }
 
-size_t connection_room(const struct connection *c, size_t wanted)
+size_t connection_read_limit(const struct connection *c, size_t wanted)
 {
     size_t part = server_fair_share(c->server) / (c->request_count > 0 ? c->request_count : 1);
     return server_is_full(c->server) && wanted > part ? part : wanted;
@@ -212,16 +217,17 @@ size_t connection_room(const struct connection *c, size_t wanted)
 
 static bool must_wait(const struct connection *c)
 {
-    return c->held || c->input_error != 0 || load(c) > limit(c);
+    return c->held || c->input_error != 0 || used_bytes(c) > limit_bytes(c);
 }
 
-/* The loop's clock stands still during a turn. */
-static bool turn_is_over(const struct connection *c, size_t received)
+/* Returns true if this loop iteration has run too long to process more input. env_now_ns is the time at which
+ * the iteration began, and env_clock_ns is the current time. */
+static bool iteration_is_overdue(const struct connection *c, size_t received)
 {
     struct env *env = c->server->env;
-    bool is_little = received <= INPUT_LITTLE_BYTES && frame_reader_held(&c->input) == 0;
+    bool is_small = received <= INPUT_SMALL_BYTES && frame_reader_held(&c->input) == 0;
     return env_clock_ns(env) >
-           env_now_ns(env) + (is_little ? INPUT_LITTLE_TURN_MS : INPUT_TURN_MS) * NS_PER_MS;
+           env_now_ns(env) + (is_small ? INPUT_SMALL_SLICE_MS : INPUT_SLICE_MS) * NS_PER_MS;
 }
 
 static void pause_reading(struct connection *c)
@@ -233,11 +239,11 @@ static void pause_reading(struct connection *c)
     env_stream_read_stop(c->stream);
 }
 
-static void refuse_foreign(struct connection *c, const char *protocol)
+static void reject_foreign_protocol(struct connection *c, const char *protocol)
 {
-    LOG_REFUSAL(c, "closed a connection that speaks another protocol",
-                "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream), c->session.listener,
-                c->listener->config->bind.port, protocol);
+    LOG_REJECTION(c, "closed a connection that uses another protocol",
+                  "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream), c->session.listener,
+                  c->listener->config->bind.port, protocol);
     c->server->counters.protocol_errors++;
     connection_close(c);
 }
@@ -250,70 +256,72 @@ static void stop_parsing(struct connection *c, int error)
     begin_leaving(c);
 }
 
-static void refuse_bytes(struct connection *c, int error)
+static void reject_bad_frame(struct connection *c, int error)
 {
-    LOG_REFUSAL(c, "closed a connection that sent a bad frame", "peer=%s listener=%s port=%u error=%s",
-                env_stream_peer(c->stream), c->session.listener, c->listener->config->bind.port,
-                error_name(error));
+    LOG_REJECTION(c, "closed a connection that sent a bad frame", "peer=%s listener=%s port=%u error=%s",
+                  env_stream_peer(c->stream), c->session.listener, c->listener->config->bind.port,
+                  error_name(error));
     stop_parsing(c, error);
 }
 
-/* Waiting would not help: everybody's half frames would wait for each other. */
-static void refuse_large_frame(struct connection *c)
+/* Rejects a large partial frame while the node is out of memory. Pausing instead could deadlock: every
+ * connection would hold a partial frame and wait for the others to free theirs. */
+static void reject_large_frame(struct connection *c)
 {
-    LOG_REFUSAL(c, "closed a connection with a large frame: clients-bytes is used up", "peer=%s",
-                env_stream_peer(c->stream));
+    LOG_REJECTION(c, "closed a connection with a large frame: clients-bytes is used up", "peer=%s",
+                  env_stream_peer(c->stream));
     stop_parsing(c, ERR_OVERLOADED);
 }
 
-/* False: it has had its share of the turn, and there may be more. */
+/* Handles the buffered frames. Returns false if the connection's time slice has expired and frames may
+ * remain. */
 static bool parse_frames(struct connection *c)
 {
     struct env *env = c->server->env;
-    uint64_t end_ns = env_clock_ns(env) + CONNECTION_SHARE_MS * NS_PER_MS;
+    uint64_t end_ns = env_clock_ns(env) + CONNECTION_TIME_SLICE_MS * NS_PER_MS;
     while (connection_is_open(c) && !must_wait(c)) {
         int rv = c->protocol->next_frame(c);
         if (rv == 0)
             return true;
         if (rv < 0)
-            refuse_bytes(c, rv);
+            reject_bad_frame(c, rv);
         else if (env_clock_ns(env) > end_ns)
             return false;
     }
     return true;
 }
 
-static const char *speaks_another(const struct connection *c)
+static const char *detect_foreign_protocol(const struct connection *c)
 {
     const void *first = frame_reader_first(&c->input);
     return first != NULL ? c->protocol->foreign(first) : NULL;
 }
 
-static void on_next_turn(struct env_timer *timer);
-static void on_tricklers_turn(struct env_timer *timer);
+static void on_input_timer(struct env_timer *timer);
+static void on_slow_sender_timer(struct env_timer *timer);
 
-static void join_line(struct connection *c, struct queue *line)
+static void pause_and_enqueue(struct connection *c, struct queue *queue)
 {
     if (!c->paused)
         env_stream_read_stop(c->stream);
     c->paused = true;
-    queue_push(line, &c->input_turn);
+    queue_push(queue, &c->input_node);
 }
 
-static void stand_in_line(struct connection *c)
+static void defer_input(struct connection *c)
 {
     struct server *s = c->server;
-    join_line(c, &s->input_line);
+    pause_and_enqueue(c, &s->input_line);
     if (!env_timer_running(&s->input_timer))
-        env_timer_start(s->env, &s->input_timer, 0, on_next_turn);
+        env_timer_start(s->env, &s->input_timer, 0, on_input_timer);
 }
 
 static void process_input(struct connection *c)
 {
-    const char *foreign = speaks_another(c);
+    const char *foreign = detect_foreign_protocol(c);
     c->parsing = true;
     if (foreign != NULL)
-        refuse_foreign(c, foreign);
+        reject_foreign_protocol(c, foreign);
     bool is_done = parse_frames(c);
     c->parsing = false;
     if (!connection_is_open(c)) {
@@ -323,22 +331,22 @@ static void process_input(struct connection *c)
     frame_reader_settle(&c->input);
     if (server_is_full(c->server) && frame_reader_held(&c->input) > server_fair_share(c->server) &&
         !frame_reader_has_frame(&c->input))
-        refuse_large_frame(c);
+        reject_large_frame(c);
     else if (must_wait(c))
         pause_reading(c);
     else if (!is_done)
-        stand_in_line(c);
+        defer_input(c);
 }
 
-static void slow_down_trickler(struct connection *c, size_t received)
+static void throttle_slow_sender(struct connection *c, size_t received)
 {
     struct server *s = c->server;
-    if (received >= TRICKLE_BYTES || frame_reader_held(&c->input) == 0) {
+    if (received >= SLOW_SENDER_BYTES || frame_reader_held(&c->input) == 0) {
         c->small_reads = 0;
-    } else if (++c->small_reads >= TRICKLE_READS && !c->paused) {
-        join_line(c, &s->trickle_line);
-        if (!env_timer_running(&s->trickle_timer))
-            env_timer_start(s->env, &s->trickle_timer, NS_PER_MS, on_tricklers_turn);
+    } else if (++c->small_reads >= SLOW_SENDER_READS && !c->paused) {
+        pause_and_enqueue(c, &s->trickle_line);
+        if (!env_timer_running(&s->slow_sender_timer))
+            env_timer_start(s->env, &s->slow_sender_timer, NS_PER_MS, on_slow_sender_timer);
     }
 }
 
@@ -359,13 +367,13 @@ static void on_read(void *data, ssize_t n)
     frame_reader_filled(&c->input, (size_t)n);
     if (!connection_is_open(c)) {
         frame_reader_close(&c->input);
-    } else if (turn_is_over(c, (size_t)n)) {
+    } else if (iteration_is_overdue(c, (size_t)n)) {
         frame_reader_settle(&c->input);
-        stand_in_line(c);
+        defer_input(c);
     } else {
         process_input(c);
         if (connection_is_open(c))
-            slow_down_trickler(c, (size_t)n);
+            throttle_slow_sender(c, (size_t)n);
     }
 }
 
@@ -374,7 +382,7 @@ static void resume(struct connection *c)
     if (!connection_is_open(c) || c->input_ended || must_wait(c))
         return;
     c->paused = false;
-    process_input(c); /* frames that came before the pause */
+    process_input(c); /* Handle the frames that arrived before the pause. */
     if (connection_is_open(c) && !c->paused)
         env_stream_read_resume(c->stream);
 }
@@ -382,35 +390,36 @@ static void resume(struct connection *c)
 static void on_resume(struct env_task *task)
 {
     struct connection *c = container_of(task, struct connection, resume);
-    if (queue_empty(&c->input_turn))
+    if (queue_empty(&c->input_node))
         resume(c);
 }
 
-static void resume_first(struct queue *line)
+static void resume_first(struct queue *queue)
 {
-    struct connection *c = QUEUE_ENTRY(queue_first(line), struct connection, input_turn);
-    queue_remove(&c->input_turn);
+    struct connection *c = QUEUE_ENTRY(queue_first(queue), struct connection, input_node);
+    queue_remove(&c->input_node);
     resume(c);
 }
 
-/* First come, first served; who is not done stands at the end again. */
-static void on_next_turn(struct env_timer *timer)
+/* Resumes deferred connections in FIFO order. A connection that exhausts its time slice rejoins the end of
+ * the queue. */
+static void on_input_timer(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, input_timer);
-    uint64_t end_ns = env_clock_ns(s->env) + INPUT_TURN_MS * NS_PER_MS;
+    uint64_t end_ns = env_clock_ns(s->env) + INPUT_SLICE_MS * NS_PER_MS;
     while (!queue_empty(&s->input_line) && env_clock_ns(s->env) <= end_ns)
         resume_first(&s->input_line);
     if (!queue_empty(&s->input_line))
-        env_timer_start(s->env, timer, 0, on_next_turn);
+        env_timer_start(s->env, timer, 0, on_input_timer);
 }
 
-static void on_tricklers_turn(struct env_timer *timer)
+static void on_slow_sender_timer(struct env_timer *timer)
 {
-    struct server *s = container_of(timer, struct server, trickle_timer);
-    for (unsigned i = 0; i < TRICKLERS_PER_MS && !queue_empty(&s->trickle_line); i++)
+    struct server *s = container_of(timer, struct server, slow_sender_timer);
+    for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !queue_empty(&s->trickle_line); i++)
         resume_first(&s->trickle_line);
     if (!queue_empty(&s->trickle_line))
-        env_timer_start(s->env, timer, NS_PER_MS, on_tricklers_turn);
+        env_timer_start(s->env, timer, NS_PER_MS, on_slow_sender_timer);
 }
 
 void connection_hold(struct connection *c)
@@ -429,8 +438,8 @@ void connection_release(struct connection *c)
 
 void connection_request_done(struct connection *c)
 {
-    /* Half the limit, so that reading does not stop and go with every answer. */
-    if (c->paused && connection_is_open(c) && load(c) <= limit(c) / 2)
+    /* Resume at half the limit, so reading does not stop and restart with every response. */
+    if (c->paused && connection_is_open(c) && used_bytes(c) <= limit_bytes(c) / 2)
         env_defer(c->server->env, &c->resume, on_resume);
     if (connection_is_open(c) && connection_is_leaving(c)) {
         restart_stall_timer(c);

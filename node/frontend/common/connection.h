@@ -1,17 +1,19 @@
-/* One client connection of either front door: bytes in, answers out, and the bounds on both.
+/* A client connection of any protocol: it reads request frames, buffers responses, and limits the memory of
+ * both.
  *
- *   socket -> frame_reader -> protocol->next_frame -> requests (native/, kafka/)
- *          -> connection_gather -> one write per loop turn -> socket
+ *    socket -> frame_reader -> protocol->next_frame -> requests (native/, kafka/)
+ *           -> connection_queue_output -> one write per loop iteration -> socket
  *
- * Reading stops while more than connection-bytes of requests are unanswered, or of answers are unsent. What a
- * front door adds stands in its connection_protocol; its connections embed this struct as their first member.
+ * Each frontend embeds `struct connection` as the first member of its own connection struct, and supplies the
+ * protocol-specific behavior in a `struct connection_protocol`. Reading stops while the pending requests, or
+ * the unsent responses, exceed connection-bytes.
  *
- * Every request that was received complete is served, however the connection ends. When the input ends (the
- * client closed its side, a reset, a bad frame), pending requests still run and their responses are sent.
- * When a write fails, responses are discarded and reading continues until the input ends, too. In both cases
- * the client is "leaving": its requests no longer wait for records or for other clients.
+ * Invariant: every request that was received in full is executed, however the connection ends. When the input
+ * ends (the client closed its side, a reset, a bad frame), pending requests still run and their responses are
+ * sent. When a write fails, responses are discarded and reading continues until the input ends, too. In both
+ * cases the client is called "leaving": its requests no longer wait for records or for other clients.
  *
- * Internal to this room. */
+ * Internal to the frontends. */
 #ifndef FRONTEND_COMMON_CONNECTION_H
 #define FRONTEND_COMMON_CONNECTION_H
 
@@ -20,49 +22,52 @@
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
     CONNECTION_LINGER_MS = 250,
-    /* Closes the connection of a leaving client if no request and no write completes for this long. Longer
-     * than the longest delay of a quota. */
+    /* The connection of a leaving client is closed if no request and no write completes for this long. The
+     * timeout exceeds the longest quota delay. */
     CONNECTION_STALL_TIMEOUT_MS = 30000,
-    /* Of a loop turn, for one connection's requests, before the next in line has its turn. */
-    CONNECTION_SHARE_MS = 2,
+    /* Time slice for one connection's requests within a loop iteration. The next connection is served after
+     * it. */
+    CONNECTION_TIME_SLICE_MS = 2,
 };
 
 enum connection_state {
-    CONNECTION_NEW, /* the protocol's greeting has not been said yet, where there is one */
+    CONNECTION_NEW, /* Waiting for the protocol's handshake. */
     CONNECTION_OPEN,
-    CONNECTION_FINISHING, /* closes as soon as the output is out */
+    CONNECTION_FINISHING, /* Sending the remaining output before it closes. */
     CONNECTION_CLOSED,
 };
 
 struct connection;
 
 struct connection_protocol {
-    const char *name; /* for messages: "native", "Kafka" */
-    size_t size;      /* of the struct that embeds struct connection */
-    /* The handshake identifies administrative clients, and the frontend calls admission_confirm. */
+    const char *name; /* Protocol name for messages: "native" or "Kafka". */
+    size_t size;      /* Size of the struct that embeds struct connection. */
+    /* True if the handshake identifies administrative clients. The frontend then calls admission_confirm. */
     bool has_admin_clients;
     /* Creates the state that the protocol's connections share (struct frontend), before the first connection.
      */
     void *(*start)(struct server *s);
-    /* Frees that state. No connection and no request is left. */
+    /* Frees the state that `start` created. All connections and requests have ended by then. */
     void (*stop)(struct server *s, void *state);
-    /* The struct is zeroed and the stream set: initialises the rest, `input` included. */
+    /* Initializes a new connection, including its `input`. The common fields are set and the rest is
+     * zeroed. */
     void (*open)(struct connection *c);
-    /* Takes the next whole frame out of `input` and deals with it. 1: done; 0: more bytes are needed;
-     * negative: the stream can't be parsed any further. */
+    /* Removes the next complete frame from `input` and handles it. Returns 1 if it handled a frame, 0 if more
+     * bytes are needed, or a negative error if the stream cannot be parsed any further. */
     int (*next_frame)(struct connection *c);
-    /* What these first bytes of a connection (FRAME_SNIFF_SIZE) look like when they are another protocol's.
-     */
+    /* Inspects the first FRAME_SNIFF_SIZE bytes of a connection. Returns the name of the protocol that they
+     * belong to if it is not this one, otherwise NULL. */
     const char *(*foreign)(const void *first);
-    /* Sends a reason before the connection finishes, where the protocol can say one. */
+    /* Sends the reason for closing the connection to the client, if the protocol has a message for that. */
     void (*say_why)(struct connection *c, int error, const char *message);
-    /* Output has gone out: there may be room for more. */
+    /* Called when a write has completed, so the protocol may be able to queue more output. */
     void (*output_ready)(struct connection *c);
-    /* The node stops: ends what would go on for ever. */
+    /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
     void (*end_streams)(struct connection *c, int error);
-    /* The client is leaving: completes the requests that wait for records or for other clients. */
+    /* Called when the client is leaving. Completes the requests that wait for records or for other
+     * clients. */
     void (*end_waits)(struct connection *c);
-    /* The connection is gone: requests under way lose it. */
+    /* Called when the connection closes. Detaches the pending requests from it. */
     void (*detach)(struct connection *c);
 };
 
@@ -75,77 +80,85 @@ struct connection {
     struct queue node;
     enum connection_state state;
     enum admission admission;
-    struct queue overflow_node; /* in the server's overflow queue, or alone */
+    struct queue overflow_node; /* Link in the server's overflow queue; otherwise unlinked. */
     struct frame_reader input;
-    struct env_timer timer; /* for the greeting, a leaving client, or finishing */
+    struct env_timer timer; /* Timeout for the handshake, for a leaving client, or for finishing. */
 
-    /* input */
-    unsigned request_count; /* unanswered */
-    size_t charged_bytes;   /* of them */
-    unsigned small_reads;   /* in a row, that ended within a frame */
-    int input_error;        /* why the input cannot be parsed any further; reported after the last response */
-    bool input_ended;       /* the stream has no more bytes */
+    /* Input state. */
+    unsigned request_count; /* Number of requests that await a response. */
+    size_t charged_bytes;   /* Memory charged for the pending requests. */
+    unsigned small_reads;   /* Number of consecutive small reads that ended in the middle of a frame. */
+    int input_error;        /* Error that stopped parsing. It is reported after the last response. */
+    bool input_ended;       /* True once the stream has no more bytes. */
     bool paused;
     bool held;
     bool parsing;
     struct env_task resume;
-    struct queue input_turn; /* in the server's input_line or trickle_line, or alone */
+    /* Link in the server's deferred_input or slow_senders queue; otherwise unlinked. */
+    struct queue input_node;
 
-    /* output */
-    struct slice *out; /* gathered, to go out in this loop turn, or in the next ones when it is much */
+    /* Output state. */
+    struct slice *out; /* Queued output that has not been passed to the stream yet. */
     unsigned out_count, out_capacity;
-    struct buf *out_buf; /* where small frames are encoded back to back */
+    struct buf *out_buf; /* Buffer in which small frames are encoded back to back. */
     size_t out_used;
-    size_t unsent_bytes; /* gathered, or with the kernel still to take them */
-    bool output_failed;  /* a write failed: further output is discarded */
+    size_t unsent_bytes; /* Bytes that are queued in `out` or belong to a write in flight. */
+    bool output_failed;  /* True after a write has failed. Further output is discarded. */
     struct env_task flush;
-    struct env_timer next_turn; /* runs while more is gathered than goes out in one */
-    struct queue writes;        /* struct connection_write */
+    /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
+    struct env_timer write_timer;
+    struct queue writes; /* Writes in flight (struct connection_write). */
 };
 
-/* Takes over the stream. */
+/* Creates a connection and starts reading. Takes ownership of the stream. */
 struct connection *connection_create(struct listener *listener, struct env_stream *stream);
-/* At once. Requests under way lose their connection; the memory goes when the stream has closed. */
+/* Closes the connection immediately and detaches its pending requests. The memory is freed once the stream
+ * has closed. */
 void connection_close(struct connection *c);
-/* Sends what is gathered, then closes: when the client does, or after a moment. Until then what still comes
- * is read and dropped, because a socket closed with unread bytes would reset the connection, and the client
- * would never read the last answers. */
+/* Sends the queued output, then closes the connection when the client closes its side or after a short
+ * timeout. Input is read and discarded meanwhile: closing a socket with unread bytes would reset the
+ * connection, and the client would lose the last responses. */
 void connection_finish(struct connection *c);
-/* Tells the client why, where the protocol can, then finishes. */
+/* Sends the error to the client, if the protocol supports that, and then calls connection_finish. */
 void connection_fail(struct connection *c, int error, const char *message);
-/* The node stops: no new requests; closes once all are answered. */
+/* Closes the connection once all its requests have responses. Called when the node stops. */
 void connection_drain(struct connection *c);
 
 /* Called when a request or a write has ended: reading may resume, and a drained connection may close. */
 void connection_request_done(struct connection *c);
-/* Nothing is read until it is released, whatever the bounds would allow. */
+/* Stops reading until connection_release is called, regardless of the memory limits. */
 void connection_hold(struct connection *c);
 void connection_release(struct connection *c);
-/* The client does not take its answers: no more should be begun. */
+/* Returns true if the unsent output exceeds the connection's limit. No further response should be built
+ * then. */
 bool connection_output_full(const struct connection *c);
-/* What one of its requests may read now of the `wanted` bytes: over clients-bytes, a part of its share. */
-size_t connection_room(const struct connection *c, size_t wanted);
+/* Returns how many of the `wanted` bytes one request of this connection may read now. While the node is over
+ * clients-bytes, the connection's fair share is divided among its requests. */
+size_t connection_read_limit(const struct connection *c, size_t wanted);
 
 /* ---- connection_output.c ---- */
 
-/* Queues bytes; the write follows at the end of the loop turn, of more than 256 KiB in several turns. Only
- * while the connection is open. The first takes over the reference; the second gives space to fill at once,
- * in a buffer of the turn where small pieces that follow each other become one. */
+/* Queues `bytes` for sending and takes ownership of the reference. The write starts at the end of the loop
+ * iteration; output beyond 256 KiB is spread over several iterations. The connection must be open.
+ *
+ * connection_reserve_output instead queues `size` bytes and returns their address; the caller must fill them
+ * immediately. Consecutive reservations share one buffer and are merged into one slice. */
 void connection_gather(struct connection *c, struct slice bytes);
-unsigned char *connection_gather_space(struct connection *c, size_t size);
-/* The gathered output goes out at the end of this turn; a finishing connection with nothing left to send
- * closes then. */
+unsigned char *connection_reserve_output(struct connection *c, size_t size);
+/* Schedules a write of the queued output for the end of this loop iteration. A finishing connection that has
+ * no output left is closed then. */
 void connection_flush_later(struct connection *c);
 /* Reports to connection.c that no output is left. May close the connection. */
 void connection_output_drained(struct connection *c);
 /* Reports to connection.c that a write failed. May close the connection. */
 void connection_output_failed(struct connection *c);
-/* For connection.c: forgets what is gathered. */
+/* Discards the queued output. Only connection.c calls this. */
 void connection_drop_output(struct connection *c);
 
-/* A line about what a stranger did, at a bounded rate. */
-#define LOG_REFUSAL(connection, message, fields, ...)                                                        \
-    LOG_LIMITED(&(connection)->server->refusals, env_now_ms((connection)->server->env),                      \
+/* Logs a warning about a rejected client. The warnings are rate-limited, because any client can trigger
+ * them. */
+#define LOG_REJECTION(connection, message, fields, ...)                                                      \
+    LOG_LIMITED(&(connection)->server->rejection_log, env_now_ms((connection)->server->env),                 \
                 env_stream_peer((connection)->stream), (connection)->server->logger, LOG_WARN, message,      \
                 fields, __VA_ARGS__)
 

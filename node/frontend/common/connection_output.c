@@ -1,4 +1,5 @@
-/* What a connection sends: frames gathered over a loop turn and written with one system call. */
+/* The output of a client connection. Frames are buffered during a loop iteration and written with one system
+ * call. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
@@ -8,7 +9,8 @@
 enum {
     OUT_BUF_SIZE = 4096,
     OUT_FIRST_CAPACITY = 16,
-    TURN_BYTES = 256 * 1024, /* copying more would keep everybody else on the loop waiting */
+    /* Limit per write. Copying more into the kernel would delay the other connections. */
+    WRITE_MAX_BYTES = 256 * 1024,
 };
 
 struct connection_write {
@@ -32,7 +34,7 @@ void connection_drop_output(struct connection *c)
         slice_unref(&c->out[i]);
     }
     c->out_count = 0;
-    env_timer_stop(c->server->env, &c->next_turn);
+    env_timer_stop(c->server->env, &c->write_timer);
     buf_unref(c->out_buf);
     c->out_buf = NULL;
 }
@@ -61,34 +63,35 @@ static void on_written(struct env_write *req, int status)
     c->protocol->output_ready(c);
 }
 
-/* What goes out in this turn: whole slices, and a part of the one that would be too much. */
-static struct connection_write *take_turn(struct connection *c, unsigned *n)
+/* Moves up to WRITE_MAX_BYTES of the queued output into a new write, splitting the last slice if necessary.
+ * Returns the write, and its number of slices in `n`. */
+static struct connection_write *create_write(struct connection *c, unsigned *n)
 {
     struct connection_write *w = memory_alloc(sizeof(*w) + c->out_count * sizeof(struct slice));
-    unsigned whole = 0;
+    unsigned count = 0;
     memset(w, 0, sizeof(*w));
     w->connection = c;
-    for (; whole < c->out_count && w->size + c->out[whole].size <= TURN_BYTES; whole++) {
-        w->slices[whole] = c->out[whole];
-        w->size += c->out[whole].size;
+    for (; count < c->out_count && w->size + c->out[count].size <= WRITE_MAX_BYTES; count++) {
+        w->slices[count] = c->out[count];
+        w->size += c->out[count].size;
     }
-    *n = whole;
-    c->out_count -= whole;
-    memmove(c->out, c->out + whole, c->out_count * sizeof(c->out[0]));
-    size_t room = TURN_BYTES - w->size;
-    if (c->out_count > 0 && room > 0) {
-        w->slices[(*n)++] = slice_sub(c->out[0], 0, room);
-        c->out[0].data += room;
-        c->out[0].size -= room;
-        w->size += room;
+    *n = count;
+    c->out_count -= count;
+    memmove(c->out, c->out + count, c->out_count * sizeof(c->out[0]));
+    size_t remaining = WRITE_MAX_BYTES - w->size;
+    if (c->out_count > 0 && remaining > 0) {
+        w->slices[(*n)++] = slice_sub(c->out[0], 0, remaining);
+        c->out[0].data += remaining;
+        c->out[0].size -= remaining;
+        w->size += remaining;
     }
     return w;
 }
 
-static void write_gathered(struct connection *c)
+static void write_output(struct connection *c)
 {
     unsigned n;
-    struct connection_write *w = take_turn(c, &n);
+    struct connection_write *w = create_write(c, &n);
     size_t size = w->size;
     queue_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
@@ -100,11 +103,11 @@ static void write_gathered(struct connection *c)
         slice_unref(&w->slices[i]);
     queue_remove(&w->node);
     free(w);
-    connection_close(c); /* the stream is closed already */
+    connection_close(c); /* The write was rejected because the stream is already closed. */
 }
 
-/* Counts as written, so that requests that were held back by unsent output begin. */
-static void discard_gathered(struct connection *c)
+/* Discards the output as if it had been written, so requests that were blocked by unsent output can start. */
+static void discard_output(struct connection *c)
 {
     connection_drop_output(c);
     connection_flush_later(c);
@@ -112,9 +115,9 @@ static void discard_gathered(struct connection *c)
     c->protocol->output_ready(c);
 }
 
-static void on_next_turn(struct env_timer *timer)
+static void on_write_timer(struct env_timer *timer)
 {
-    connection_flush_later(container_of(timer, struct connection, next_turn));
+    connection_flush_later(container_of(timer, struct connection, write_timer));
 }
 
 static void on_flush(struct env_task *task)
@@ -123,17 +126,17 @@ static void on_flush(struct env_task *task)
     if (c->state == CONNECTION_CLOSED)
         return;
     if (c->out_count > 0 && c->output_failed) {
-        discard_gathered(c);
+        discard_output(c);
         return;
     }
     if (c->out_count > 0)
-        write_gathered(c);
+        write_output(c);
     else if (queue_empty(&c->writes))
         connection_output_drained(c);
-    buf_unref(c->out_buf); /* an idle connection holds none */
+    buf_unref(c->out_buf); /* An idle connection keeps no output buffer. */
     c->out_buf = NULL;
     if (c->out_count > 0)
-        env_timer_start(c->server->env, &c->next_turn, 0, on_next_turn);
+        env_timer_start(c->server->env, &c->write_timer, 0, on_write_timer);
 }
 
 void connection_flush_later(struct connection *c)
@@ -141,7 +144,7 @@ void connection_flush_later(struct connection *c)
     env_defer(c->server->env, &c->flush, on_flush);
 }
 
-/* ---- gathering ---- */
+/* ---- buffering ---- */
 
 void connection_gather(struct connection *c, struct slice bytes)
 {
@@ -153,7 +156,7 @@ void connection_gather(struct connection *c, struct slice bytes)
     count_unsent(c, (ssize_t)bytes.size);
 }
 
-unsigned char *connection_gather_space(struct connection *c, size_t size)
+unsigned char *connection_reserve_output(struct connection *c, size_t size)
 {
     if (c->out_buf == NULL || c->out_buf->capacity - c->out_used < size) {
         buf_unref(c->out_buf);

@@ -1,3 +1,4 @@
+/* Computes the shares of the open file limit; see file_budget.h. */
 #include "node/frontend/common/file_budget.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
@@ -24,7 +25,7 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* Returns `wanted`, or fewer if the limit is low. */
+/* Returns `wanted`, capped at 1/32 of the file limit. */
 static uint32_t small_share(uint64_t limit, uint32_t wanted)
 {
     return (uint32_t)min_u64(wanted, limit / 32);

@@ -1,5 +1,5 @@
-/* Divides the process's limit of open files among its users, so that none of them can take the descriptors
- * that another one needs (docs/decisions/0030). Pure; `flotilla doctor` uses it too. */
+/* Divides the process's limit of open files among its users, so none of them can take the descriptors that
+ * another one needs (docs/decisions/0030). The functions do no I/O; `flotilla doctor` uses them too. */
 #ifndef FRONTEND_COMMON_FILE_BUDGET_H
 #define FRONTEND_COMMON_FILE_BUDGET_H
 
@@ -10,13 +10,15 @@ enum { FILE_LIMIT_MIN = 128 };
 
 /* All fields count descriptors; a connection and an open replica need one each. */
 struct file_budget {
-    uint32_t http_connections;     /* of all HTTP listeners together; at least two for each */
-    uint32_t peer_handshakes;      /* connections to the peer port before their HELLO */
-    uint32_t client_connections;   /* at most max-connections */
-    uint32_t overflow_connections; /* beyond those, until their HELLO shows whether they are administrative */
-    uint32_t admin_connections;    /* beyond those, for administration only */
-    uint32_t replica_capacity;     /* replicas that the controller may place here; at most max-replicas */
-    uint32_t open_replicas;        /* replicas that may be open; at least replica_capacity */
+    uint32_t http_connections;   /* Total for all HTTP listeners, with at least two for each. */
+    uint32_t peer_handshakes;    /* Connections to the peer port that have not sent HELLO yet. */
+    uint32_t client_connections; /* Regular client connections; at most max-connections. */
+    /* Connections beyond client_connections, kept until their HELLO shows whether they are administrative. */
+    uint32_t overflow_connections;
+    uint32_t admin_connections; /* Additional connections that are reserved for administration. */
+    /* Replicas that the controller may place on this node; at most max-replicas. */
+    uint32_t replica_capacity;
+    uint32_t open_replicas; /* Replicas that may be open; at least replica_capacity. */
 };
 
 /* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners. */

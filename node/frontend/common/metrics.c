@@ -25,12 +25,12 @@ static void add_plain(struct server *s)
         const uint64_t *value;
     } plain[PLAIN_COUNTERS] = {
         {"flotilla_connections_accepted_total", "Client connections accepted.", "", &c->accepted},
-        {"flotilla_connections_refused_total", "Client connections refused because of max-connections.", "",
-         &c->refused},
+        {"flotilla_connections_refused_total", "Client connections rejected because of max-connections.", "",
+         &c->rejected},
         {"flotilla_protocol_errors_total", "Malformed frames and messages from clients.", "",
          &c->protocol_errors},
-        {"flotilla_connection_pauses_total", "Times that reading from a client stopped: too much unanswered.",
-         "", &c->pauses},
+        {"flotilla_connection_pauses_total",
+         "Times that reading from a client paused because of a memory limit or a quota.", "", &c->pauses},
         {"flotilla_client_received_bytes_total", "Bytes received from clients.", "", &c->received_bytes},
         {"flotilla_client_sent_bytes_total", "Bytes sent to clients.", "", &c->sent_bytes},
     };
@@ -44,7 +44,7 @@ void server_metrics_add(struct server *s)
     s->registered = memory_zalloc(sizeof(*s->registered));
     add_plain(s);
     metrics_add_gauge(s->metrics, &s->registered->connections, "flotilla_connections",
-                      "Client connections now.", "", read_connections, s);
+                      "Open client connections.", "", read_connections, s);
 }
 
 static double read_listener_connections(void *data)

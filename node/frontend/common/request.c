@@ -1,3 +1,4 @@
+/* The pool, life cycle and memory accounting of client requests. */
 #include "node/frontend/common/request.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -19,11 +20,11 @@ enum {
 
 static struct request *pool_take(struct server *s)
 {
-    if (queue_empty(&s->spare_requests))
+    if (queue_empty(&s->free_requests))
         return NULL;
-    struct request *r = QUEUE_ENTRY(queue_first(&s->spare_requests), struct request, node);
+    struct request *r = QUEUE_ENTRY(queue_first(&s->free_requests), struct request, node);
     queue_remove(&r->node);
-    s->spare_count--;
+    s->free_request_count--;
     return r;
 }
 
@@ -36,15 +37,15 @@ static void destroy(struct request *r)
 static void pool_return(struct request *r)
 {
     struct server *s = r->server;
-    if (s->spare_count == POOL_MAX_REQUESTS || r->arena.allocated_bytes > POOL_MAX_ARENA_BYTES) {
+    if (s->free_request_count == POOL_MAX_REQUESTS || r->arena.allocated_bytes > POOL_MAX_ARENA_BYTES) {
         destroy(r);
         return;
     }
     arena_reset(&r->arena);
-    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* a handler may have raised it */
+    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* A handler may have raised the limit. */
     memset(r, 0, offsetof(struct request, arena));
-    queue_push(&s->spare_requests, &r->node);
-    s->spare_count++;
+    queue_push(&s->free_requests, &r->node);
+    s->free_request_count++;
 }
 
 void request_pool_close(struct server *s)
@@ -169,7 +170,7 @@ static size_t limit_result(void *data, size_t wanted_bytes)
 static size_t limit_read(void *data, size_t wanted_bytes)
 {
     const struct request *r = data;
-    return r->connection != NULL ? connection_room(r->connection, wanted_bytes) : wanted_bytes;
+    return r->connection != NULL ? connection_read_limit(r->connection, wanted_bytes) : wanted_bytes;
 }
 
 static bool may_wait(void *data)

@@ -18,33 +18,37 @@ struct fetch_call;
 struct request {
     /* Read-only. */
     struct server *server;
-    struct connection *connection; /* NULL once the connection has closed */
+    struct connection *connection; /* NULL once the connection has closed. */
     uint64_t started_ns;
-    size_t held_bytes;    /* memory that the request uses */
-    size_t charged_bytes; /* the same, plus the memory reserved for its response */
+    size_t held_bytes;    /* Memory that the request uses. */
+    size_t charged_bytes; /* held_bytes plus the memory reserved for the response. */
 
-    /* Set by the protocol. */
-    struct queue node; /* in one of the connection's queues of requests */
+    /* The protocol sets these fields. */
+    struct queue node; /* Link in one of the connection's request queues. */
     uint16_t type;
-    int16_t version; /* of the message; 0 if the protocol has no version per message type */
+    int16_t version; /* Message version; 0 if the protocol does not version message types. */
     uint64_t correlation;
-    struct slice payload; /* the received bytes that the message refers to; released when the request ends */
-    const void *message;  /* decoded, in the arena */
-    bool begun;           /* passed to its handler; only for protocols that run requests in order */
-    bool answered;        /* the response is complete, and no other may be sent */
-    bool silent;          /* the client expects no response */
-    struct slice *response; /* encoded, while it waits for earlier responses; owned */
+    /* Received bytes that `message` points into. They are released when the request ends. */
+    struct slice payload;
+    const void *message; /* The decoded message, allocated in the arena. */
+    /* True once the request was passed to its handler. Only protocols that run requests in order use this. */
+    bool begun;
+    bool responded; /* True once the response is complete. No other response may be sent. */
+    bool silent;    /* True if the client expects no response. */
+    /* The encoded response while it waits for earlier responses. The request owns the array. */
+    struct slice *response;
     unsigned response_count;
 
-    /* Set by the handler. Both functions may be NULL. */
-    void *state; /* see request_state */
-    /* The connection has closed: cancel the service calls in progress. May end the request. */
+    /* The handler sets these fields. Both callbacks may be NULL. */
+    void *state; /* The handler's state; see request_state. */
+    /* Called when the connection closes, to cancel the service calls in progress. May end the request. */
     void (*cancel)(struct request *r);
-    /* The client is leaving or the node is stopping: stop waiting for records or for other clients. May be
-     * called repeatedly. Must not free any request from inside. */
+    /* Called when the client is leaving or the node is stopping, to stop waiting for records or for other
+     * clients. May be called repeatedly. Must not free any request before it returns. */
     void (*end_wait)(struct request *r);
 
-    /* Holds the decoded message and whatever the handler builds. Must be last: the pool keeps it. */
+    /* Holds the decoded message and the handler's allocations. It must be the last field, because the pool
+     * zeroes all fields before it and reuses the arena. */
     struct arena arena;
 };
 
@@ -75,7 +79,7 @@ void request_fetch(struct request *r, struct fetch_call *call,
 
 /* ---- for protocols ---- */
 
-/* Takes the reference of `payload`, and appends the request to `queue`. */
+/* Creates a request and appends it to `queue`. Takes ownership of the `payload` reference. */
 struct request *request_create(struct connection *c, struct queue *queue, struct slice payload,
                                size_t frame_bytes);
 /* Removes the request from its connection and queue, if it still has them. */

@@ -1,3 +1,4 @@
+/* Opens listeners, computes each connection's share of memory, and drains connections when the node stops. */
 #include "node/frontend/common/server.h"
 #include "node/base/assert.h"
 #include "node/frontend/common/admission.h"
@@ -17,7 +18,7 @@ void server_init(struct server *s)
     queue_init(&s->overflow);
     queue_init(&s->input_line);
     queue_init(&s->trickle_line);
-    queue_init(&s->spare_requests);
+    queue_init(&s->free_requests);
     server_metrics_add(s);
 }
 
@@ -60,7 +61,7 @@ size_t server_fair_share(const struct server *s)
     size_t share = s->config->clients_bytes / 2 / (s->connection_count + 1);
     if (share > SERVER_MOST_SHARE_BYTES)
         return SERVER_MOST_SHARE_BYTES;
-    return share < SERVER_LEAST_SHARE_BYTES ? SERVER_LEAST_SHARE_BYTES : share;
+    return share < SERVER_SHARE_MIN_BYTES ? SERVER_SHARE_MIN_BYTES : share;
 }
 
 bool server_may_wait(const struct server *s, size_t held_bytes)
@@ -103,10 +104,10 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     struct queue *next;
     for (struct queue *node = queue_first(&s->connections); timeout_ms > 0 && node != &s->connections;
          node = next) {
-        next = node->next; /* it may close at once */
+        next = node->next; /* connection_drain may close and unlink the connection. */
         connection_drain(QUEUE_ENTRY(node, struct connection, node));
     }
-    /* With nobody connected the timer only makes the callback asynchronous. */
+    /* Without connections, the timer only makes the callback asynchronous. */
     uint64_t wait_ms = s->connection_count == 0 ? 0 : timeout_ms;
     env_timer_start(s->env, &s->drain_timer, wait_ms * NS_PER_MS, on_drain_timeout);
 }
@@ -122,7 +123,7 @@ void server_close(struct server *s)
 {
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     env_timer_stop(s->env, &s->input_timer);
-    env_timer_stop(s->env, &s->trickle_timer);
+    env_timer_stop(s->env, &s->slow_sender_timer);
     server_metrics_remove(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)

@@ -14,21 +14,21 @@
 #include "node/service/service.h"
 
 enum {
-    /* Bounds of what a connection may always use, however much the others do. */
-    SERVER_LEAST_SHARE_BYTES = 32 * 1024,
+    /* Range of a connection's fair share: the memory that it may use regardless of the other connections. */
+    SERVER_SHARE_MIN_BYTES = 32 * 1024,
     SERVER_MOST_SHARE_BYTES = 1024 * 1024,
 };
 
 struct server_counters {
     uint64_t accepted;
-    uint64_t refused;
+    uint64_t rejected;
     uint64_t protocol_errors;
-    uint64_t pauses; /* reading stopped because of unanswered bytes */
+    uint64_t pauses; /* Times that reading stopped because a connection was over its limit. */
     uint64_t received_bytes;
     uint64_t sent_bytes;
 };
 
-/* The limit that a connection counts against: admission.h. */
+/* The connection limit that a connection counts against; see admission.h. */
 enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIONS };
 
 struct server_metrics;
@@ -45,8 +45,8 @@ struct listener {
     struct server *server;
     const struct connection_protocol *protocol;
     const struct listener_config *config;
-    struct env_listener *socket; /* NULL after server_stop_listening */
-    unsigned connection_count;   /* accepted here and not closed */
+    struct env_listener *socket; /* NULL after server_stop_listening. */
+    unsigned connection_count;   /* Number of open connections that this listener accepted. */
     struct metric connections_metric;
 };
 
@@ -56,28 +56,31 @@ struct server {
     struct metrics *metrics;
     const struct node_config *config;
     struct service *service;
-    unsigned overflow_max; /* see struct file_budget */
+    unsigned overflow_max; /* Limits from struct file_budget. */
     unsigned admin_max;
 
-    struct frontend frontends[LISTENER_PROTOCOLS]; /* private from here */
+    struct frontend frontends[LISTENER_PROTOCOLS]; /* The fields below are private. */
     struct listener listeners[LISTENERS_MAX];
     unsigned listener_count;
     struct read_pool pool;
     struct queue connections;
     unsigned connection_count;
-    unsigned admitted[ADMISSIONS]; /* connections that are not closed, by their admission */
-    struct queue overflow;         /* connections with ADMISSION_OVERFLOW, oldest first */
-    struct queue input_line;       /* connections whose frames wait for a turn of the loop: connection.c */
+    unsigned admitted[ADMISSIONS]; /* Number of open connections of each admission class. */
+    struct queue overflow;         /* Connections with ADMISSION_OVERFLOW, oldest first. */
+    /* Connections whose input is deferred to a later loop iteration; see connection.c. */
+    struct queue input_line;
     struct env_timer input_timer;
-    struct queue trickle_line; /* those that send a few bytes at a time, and wait to be read again */
-    struct env_timer trickle_timer;
-    size_t unsent_bytes;   /* of all connections */
-    size_t requests_bytes; /* held by requests under way: what was read, and what it unpacked to */
-    struct queue spare_requests;
-    unsigned spare_count;
+    /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
+    struct queue trickle_line;
+    struct env_timer slow_sender_timer;
+    size_t unsent_bytes; /* Total unsent output of all connections. */
+    /* Memory held by pending requests: their frames and their decoded messages. */
+    size_t requests_bytes;
+    struct queue free_requests;
+    unsigned free_request_count;
     unsigned live_requests;
     struct server_counters counters;
-    struct log_limit refusals; /* what strangers can make this node say */
+    struct log_limit rejection_log; /* Rate limit for the warnings that clients can trigger. */
     struct server_metrics *registered;
     bool draining;
     struct env_timer drain_timer;
@@ -85,40 +88,43 @@ struct server {
     void *drained_data;
 };
 
-/* The public fields have been filled. */
+/* Initializes the server. The caller must have zeroed the struct and set its public fields. */
 void server_init(struct server *s);
 /* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
  * outlive the server. Returns 0 and the bound port, or the error of env_listen. */
 int server_listen(struct server *s, const struct connection_protocol *protocol,
                   const struct listener_config *config, uint16_t *port);
 void server_stop_listening(struct server *s);
-/* No request is accepted any more; calls back when every connection has got its answers and is closed, at the
- * latest after `timeout_ms`. 0: at once. */
+/* Stops accepting requests. Calls `drained` once every connection has sent its responses and closed.
+ * Connections that are still open after `timeout_ms` are closed forcibly; 0 closes them without waiting. */
 void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data);
-/* After draining, and after the rooms below have completed everything. */
+/* Frees the server's resources. Requires that draining has finished and the lower layers have completed all
+ * requests. */
 void server_close(struct server *s);
 
-/* Over clients-bytes, all connections together: those with more than the fair share must wait. */
+/* Returns true if the input buffers, unsent output and pending reads of all connections exceed clients-bytes.
+ * Connections above their fair share must then wait. */
 static inline bool server_is_full(const struct server *s)
 {
     return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service) > s->config->clients_bytes;
 }
-/* So are requests under way, which may have to wait for long: who has more than the fair share of them waits
- * until they are answered. */
+/* Returns true if the memory of pending requests exceeds clients-bytes. They are counted separately because
+ * they can wait for a long time. A connection above its fair share must then wait for its responses. */
 static inline bool server_is_busy(const struct server *s)
 {
     return s->requests_bytes > s->config->clients_bytes;
 }
-/* All shares together are half of clients-bytes, unless that would leave too little to each. */
+/* Returns the memory that each connection may always use: an equal part of half of clients-bytes, clamped to
+ * the range from SERVER_SHARE_MIN_BYTES to SERVER_SHARE_MAX_BYTES. */
 size_t server_fair_share(const struct server *s);
-/* Whether a request that holds so much may wait for something to happen. */
+/* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */
 bool server_may_wait(const struct server *s, size_t held_bytes);
-/* How much a fetch that asks for `wanted` bytes may read. */
+/* Returns how many of the `wanted` bytes a fetch may read under the current memory pressure. */
 size_t server_fetch_bytes(const struct server *s, size_t wanted);
-/* A connection of this server is gone. */
+/* Records that a connection's stream has closed, which may complete a drain. */
 void server_connection_closed(struct server *s);
 
-/* metrics.c */
+/* These functions register and remove the server's metrics (metrics.c). */
 void server_metrics_add(struct server *s);
 void server_metrics_add_listener(struct listener *listener);
 void server_metrics_remove(struct server *s);

@@ -1,24 +1,25 @@
+/* The handlers of /livez, /readyz and /metrics. */
 #include "node/frontend/http/endpoints.h"
 #include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include <stdlib.h>
 #include <string.h>
 
-static void add_text(struct http_answer *answer, const char *text)
+static void add_text(struct http_answer *response, const char *text)
 {
-    bytes_append(&answer->body, text, strlen(text));
+    bytes_append(&response->body, text, strlen(text));
 }
 
-/* Alive: the loop runs, or this would not be called. */
-static bool answer_live(struct endpoints *e, struct http_answer *answer)
+/* Serves /livez. It always succeeds, because being called proves that the event loop runs. */
+static bool serve_livez(struct endpoints *e, struct http_answer *response)
 {
     (void)e;
-    add_text(answer, "ok\n");
+    add_text(response, "ok\n");
     return true;
 }
 
-/* The first line is the verdict; each further line is one more problem. */
-static bool answer_ready(struct endpoints *e, struct http_answer *answer)
+/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. */
+static bool serve_readyz(struct endpoints *e, struct http_answer *response)
 {
     struct problem_list list = {.count = 0};
     unsigned next = 0;
@@ -30,51 +31,51 @@ static bool answer_ready(struct endpoints *e, struct http_answer *answer)
     if (list.count > 0 && list.items[0].severity == SEVERITY_NOT_READY)
         reason = list.items[next++].message;
     if (reason != NULL) {
-        answer->status = 503;
-        add_text(answer, "not ready: ");
+        response->status = 503;
+        add_text(response, "not ready: ");
     }
-    add_text(answer, reason != NULL ? reason : "ready");
+    add_text(response, reason != NULL ? reason : "ready");
     for (; next < list.count; next++) {
-        add_text(answer, "\n");
-        add_text(answer, list.items[next].message);
+        add_text(response, "\n");
+        add_text(response, list.items[next].message);
     }
-    add_text(answer, "\n");
+    add_text(response, "\n");
     return true;
 }
 
-static bool answer_metrics(struct endpoints *e, struct http_answer *answer)
+static bool serve_metrics(struct endpoints *e, struct http_answer *response)
 {
-    struct metrics_printer *printer = answer->state;
+    struct metrics_printer *printer = response->state;
     if (printer == NULL) {
-        printer = answer->state = memory_alloc(sizeof(*printer));
+        printer = response->state = memory_alloc(sizeof(*printer));
         metrics_print_start(e->metrics, printer);
-        answer->content_type = "text/plain; version=0.0.4; charset=utf-8";
+        response->content_type = "text/plain; version=0.0.4; charset=utf-8";
     }
-    bool more = metrics_print_some(printer, &answer->body);
-    if (more && answer->body.size <= answer->room)
+    bool more = metrics_print_some(printer, &response->body);
+    if (more && response->body.size <= response->max_body_bytes)
         return false;
     metrics_print_stop(printer);
     free(printer);
     if (more) {
-        answer->status = 503;
-        bytes_close(&answer->body);
-        add_text(answer, "answers that others have not read yet leave no room for this one\n");
+        response->status = 503;
+        bytes_close(&response->body);
+        add_text(response, "unread responses to other clients have used up the memory limit; retry later\n");
     }
     return true;
 }
 
 static const struct {
     const char *path;
-    bool (*answer)(struct endpoints *e, struct http_answer *answer);
-} paths[] = {{"/livez", answer_live}, {"/readyz", answer_ready}, {"/metrics", answer_metrics}};
+    bool (*handler)(struct endpoints *e, struct http_answer *response);
+} paths[] = {{"/livez", serve_livez}, {"/readyz", serve_readyz}, {"/metrics", serve_metrics}};
 
-bool endpoints_answer(void *data, const char *path, struct http_answer *answer)
+bool endpoints_answer(void *data, const char *path, struct http_answer *response)
 {
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         if (strcmp(paths[i].path, path) == 0)
-            return paths[i].answer(data, answer);
+            return paths[i].handler(data, response);
     }
-    answer->status = 404;
-    add_text(answer, "not found; this port serves /livez, /readyz and /metrics\n");
+    response->status = 404;
+    add_text(response, "not found; this port serves /livez, /readyz and /metrics\n");
     return true;
 }

@@ -1,4 +1,4 @@
-/* What the HTTP port serves: /livez, /readyz, /metrics. Loop only. */
+/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
@@ -7,12 +7,12 @@
 #include "node/service/service.h"
 
 struct endpoints {
-    const struct service *service; /* NULL while the metadata log is not open */
+    const struct service *service; /* NULL while the metadata log is not open. */
     struct metrics *metrics;
     bool stopping;
 };
 
-/* For http_options.answer; data is the struct endpoints. */
-bool endpoints_answer(void *data, const char *path, struct http_answer *answer);
+/* Implements http_options.handler. `data` is the struct endpoints. */
+bool endpoints_answer(void *data, const char *path, struct http_answer *response);
 
 #endif

@@ -1,3 +1,5 @@
+/* Passes requests and responses between libmicrohttpd's thread and the event loop, and limits connections and
+ * memory. */
 #include "node/frontend/http/http.h"
 #include "node/base/memory.h"
 #include "node/base/queue.h"
@@ -15,8 +17,8 @@ enum {
     CONNECTION_TIMEOUT_S = 30,
     PATH_SIZE = 256,
     CONNECTION_MEMORY = 16 * 1024,
-    /* Of all answers that are being made, or sent to readers who may be slow. */
-    ANSWERS_MAX_BYTES = 64 * 1024 * 1024,
+    /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
+    RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
 };
 
 struct http {
@@ -25,36 +27,39 @@ struct http {
     uint16_t port;
     void (*stopped)(void *data);
     void *stopped_data;
-    struct queue clients; /* longest in its current state first; belongs to libmicrohttpd's thread */
+    /* Connections, ordered by their last change between idle and busy, oldest first. Only the HTTP thread
+     * uses this. */
+    struct queue clients;
 
-    pthread_mutex_t lock; /* guards what follows */
-    unsigned posted;      /* requests that the loop has not answered yet */
+    pthread_mutex_t lock; /* Protects the fields below. */
+    unsigned posted;      /* Number of requests that the event loop has not completed yet. */
     bool stopping;
-    size_t held_bytes; /* by answers */
+    size_t held_bytes; /* Memory held by all responses. */
 };
 
-/* One connection. */
+/* The state of one HTTP connection. */
 struct http_client {
-    struct queue node; /* in `clients`, until it is evicted */
+    struct queue node; /* Link in `clients`, until the connection is evicted. */
     int fd;
-    bool busy; /* its request is complete and its response is not */
+    bool busy; /* True from the end of a request until its response has been sent. */
     bool evicted;
 };
 
-/* Belongs to libmicrohttpd's thread, except between env_post and MHD_resume_connection: then to the loop. */
+/* One HTTP request. The event loop owns it between env_post and MHD_resume_connection, and the HTTP thread
+ * owns it at all other times. */
 struct http_call {
     struct env_post post;
     struct http *http;
     struct MHD_Connection *connection;
-    bool answered;
-    struct http_answer answer;
+    bool responded;
+    struct http_answer response;
     size_t held_bytes;
     char path[PATH_SIZE];
 };
 
 /* ---- on the loop ---- */
 
-static bool count_answered(struct http *h)
+static bool end_post(struct http *h)
 {
     pthread_mutex_lock(&h->lock);
     h->posted--;
@@ -73,8 +78,9 @@ static void finish_stop(struct http *h)
     stopped(data);
 }
 
-/* Returns what there is room for; one answer may be as large as it must. */
-static size_t hold(struct http_call *call, size_t bytes)
+/* Records that the call's response holds `bytes`. Returns the size to which that response may grow, which is
+ * unlimited if no other response holds memory. */
+static size_t set_held_bytes(struct http_call *call, size_t bytes)
 {
     struct http *h = call->http;
     pthread_mutex_lock(&h->lock);
@@ -84,22 +90,22 @@ static size_t hold(struct http_call *call, size_t bytes)
     call->held_bytes = bytes;
     if (others == 0)
         return SIZE_MAX;
-    return others < ANSWERS_MAX_BYTES ? ANSWERS_MAX_BYTES - others : 0;
+    return others < RESPONSES_MAX_BYTES ? RESPONSES_MAX_BYTES - others : 0;
 }
 
 static void on_post(struct env_post *post)
 {
     struct http_call *call = container_of(post, struct http_call, post);
     struct http *h = call->http;
-    call->answer.room = hold(call, call->answer.body.capacity);
-    if (!h->options.answer(h->options.data, call->path, &call->answer)) {
+    call->response.max_body_bytes = set_held_bytes(call, call->response.body.capacity);
+    if (!h->options.handler(h->options.data, call->path, &call->response)) {
         env_post(h->options.env, post, on_post);
         return;
     }
-    (void)hold(call, call->answer.body.capacity);
-    call->answered = true;
+    (void)set_held_bytes(call, call->response.body.capacity);
+    call->responded = true;
     MHD_resume_connection(call->connection);
-    if (count_answered(h))
+    if (end_post(h))
         finish_stop(h);
 }
 
@@ -135,7 +141,8 @@ static void evict_if_full(struct http *h)
         return;
     victim->evicted = true;
     queue_remove(&victim->node);
-    (void)shutdown(victim->fd, SHUT_RDWR); /* libmicrohttpd sees the hangup and closes the descriptor */
+    /* libmicrohttpd detects the hangup and closes the descriptor. */
+    (void)shutdown(victim->fd, SHUT_RDWR);
 }
 
 static void on_connection(void *data, struct MHD_Connection *connection, void **context,
@@ -167,27 +174,27 @@ static void set_busy(struct http *h, struct MHD_Connection *connection, bool bus
     queue_push(&h->clients, &client->node);
 }
 
-/* Hands the body over. */
-static enum MHD_Result queue_answer(struct MHD_Connection *connection, struct http_answer *answer)
+/* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
+static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_answer *response)
 {
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(answer->body.size, answer->body.data, MHD_RESPMEM_MUST_FREE);
-    if (response == NULL)
+    struct MHD_Response *reply =
+        MHD_create_response_from_buffer(response->body.size, response->body.data, MHD_RESPMEM_MUST_FREE);
+    if (reply == NULL)
         return MHD_NO;
-    bytes_init(&answer->body);
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, answer->content_type);
-    enum MHD_Result rv = MHD_queue_response(connection, answer->status, response);
-    MHD_destroy_response(response);
+    bytes_init(&response->body);
+    MHD_add_response_header(reply, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
+    enum MHD_Result rv = MHD_queue_response(connection, response->status, reply);
+    MHD_destroy_response(reply);
     return rv;
 }
 
 static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
-    struct http_answer answer = {.status = status, .content_type = "text/plain; charset=utf-8"};
-    bytes_init(&answer.body);
-    bytes_append(&answer.body, text, strlen(text));
-    enum MHD_Result rv = queue_answer(connection, &answer);
-    bytes_close(&answer.body); /* unless it was taken */
+    struct http_answer response = {.status = status, .content_type = "text/plain; charset=utf-8"};
+    bytes_init(&response.body);
+    bytes_append(&response.body, text, strlen(text));
+    enum MHD_Result rv = queue_response(connection, &response);
+    bytes_close(&response.body); /* The body is already empty if libmicrohttpd took it. */
     return rv;
 }
 
@@ -205,14 +212,15 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     struct http_call *call = memory_zalloc(sizeof(*call));
     call->http = h;
     call->connection = connection;
-    call->answer.status = MHD_HTTP_OK;
-    call->answer.content_type = "text/plain; charset=utf-8";
-    bytes_init(&call->answer.body);
+    call->response.status = MHD_HTTP_OK;
+    call->response.content_type = "text/plain; charset=utf-8";
+    bytes_init(&call->response.body);
     snprintf(call->path, sizeof(call->path), "%s", path);
     return call;
 }
 
-/* Called when the headers are in, again when the (empty) body is, and again after each resume. */
+/* Handles a request. libmicrohttpd calls this after the headers, again after the (usually empty) body, and
+ * again after each resume. */
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **state)
@@ -226,11 +234,11 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return MHD_YES;
     }
     if (*upload_size > 0) {
-        *upload_size = 0; /* no request here has a body; it is read and dropped */
+        *upload_size = 0; /* No endpoint accepts a body, so it is discarded. */
         return MHD_YES;
     }
-    if (call->answered)
-        return queue_answer(connection, &call->answer);
+    if (call->responded)
+        return queue_response(connection, &call->response);
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return queue_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are served here\n");
     if (!begin_post(h))
@@ -249,8 +257,8 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     if (call == NULL)
         return;
     set_busy(data, connection, false);
-    (void)hold(call, 0);
-    bytes_close(&call->answer.body);
+    (void)set_held_bytes(call, 0);
+    bytes_close(&call->response.body);
     free(call);
     *state = NULL;
 }

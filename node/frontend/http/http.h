@@ -1,7 +1,8 @@
-/* The HTTP port, on libmicrohttpd. Its thread only parses and sends: each request is posted to the node's
- * loop, answered there by `answer`, and sent when the loop has resumed it. So a node whose loop is stuck does
- * not answer, which is what a liveness probe wants to know, and no data of the node is ever touched by
- * another thread. */
+/* An HTTP listener, built on libmicrohttpd. Each `struct http` has one thread, which only parses requests and
+ * sends responses. It posts every request to the node's event loop, where `handler` builds the response.
+ *
+ * Invariant: the HTTP thread never touches the node's data. A node whose loop is stuck therefore does not
+ * respond, which is the failure that a liveness probe must detect. */
 #ifndef FRONTEND_HTTP_HTTP_H
 #define FRONTEND_HTTP_HTTP_H
 
@@ -12,27 +13,31 @@
 struct http;
 
 struct http_answer {
-    unsigned status;          /* 200 */
-    const char *content_type; /* static */
+    unsigned status;          /* HTTP status code; 200 by default. */
+    const char *content_type; /* Must point to a static string. */
     struct bytes body;
-    size_t room; /* that the node has for the body */
-    void *state; /* of an answer that takes several calls */
+    size_t max_body_bytes; /* Memory that is available for the body. */
+    void *state;           /* Handler state for a response that takes several calls. */
 };
 
 struct http_options {
     struct env *env;
     const char *host;
-    uint16_t port; /* 0: any free one */
-    /* On the loop. False: there is more to say, call again, in a later turn if this one has been long. */
-    bool (*answer)(void *data, const char *path, struct http_answer *answer);
+    uint16_t port; /* 0 selects any free port. */
+    /* Builds the response on the event loop. Returns true if the response is complete. After false it is
+     * called again, in a later loop iteration if the current one has run for long. */
+    bool (*handler)(void *data, const char *path, struct http_answer *response);
     void *data;
-    unsigned connections_max; /* at least 2; taking the last one closes an older connection */
+    /* At least 2. Accepting the last allowed connection closes an older one. */
+    unsigned connections_max;
 };
 
-/* ERR_ADDRESS_IN_USE, ERR_PERMISSION, ERR_UNREACHABLE (no such address here), ... */
+/* Binds the port and starts the thread. Returns 0, or an error such as ERR_ADDRESS_IN_USE, ERR_PERMISSION or
+ * ERR_UNREACHABLE (the host is not an address of this machine). */
 int http_start(const struct http_options *options, struct http **http);
 uint16_t http_port(const struct http *h);
-/* Answers what is under way, then ends the thread. */
+/* Completes the pending requests, stops the thread, frees `h` and calls `stopped`, possibly before it
+ * returns. */
 void http_stop(struct http *h, void (*stopped)(void *data), void *data);
 
 #endif

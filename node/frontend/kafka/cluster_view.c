@@ -1,3 +1,4 @@
+/* Derives the leaders, replica lists and controller id that Kafka clients see. */
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/lookup.h"
 
@@ -8,7 +9,7 @@ static int32_t copy_ids(int32_t *to, const uint32_t *from, unsigned count)
     return (int32_t)count;
 }
 
-/* Names the preferred replica as the leader of a new partition, and all its live replicas, which are empty,
+/* Reports the preferred replica as the leader of a new partition, and all its live replicas, which are empty,
  * as in sync. Some clients give up on a partition without a leader, but all retry on a node that does not
  * lead yet. */
 static void anticipate_first_leader(const struct service *s, const struct partition_meta *meta,
@@ -33,7 +34,7 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
     if (view.awaits_first_leader)
         anticipate_first_leader(r->server->service, meta, &view);
 
-    /* A leader without a listener for this client is of no use to it. All clients retry after this error. */
+    /* A client cannot use a leader that has no listener for it. All clients retry after this error. */
     bool has_leader = view.leader_is_alive && kafka_node_address(r, view.leader_id).port != 0;
     out->error = has_leader ? KAFKA_ERR_NONE : KAFKA_ERR_LEADER_NOT_AVAILABLE;
     out->leader_id = has_leader ? (int32_t)view.leader_id : -1;

@@ -1,4 +1,4 @@
-/* The cluster as Kafka's metadata APIs show it. Internal to this room. */
+/* Converts the metadata view to the form that Kafka's metadata APIs use. Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_CLUSTER_VIEW_H
 #define FRONTEND_KAFKA_CLUSTER_VIEW_H
 
@@ -6,19 +6,20 @@
 #include "node/service/metadata_view.h"
 
 struct kafka_partition_view {
-    int16_t error;        /* LEADER_NOT_AVAILABLE, or none */
-    int32_t leader_id;    /* -1: nobody */
-    int32_t leader_epoch; /* -1: not known */
-    int32_t *replicas;    /* in the arena; the first is the preferred leader */
-    int32_t *in_sync;     /* see struct partition_view */
+    int16_t error;        /* LEADER_NOT_AVAILABLE or KAFKA_ERR_NONE. */
+    int32_t leader_id;    /* -1 if there is no leader. */
+    int32_t leader_epoch; /* -1 if the epoch is unknown. */
+    int32_t *replicas;    /* Node ids, allocated in the arena. The first is the preferred leader. */
+    int32_t *in_sync;     /* In-sync replicas; see struct partition_view. */
     int32_t *offline;
     int32_t replica_count;
     int32_t in_sync_count;
     int32_t offline_count;
 };
 
-/* Into what a response has for a partition: the fields have the same names wherever there are any. */
-#define KAFKA_SHOW_PARTITION(p, meta, view)                                                                  \
+/* Copies a view into the partition entry `p` of a response. It is a macro because the APIs use different
+ * structs with the same field names. */
+#define KAFKA_FILL_PARTITION(p, meta, view)                                                                  \
     do {                                                                                                     \
         (p)->error_code = (view)->error;                                                                     \
         (p)->partition_index = (int32_t)(meta)->index;                                                       \
@@ -32,11 +33,11 @@ struct kafka_partition_view {
         (p)->offline_replicas.count = (view)->offline_count;                                                 \
     } while (0)
 
-/* False when the arena is full. */
+/* Fills `view` for the partition. Returns false if the arena is full. */
 bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *view);
-/* A live node that clients may take for the controller: any of them passes on what the controller has to do.
- */
+/* Returns the id of a live node to report as the controller. Any node can serve, because each one forwards
+ * administrative requests to the real controller. */
 int32_t kafka_controller_id(const struct request *r);
 
 #endif

@@ -1,3 +1,4 @@
+/* The table of Kafka handlers, and the decoding of requests. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/metadata_wait.h"
 #include "proto/error.h"
@@ -42,7 +43,7 @@ static handler *find_handler(int16_t key)
     return key >= 0 && key < KAFKA_KEYS ? handlers[key] : NULL;
 }
 
-bool kafka_is_served(int16_t key)
+bool kafka_is_supported(int16_t key)
 {
     return find_handler(key) != NULL && kafka_api_find(key) != NULL;
 }
@@ -60,11 +61,12 @@ static int decode(struct request *r, size_t header_size)
     return rv;
 }
 
-/* Without a client that speaks our versions there is no way to say more. */
-static void refuse_unknown(struct request *r)
+/* Closes the connection. A request for an unsupported API or version has no response format in which to
+ * report an error. */
+static void reject_unknown(struct request *r)
 {
-    kafka_refuse(r, kafka_is_served(kafka_request_key(r)) ? "this version of the API is not served"
-                                                          : "this API is not served");
+    kafka_reject(r, kafka_is_supported(kafka_request_key(r)) ? "this version of the API is not supported"
+                                                             : "this API is not supported");
 }
 
 void kafka_dispatch(struct request *r)
@@ -76,13 +78,13 @@ void kafka_dispatch(struct request *r)
     r->version = header.api_version;
     r->correlation = (uint32_t)header.correlation_id;
     if (rv != 0) {
-        kafka_refuse(r, "the request header is malformed");
+        kafka_reject(r, "the request header is malformed");
         return;
     }
     int16_t key = header.api_key;
-    bool known = kafka_is_served(key) && header_size > 0;
+    bool known = kafka_is_supported(key) && header_size > 0;
     if (!known && key != KAFKA_API_API_VERSIONS) {
-        refuse_unknown(r);
+        reject_unknown(r);
         return;
     }
     kafka_frontend(r->server)->requests[key]++;
@@ -90,9 +92,9 @@ void kafka_dispatch(struct request *r)
     session_set_client_id(&r->connection->session, id.data, id.size > 0 ? (size_t)id.size : 0);
     rv = known ? decode(r, header_size) : 0;
     if (rv == ERR_TOO_LARGE)
-        kafka_refuse(r, "the request lists too much; ask for less at a time");
+        kafka_reject(r, "the request has too many entries; split it into smaller requests");
     else if (rv != 0)
-        kafka_refuse(r, "the request is malformed");
+        kafka_reject(r, "the request is malformed");
     else
         kafka_await_metadata(r, find_handler(key));
 }

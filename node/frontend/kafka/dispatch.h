@@ -1,15 +1,16 @@
-/* From a request's key to its handler: one table, in dispatch.c; one file per API beside it. A handler is
- * called once with `r->message` decoded (struct kafka_<api>_request) and a version that the API has. Internal
- * to this room. */
+/* Dispatches Kafka requests to their handlers by API key. The table is in dispatch.c, and most APIs have a
+ * source file of their own. A handler is called once per request, with a supported version and with
+ * `r->message` decoded as struct kafka_<api>_request. Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_DISPATCH_H
 #define FRONTEND_KAFKA_DISPATCH_H
 
 #include "node/frontend/kafka/kafka_request.h"
 
-/* Reads the header and the message, and calls the handler. */
+/* Decodes the header and the message, and calls the handler. Closes the connection if the request is
+ * invalid. */
 void kafka_dispatch(struct request *r);
-/* Whether there is a handler, so that ApiVersions may name it. */
-bool kafka_is_served(int16_t key);
+/* Returns true if the API has a handler, in which case ApiVersions lists it. */
+bool kafka_is_supported(int16_t key);
 
 void kafka_api_versions(struct request *r);
 void kafka_produce(struct request *r);

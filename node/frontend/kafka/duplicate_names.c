@@ -1,3 +1,4 @@
+/* Detects duplicate names in a request by sorting its entries. */
 #include "node/frontend/kafka/duplicate_names.h"
 #include <stdlib.h>
 

@@ -7,9 +7,9 @@
 #include "proto/kafka/types.h"
 
 enum repeat {
-    REPEAT_NONE,  /* no other entry has this name */
-    REPEAT_FIRST, /* the first of several entries with this name */
-    REPEAT_LATER, /* an earlier entry has this name */
+    REPEAT_NONE,  /* No other entry has this name. */
+    REPEAT_FIRST, /* This is the first of several entries with this name. */
+    REPEAT_LATER, /* An earlier entry has this name. */
 };
 
 /* Returns the name of the entry `index` of `entries`. A null name equals no other name. */

@@ -1,3 +1,4 @@
+/* Framing, request ordering and muting of a Kafka connection. */
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/base/memory.h"
 #include "node/frontend/kafka/kafka_request.h"
@@ -7,7 +8,7 @@
 
 enum { LENGTH_SIZE = 4, HEADER_MIN_SIZE = 8 };
 
-static void be_quiet(struct kafka_connection *c, uint64_t delay_ns);
+static void mute_for(struct kafka_connection *c, uint64_t delay_ns);
 
 /* ---- frames ---- */
 
@@ -51,7 +52,7 @@ static int next_frame(struct connection *base)
     return 1;
 }
 
-/* ---- order ---- */
+/* ---- request ordering ---- */
 
 static struct request *first(const struct queue *q)
 {
@@ -67,31 +68,32 @@ static bool may_begin(const struct kafka_connection *c)
     return c->running_others == 0 && kafka_request_is_produce(first(&c->waiting));
 }
 
-/* Of a loop turn, for requests that have queued up behind one that waited. */
-struct share {
+/* The time slice, within one loop iteration, for requests that queued up behind a slow request. */
+struct time_slice {
     unsigned begun;
     uint64_t end_ns;
 };
 
-/* Counts from the second request on: mostly there is only one, and no clock is read for it. */
-static bool take_share(struct share *share, struct env *env)
+/* Counts a request and returns true if it may start within the time slice. The slice begins with the second
+ * request, so the common case of a single request does not read the clock. */
+static bool time_slice_admit(struct time_slice *time_slice, struct env *env)
 {
-    share->begun++;
-    if (share->begun == 2)
-        share->end_ns = env_clock_ns(env) + CONNECTION_SHARE_MS * NS_PER_MS;
-    return share->begun <= 2 || env_clock_ns(env) <= share->end_ns;
+    time_slice->begun++;
+    if (time_slice->begun == 2)
+        time_slice->end_ns = env_clock_ns(env) + CONNECTION_TIME_SLICE_MS * NS_PER_MS;
+    return time_slice->begun <= 2 || env_clock_ns(env) <= time_slice->end_ns;
 }
 
-static bool step(struct kafka_connection *c, struct share *share)
+static bool step(struct kafka_connection *c, struct time_slice *time_slice)
 {
-    if (!queue_empty(&c->running) && first(&c->running)->answered) {
+    if (!queue_empty(&c->running) && first(&c->running)->responded) {
         kafka_request_send(first(&c->running));
         return true;
     }
     if (!may_begin(c))
         return false;
-    if (!take_share(share, c->base.server->env)) {
-        be_quiet(c, 0); /* until the next turn */
+    if (!time_slice_admit(time_slice, c->base.server->env)) {
+        mute_for(c, 0); /* Yield until the next loop iteration. */
         return false;
     }
     kafka_request_begin(first(&c->waiting));
@@ -104,9 +106,9 @@ void kafka_connection_advance(struct kafka_connection *c)
 {
     if (c->advancing)
         return;
-    struct share share = {0};
+    struct time_slice time_slice = {0};
     c->advancing = true;
-    while (connection_is_open(&c->base) && step(c, &share))
+    while (connection_is_open(&c->base) && step(c, &time_slice))
         ;
     c->advancing = false;
 }
@@ -122,7 +124,7 @@ void kafka_connection_advance_later(struct kafka_connection *c)
         env_defer(c->base.server->env, &c->later, on_later);
 }
 
-/* ---- quiet ---- */
+/* ---- muting ---- */
 
 static void unmute(struct kafka_connection *c)
 {
@@ -136,7 +138,7 @@ static void on_unmute(struct env_timer *timer)
     unmute(container_of(timer, struct kafka_connection, muted));
 }
 
-static void be_quiet(struct kafka_connection *c, uint64_t delay_ns)
+static void mute_for(struct kafka_connection *c, uint64_t delay_ns)
 {
     env_timer_start(c->base.server->env, &c->muted, delay_ns, on_unmute);
     connection_hold(&c->base);
@@ -149,14 +151,15 @@ void kafka_connection_mute(struct kafka_connection *c, uint32_t ms)
     if (ms == 0 || c->muted_until_ns >= env_now_ns(env) + delay_ns)
         return;
     c->muted_until_ns = env_now_ns(env) + delay_ns;
-    be_quiet(c, delay_ns);
+    mute_for(c, delay_ns);
 }
 
-/* ---- what every connection has ---- */
+/* ---- connection_protocol callbacks ---- */
 
 static void say_why(struct connection *base, int error, const char *message)
 {
-    /* The protocol has no place for it: the log has it, and the client sees the connection close. */
+    /* Kafka has no message for connection errors. The node logs the reason, and the client only sees the
+     * connection close. */
     (void)base;
     (void)error;
     (void)message;

@@ -1,10 +1,12 @@
-/* A connection of the Kafka front door.
+/* A connection of the Kafka frontend. It keeps its requests in two queues, `waiting` and `running`:
  *
- *   4-byte length, request  ->  waiting  ->  running  ->  answered  ->  4-byte length, response
+ *    4-byte length, request  ->  waiting  ->  running  ->  responded  ->  4-byte length, response
  *
- * Answers leave in the order of the requests. A request begins when the ones before it are answered, as a
- * client may count on; only produce requests run side by side, which is what a client pipelines. A muted
- * connection begins none. Internal to this room. */
+ * Invariants: responses are sent in request order. A request starts only after all earlier ones have
+ * responses, as Kafka clients expect. The exception is consecutive Produce requests, which clients pipeline
+ * and which run concurrently. A muted connection starts no request.
+ *
+ * Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_KAFKA_CONNECTION_H
 #define FRONTEND_KAFKA_KAFKA_CONNECTION_H
 
@@ -18,13 +20,14 @@ enum {
 
 struct kafka_connection {
     struct connection base;
-    struct queue waiting;    /* struct request, in order of arrival */
-    struct queue running;    /* begun, also those whose answer waits for an earlier one's */
-    unsigned running_others; /* of these, not produce requests */
+    struct queue waiting; /* Requests that have not started, in order of arrival. */
+    /* Started requests, including those whose response waits for an earlier one. */
+    struct queue running;
+    unsigned running_others; /* Number of running requests that are not Produce requests. */
     struct unacked_table unacked;
     bool advancing;
     struct env_task later;
-    struct env_timer muted; /* while it runs */
+    struct env_timer muted; /* The connection is muted while this timer runs. */
     uint64_t muted_until_ns;
 };
 
@@ -38,10 +41,10 @@ static inline struct kafka_connection *kafka_connection_of(struct connection *c)
 /* Enforces the delay of a quota (KIP-219): for `ms`, nothing is read and no request begins. Responses are
  * still sent, and report the delay as throttle_time_ms. 0 has no effect. */
 void kafka_connection_mute(struct kafka_connection *c, uint32_t ms);
-/* Answers at the head of the line go out, and requests begin that may. */
+/* Sends the completed responses at the head of the queue, and starts the requests that may run. */
 void kafka_connection_advance(struct kafka_connection *c);
-/* The same at the end of this loop turn: a request that begins may change what whoever has answered this one
- * is still going through. */
+/* Calls kafka_connection_advance at the end of this loop iteration. Handlers use this, because a request that
+ * starts could modify data that their caller is still iterating over. */
 void kafka_connection_advance_later(struct kafka_connection *c);
 
 #endif

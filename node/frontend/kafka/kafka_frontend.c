@@ -1,3 +1,4 @@
+/* Creates and frees the shared state of the Kafka frontend, and registers its metrics. */
 #include "node/frontend/kafka/kafka_frontend.h"
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -5,19 +6,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct kafka_front_metrics {
+struct kafka_frontend_metrics {
     struct metric requests[KAFKA_KEYS];
     struct metric malformed;
     struct metric produce, fetch;
 };
 
-static void add_metrics(struct server *s, struct kafka_front *k)
+static void add_metrics(struct server *s, struct kafka_frontend *k)
 {
-    struct kafka_front_metrics *m = k->registered = memory_zalloc(sizeof(*m));
+    struct kafka_frontend_metrics *m = k->registered = memory_zalloc(sizeof(*m));
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
         char labels[80];
-        if (!kafka_is_served(api->key))
+        if (!kafka_is_supported(api->key))
             continue;
         snprintf(labels, sizeof(labels), "api=\"%s\"", api->name);
         metrics_add_counter(s->metrics, &m->requests[api->key], "flotilla_kafka_requests_total",
@@ -26,17 +27,17 @@ static void add_metrics(struct server *s, struct kafka_front *k)
     metrics_add_counter(s->metrics, &m->malformed, "flotilla_kafka_malformed_total",
                         "Kafka connections closed because of a request that could not be read.", "",
                         &k->malformed);
-    const char *help = "From the Kafka request being read to its answer being queued.";
+    const char *help = "Time from reading a Kafka request to queueing its response.";
     metrics_add_histogram(s->metrics, &m->produce, "flotilla_kafka_request_seconds", help, "api=\"Produce\"",
                           &k->produce_ns);
     metrics_add_histogram(s->metrics, &m->fetch, "flotilla_kafka_request_seconds", help, "api=\"Fetch\"",
                           &k->fetch_ns);
 }
 
-static void remove_metrics(struct kafka_front_metrics *m)
+static void remove_metrics(struct kafka_frontend_metrics *m)
 {
     for (int16_t key = 0; key < KAFKA_KEYS; key++)
-        if (kafka_is_served(key))
+        if (kafka_is_supported(key))
             metrics_remove(&m->requests[key]);
     metrics_remove(&m->malformed);
     metrics_remove(&m->produce);
@@ -46,7 +47,7 @@ static void remove_metrics(struct kafka_front_metrics *m)
 
 void *kafka_frontend_start(struct server *s)
 {
-    struct kafka_front *k = memory_zalloc(sizeof(*k));
+    struct kafka_frontend *k = memory_zalloc(sizeof(*k));
     bytes_init(&k->scratch);
     unacked_pool_init(&k->unacked);
     add_metrics(s, k);
@@ -55,7 +56,7 @@ void *kafka_frontend_start(struct server *s)
 
 void kafka_frontend_stop(struct server *s, void *state)
 {
-    struct kafka_front *k = state;
+    struct kafka_frontend *k = state;
     (void)s;
     remove_metrics(k->registered);
     bytes_close(&k->scratch);

@@ -1,4 +1,5 @@
-/* What the connections of the Kafka front door share on a node. Internal to this room. */
+/* The state that all Kafka connections of a node share: counters, metrics and buffers. Internal to the Kafka
+ * frontend. */
 #ifndef FRONTEND_KAFKA_KAFKA_FRONTEND_H
 #define FRONTEND_KAFKA_KAFKA_FRONTEND_H
 
@@ -8,27 +9,27 @@
 #include "proto/kafka/apis.h"
 
 enum {
-    /* Keys from 0 on; those that are not served have no requests. */
+    /* Size of the arrays that are indexed by API key. Entries of unsupported APIs stay zero. */
     KAFKA_KEYS = KAFKA_API_DESCRIBE_TOPIC_PARTITIONS + 1,
 };
 
-struct kafka_front_metrics;
+struct kafka_frontend_metrics;
 
-struct kafka_front {
-    struct bytes scratch; /* where answers are encoded */
+struct kafka_frontend {
+    struct bytes scratch; /* Reusable buffer for encoding responses. */
     uint64_t requests[KAFKA_KEYS];
     uint64_t malformed;
-    struct histogram produce_ns; /* request read to answer queued */
+    struct histogram produce_ns; /* Time from reading the request to queueing the response. */
     struct histogram fetch_ns;
     struct unacked_pool unacked;
-    struct kafka_front_metrics *registered;
+    struct kafka_frontend_metrics *registered;
 };
 
-/* The `start` and `stop` functions of kafka_protocol. */
+/* These functions implement `start` and `stop` of kafka_protocol. */
 void *kafka_frontend_start(struct server *s);
 void kafka_frontend_stop(struct server *s, void *state);
 
-static inline struct kafka_front *kafka_frontend(const struct server *s)
+static inline struct kafka_frontend *kafka_frontend(const struct server *s)
 {
     return s->frontends[LISTENER_KAFKA].state;
 }

@@ -1,3 +1,4 @@
+/* The life cycle of Kafka requests, and the encoding of their responses. */
 #include "node/frontend/kafka/kafka_request.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -8,15 +9,15 @@
 #include <string.h>
 
 enum {
-    /* Even the smallest request has its struct and a buffer. */
+    /* Minimum memory charged per request, which covers its struct and its buffer. */
     HOLD_MIN_BYTES = 1024,
-    /* An answer up to this size is copied into the turn's buffer. */
-    SMALL_ANSWER_BYTES = 2048,
+    /* A response up to this size is copied into the connection's output buffer. */
+    SMALL_RESPONSE_BYTES = 2048,
     SCRATCH_KEEP_BYTES = 256 * 1024,
     LENGTH_SIZE = 4,
 };
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void kafka_request_create(struct kafka_connection *c, struct slice frame)
 {
@@ -27,7 +28,7 @@ static void detach_queue(struct queue *q)
 {
     while (!queue_empty(q)) {
         struct request *r = QUEUE_ENTRY(queue_first(q), struct request, node);
-        bool is_done = r->answered || !r->begun;
+        bool is_done = r->responded || !r->begun;
         request_detach(r);
         if (is_done)
             request_finish(r);
@@ -47,7 +48,7 @@ void kafka_request_end_waits(struct kafka_connection *c)
     for (struct queue *node = queue_first(&c->running), *next; node != &c->running; node = next) {
         struct request *r = QUEUE_ENTRY(node, struct request, node);
         next = node->next;
-        if (!r->answered && r->end_wait != NULL)
+        if (!r->responded && r->end_wait != NULL)
             r->end_wait(r);
     }
 }
@@ -78,12 +79,12 @@ const char *kafka_request_text(struct request *r, struct kafka_string text)
     return arena_strndup(&r->arena, size > 0 ? text.data : "", size);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void set_answered(struct request *r)
+static void set_responded(struct request *r)
 {
-    ASSERT(!r->answered);
-    r->answered = true;
+    ASSERT(!r->responded);
+    r->responded = true;
     if (r->connection == NULL)
         request_finish(r);
     else
@@ -92,10 +93,10 @@ static void set_answered(struct request *r)
 
 void kafka_finish_silently(struct request *r)
 {
-    set_answered(r);
+    set_responded(r);
 }
 
-/* Where records belong in an encoded answer. */
+/* The positions in an encoded response at which records must be inserted. */
 struct gaps {
     struct arena *arena;
     struct gap {
@@ -130,7 +131,8 @@ static void on_gap(void *data, size_t position, struct kafka_bytes records)
     g->items[g->count++] = (struct gap){position, (size_t)records.size};
 }
 
-/* Header and body. */
+/* Encodes the response header and body into `encoded`, and records the gaps for records in `g`. Returns 0 or
+ * an error. */
 static int encode(struct request *r, const void *response, struct gaps *g, struct slice *encoded)
 {
     struct bytes *out = &kafka_frontend(r->server)->scratch;
@@ -148,24 +150,24 @@ static int encode(struct request *r, const void *response, struct gaps *g, struc
     return status;
 }
 
-/* Takes pieces until they make up the gap; returns how many. */
-static unsigned take_pieces(struct request *r, const struct gap *gap, struct slice *pieces)
+/* Appends chunks to the response until they fill the gap. Returns the number of chunks used. */
+static unsigned take_chunks(struct request *r, const struct gap *gap, struct slice *chunks)
 {
     unsigned n = 0;
     for (size_t left = gap->size; left > 0; n++) {
-        ASSERT(pieces[n].size <= left);
-        left -= pieces[n].size;
-        r->response[r->response_count++] = pieces[n];
+        ASSERT(chunks[n].size <= left);
+        left -= chunks[n].size;
+        r->response[r->response_count++] = chunks[n];
     }
     return n;
 }
 
-static void interleave(struct request *r, struct slice encoded, const struct gaps *g, struct slice *pieces)
+static void interleave(struct request *r, struct slice encoded, const struct gaps *g, struct slice *chunks)
 {
     size_t at = 0;
     for (unsigned i = 0; i < g->count; i++) {
         r->response[r->response_count++] = slice_sub(encoded, at, g->items[i].position - at);
-        pieces += take_pieces(r, &g->items[i], pieces);
+        chunks += take_chunks(r, &g->items[i], chunks);
         at = g->items[i].position;
     }
     if (at < encoded.size)
@@ -173,23 +175,23 @@ static void interleave(struct request *r, struct slice encoded, const struct gap
     slice_unref(&encoded);
 }
 
-void kafka_respond_with_records(struct request *r, const void *response, struct slice *pieces, unsigned count)
+void kafka_respond_with_records(struct request *r, const void *response, struct slice *chunks, unsigned count)
 {
     struct gaps g = {.arena = &r->arena};
     struct slice encoded = slice_none();
     int status = r->connection != NULL ? encode(r, response, &g, &encoded) : ERR_CLOSED;
     if (status == 0) {
         r->response = memory_alloc((count + g.count + 1) * sizeof(r->response[0]));
-        interleave(r, encoded, &g, pieces);
-        set_answered(r);
+        interleave(r, encoded, &g, chunks);
+        set_responded(r);
         return;
     }
     for (unsigned i = 0; i < count; i++)
-        slice_unref(&pieces[i]);
+        slice_unref(&chunks[i]);
     if (r->connection != NULL)
-        kafka_refuse(r, error_text(status));
+        kafka_reject(r, error_text(status));
     else
-        set_answered(r);
+        set_responded(r);
 }
 
 void kafka_respond(struct request *r, const void *response)
@@ -197,37 +199,37 @@ void kafka_respond(struct request *r, const void *response)
     kafka_respond_with_records(r, response, NULL, 0);
 }
 
-void kafka_refuse(struct request *r, const char *reason)
+void kafka_reject(struct request *r, const char *reason)
 {
     struct connection *c = r->connection;
     kafka_frontend(r->server)->malformed++;
     if (c != NULL) {
         const struct kafka_api *api = kafka_api_find(kafka_request_key(r));
-        LOG_REFUSAL(c, "closed a Kafka connection because of its request",
-                    "peer=%s api=%s key=%d version=%d reason=\"%s\"", c->session.peer,
-                    api != NULL ? api->name : "unknown", kafka_request_key(r), r->version, reason);
-        r->answered = true; /* ends with the connection */
+        LOG_REJECTION(c, "closed a Kafka connection because of its request",
+                      "peer=%s api=%s key=%d version=%d reason=\"%s\"", c->session.peer,
+                      api != NULL ? api->name : "unknown", kafka_request_key(r), r->version, reason);
+        r->responded = true; /* Closing the connection then frees the request. */
         connection_close(c);
         return;
     }
-    set_answered(r);
+    set_responded(r);
 }
 
-void kafka_refuse_too_large(struct request *r)
+void kafka_reject_too_large(struct request *r)
 {
-    kafka_refuse(r, "the answer would be too large");
+    kafka_reject(r, "the response would be too large");
 }
 
-void kafka_refuse_all_topics(struct request *r)
+void kafka_reject_all_topics(struct request *r)
 {
-    kafka_refuse(r, "this node cannot list all topics: its metadata replica has failed");
+    kafka_reject(r, "this node cannot list all topics: its metadata replica has failed");
 }
 
-static void send_pieces(struct connection *c, struct request *r, size_t size)
+static void send_chunks(struct connection *c, struct request *r, size_t size)
 {
     struct slice *head = &r->response[0];
-    bool small = head->size <= SMALL_ANSWER_BYTES;
-    unsigned char *out = connection_gather_space(c, LENGTH_SIZE + (small ? head->size : 0));
+    bool small = head->size <= SMALL_RESPONSE_BYTES;
+    unsigned char *out = connection_reserve_output(c, LENGTH_SIZE + (small ? head->size : 0));
     store_be32(out, (uint32_t)size);
     if (small)
         memcpy(out + LENGTH_SIZE, head->data, head->size);
@@ -244,7 +246,7 @@ void kafka_request_send(struct request *r)
     for (unsigned i = 0; i < r->response_count; i++)
         size += r->response[i].size;
     if (r->response_count > 0)
-        send_pieces(r->connection, r, size);
+        send_chunks(r->connection, r, size);
     if (!kafka_request_is_produce(r))
         kafka_connection_of(r->connection)->running_others--;
     request_finish(r);

@@ -1,6 +1,6 @@
-/* The order and the responses of Kafka requests (common/request.h). A request's payload is its frame without
- * the length. Its handler must end it with kafka_respond, kafka_respond_with_records, kafka_finish_silently
- * or kafka_refuse. */
+/* Functions that queue Kafka requests (common/request.h) and send their responses. A request's payload is its
+ * frame without the length prefix. Its handler must end it with kafka_respond, kafka_respond_with_records,
+ * kafka_finish_silently or kafka_reject. */
 #ifndef FRONTEND_KAFKA_KAFKA_REQUEST_H
 #define FRONTEND_KAFKA_KAFKA_REQUEST_H
 
@@ -17,31 +17,36 @@ static inline int16_t kafka_request_key(const struct request *r)
     return (int16_t)r->type;
 }
 
-/* A zero-terminated copy in the arena; NULL when that is full, or the text has a zero byte in it. */
+/* Returns a zero-terminated copy of `text` in the arena, or NULL if the arena is full or the text contains a
+ * zero byte. */
 const char *kafka_request_text(struct request *r, struct kafka_string text);
 
-/* `response` is a struct kafka_<api>_response. */
+/* Encodes `response`, a struct kafka_<api>_response, and ends the request. */
 void kafka_respond(struct request *r, const void *response);
-/* The same for a response with records, of which only the sizes are filled in: their bytes are `pieces`, all
- * in the order of the wire, whose references are taken over. */
-void kafka_respond_with_records(struct request *r, const void *response, struct slice *pieces,
+/* Ends the request with a response that contains records, without copying them. The records fields of
+ * `response` hold only sizes. `chunks` holds their bytes in wire order, and this function takes ownership of
+ * those references. */
+void kafka_respond_with_records(struct request *r, const void *response, struct slice *chunks,
                                 unsigned count);
-/* No answer: acks=0. */
+/* Ends the request without a response, as acks=0 requires. */
 void kafka_finish_silently(struct request *r);
-/* The protocol has no answer for this: logs the reason and closes the connection. */
-void kafka_refuse(struct request *r, const char *reason);
-/* The answer did not fit the arena's bound. */
-void kafka_refuse_too_large(struct request *r);
-/* A list of all topics has no place to say that some may be missing: the client is to ask another node. */
-void kafka_refuse_all_topics(struct request *r);
+/* Logs `reason` and closes the connection. Use it for errors that the protocol cannot report in a
+ * response. */
+void kafka_reject(struct request *r, const char *reason);
+/* Rejects a request whose response exceeds the arena's limit. */
+void kafka_reject_too_large(struct request *r);
+/* Rejects a request for all topics when the list may be incomplete. The response cannot express that, so
+ * closing the connection makes the client try another node. */
+void kafka_reject_all_topics(struct request *r);
 
 /* ---- for the connection ---- */
 
-/* Takes over the frame, and queues the request as the connection's last. */
+/* Appends a new request to the connection's queue. Takes ownership of the frame. */
 void kafka_request_create(struct kafka_connection *c, struct slice frame);
-bool kafka_request_is_produce(const struct request *r); /* begun or not */
+/* This also works before the request is decoded. */
+bool kafka_request_is_produce(const struct request *r);
 void kafka_request_begin(struct request *r);
-/* Sends the answer and ends the request. */
+/* Queues the encoded response on the connection and frees the request. */
 void kafka_request_send(struct request *r);
 void kafka_request_end_waits(struct kafka_connection *c);
 void kafka_request_detach_all(struct kafka_connection *c);

@@ -1,3 +1,4 @@
+/* Lookups of topics and node addresses, and the Kafka errors for missing topics. */
 #include "node/frontend/kafka/lookup.h"
 
 #include "proto/error.h"
@@ -40,7 +41,7 @@ int16_t kafka_missing_topic(struct request *r, struct kafka_string name)
 
 struct node_address kafka_node_address(const struct request *r, uint32_t node_id)
 {
-    if (r->connection == NULL) /* the response will be discarded */
+    if (r->connection == NULL) /* The response will be discarded. */
         return (struct node_address){"", 0};
     return service_node_address(request_session(r), node_id, LISTENER_KAFKA);
 }

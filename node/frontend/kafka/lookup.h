@@ -6,16 +6,17 @@
 #include "node/service/addresses.h"
 #include "node/service/metadata_view.h"
 
-/* NULL: no such topic (also when the name can't be one). */
+/* Returns the topic, or NULL if it does not exist or the name is invalid. */
 const struct topic_meta *kafka_topic_by_name(const struct server *s, struct kafka_string name);
 const struct topic_meta *kafka_topic_by_id(const struct server *s, struct kafka_uuid id);
 struct kafka_uuid kafka_topic_uuid(const struct topic_meta *topic);
 
-/* What to say of a topic or partition that is not in this node's tables, which may be behind the cluster's.
- */
+/* Returns the Kafka error for a topic or partition that is missing from this node's metadata. The error is
+ * LEADER_NOT_AVAILABLE while that metadata may be stale. */
 int16_t kafka_unknown_topic(const struct server *s);
 int16_t kafka_unknown_topic_id(const struct server *s);
-/* The same, where the name may be one that no topic can have. */
+/* Returns INVALID_TOPIC_EXCEPTION if `name` is not a valid topic name, otherwise the result of
+ * kafka_unknown_topic. */
 int16_t kafka_missing_topic(struct request *r, struct kafka_string name);
 
 /* Returns the address at which this client reaches the node; the port is 0 if there is none. */

@@ -1,6 +1,6 @@
-/* Metadata: the brokers, and the partitions and leaders of topics. Missing topics are created or looked up at
- * the controller first (service/admin/auto_create.h), and then elections are awaited (service/discovery.h).
- */
+/* Handles Metadata, which returns the brokers and the partitions and leaders of topics. Missing topics are
+ * first created or looked up at the controller (service/admin/auto_create.h), and then the request waits for
+ * pending elections (service/discovery.h). */
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -12,16 +12,17 @@
 #include <string.h>
 
 enum {
-    /* How long a lost node is still named. librdkafka (2.10 to 2.16) forgets a node that is not named, and
-     * with it, when the answer also moves a partition away from there, who leads that: for up to a second. */
-    LOST_NODE_S = 30,
+    /* How long a node that is down stays in the broker list. librdkafka (2.10 to 2.16) drops a broker that is
+     * not listed. If the same response also moves a partition away from that broker, librdkafka loses the
+     * partition's leader for up to a second. */
+    DOWN_NODE_LISTED_S = 30,
 };
 
 struct metadata_call {
     struct request *request;
     struct auto_create_req creation;
     struct discovery discovery;
-    bool full; /* the arena's limit is reached */
+    bool full; /* True once the arena's limit is reached. */
 };
 
 /* ---- nodes ---- */
@@ -36,7 +37,7 @@ static void add_broker(void *data, const struct node_meta *node)
     struct brokers *b = data;
     struct request *r = b->call->request;
     struct node_address address = kafka_node_address(r, node->id);
-    if (address.port == 0 || view_node_is_down(r->server->service, node->id, LOST_NODE_S * NS_PER_S))
+    if (address.port == 0 || view_node_is_down(r->server->service, node->id, DOWN_NODE_LISTED_S * NS_PER_S))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;
@@ -49,12 +50,12 @@ static void add_broker(void *data, const struct node_meta *node)
 static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_response *response)
 {
     struct request *r = call->request;
-    const struct metadata *tables = view_metadata(r->server->service);
+    const struct metadata *metadata = view_metadata(r->server->service);
     struct brokers b = {call, response};
-    response->brokers.items = KAFKA_NEW(&r->arena, metadata_response_broker, metadata_node_count(tables));
+    response->brokers.items = KAFKA_NEW(&r->arena, metadata_response_broker, metadata_node_count(metadata));
     if (response->brokers.items == NULL)
         return false;
-    metadata_each_node(tables, add_broker, &b);
+    metadata_each_node(metadata, add_broker, &b);
     response->controller_id = kafka_controller_id(r);
     response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     return true;
@@ -68,7 +69,7 @@ static bool fill_partition(struct metadata_call *call, const struct partition_me
     struct kafka_partition_view view;
     if (!kafka_partition_view(call->request, meta, &view))
         return false;
-    KAFKA_SHOW_PARTITION(p, meta, &view);
+    KAFKA_FILL_PARTITION(p, meta, &view);
     return true;
 }
 
@@ -108,24 +109,26 @@ static int16_t missing_error(struct metadata_call *call, struct kafka_string nam
 }
 
 static const struct topic_meta *find_topic(const struct server *s,
-                                           const struct kafka_metadata_request_topic *asked)
+                                           const struct kafka_metadata_request_topic *requested)
 {
-    return kafka_uuid_is_zero(asked->topic_id) ? kafka_topic_by_name(s, asked->name)
-                                               : kafka_topic_by_id(s, asked->topic_id);
+    return kafka_uuid_is_zero(requested->topic_id) ? kafka_topic_by_name(s, requested->name)
+                                                   : kafka_topic_by_id(s, requested->topic_id);
 }
 
-static void answer_topic(struct metadata_call *call, const struct kafka_metadata_request_topic *asked,
-                         struct kafka_metadata_response_topic *t)
+static void fill_requested_topic(struct metadata_call *call,
+                                 const struct kafka_metadata_request_topic *requested,
+                                 struct kafka_metadata_response_topic *t)
 {
-    bool by_id = !kafka_uuid_is_zero(asked->topic_id);
-    const struct topic_meta *topic = find_topic(call->request->server, asked);
+    bool by_id = !kafka_uuid_is_zero(requested->topic_id);
+    const struct topic_meta *topic = find_topic(call->request->server, requested);
     if (topic != NULL) {
         fill_topic(call, topic, t);
         return;
     }
-    t->name = by_id ? kafka_string_null() : asked->name;
-    t->topic_id = asked->topic_id;
-    t->error_code = by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, asked->name);
+    t->name = by_id ? kafka_string_null() : requested->name;
+    t->topic_id = requested->topic_id;
+    t->error_code =
+        by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, requested->name);
 }
 
 static bool wants_all(const struct request *r, const struct kafka_metadata_request *m)
@@ -135,19 +138,19 @@ static bool wants_all(const struct request *r, const struct kafka_metadata_reque
 
 static struct kafka_string id_or_name(const void *topics, size_t index)
 {
-    const struct kafka_metadata_request_topic *asked =
+    const struct kafka_metadata_request_topic *requested =
         (const struct kafka_metadata_request_topic *)topics + index;
-    if (kafka_uuid_is_zero(asked->topic_id))
-        return asked->name;
-    return (struct kafka_string){(const char *)asked->topic_id.bytes, sizeof(asked->topic_id.bytes)};
+    if (kafka_uuid_is_zero(requested->topic_id))
+        return requested->name;
+    return (struct kafka_string){(const char *)requested->topic_id.bytes, sizeof(requested->topic_id.bytes)};
 }
 
 static void fill_topics(struct metadata_call *call, struct kafka_metadata_response *response)
 {
     struct request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
-    const struct metadata *tables = view_metadata(r->server->service);
-    size_t count = wants_all(r, m) ? metadata_topic_count(tables) : (size_t)m->topics.count;
+    const struct metadata *metadata = view_metadata(r->server->service);
+    size_t count = wants_all(r, m) ? metadata_topic_count(metadata) : (size_t)m->topics.count;
     response->topics.items = KAFKA_NEW(&r->arena, metadata_response_topic, count);
     if (response->topics.items == NULL) {
         call->full = true;
@@ -155,14 +158,15 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
     }
     if (wants_all(r, m)) {
         struct topics t = {call, response};
-        metadata_each_topic(tables, add_topic, &t);
+        metadata_each_topic(metadata, add_topic, &t);
         return;
     }
     const enum repeat *repeats = repeats_find(&r->arena, m->topics.items, count, id_or_name);
     call->full = repeats == NULL;
     for (size_t i = 0; i < count && !call->full; i++)
         if (repeats[i] != REPEAT_LATER)
-            answer_topic(call, &m->topics.items[i], &response->topics.items[response->topics.count++]);
+            fill_requested_topic(call, &m->topics.items[i],
+                                 &response->topics.items[response->topics.count++]);
 }
 
 /* ---- the request ---- */
@@ -177,7 +181,7 @@ static void fill_authorized_operations(const struct kafka_metadata_request *m,
             response->topics.items[i].topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
 }
 
-static void answer(struct request *r)
+static void respond(struct request *r)
 {
     struct metadata_call *call = r->state;
     struct kafka_metadata_response response = kafka_metadata_response_default;
@@ -187,7 +191,7 @@ static void answer(struct request *r)
         call->full = true;
     fill_authorized_operations(r->message, &response);
     if (call->full)
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     else
         kafka_respond(r, &response);
 }
@@ -196,14 +200,14 @@ static void on_leaders_known(struct discovery *discovery)
 {
     struct request *r = discovery->data;
     r->cancel = NULL;
-    answer(r);
+    respond(r);
 }
 
 static void cancel_discovery(struct request *r)
 {
     struct metadata_call *call = r->state;
     discovery_stop(&call->discovery);
-    answer(r);
+    respond(r);
 }
 
 static void await_leaders(struct metadata_call *call)
@@ -214,14 +218,14 @@ static void await_leaders(struct metadata_call *call)
         m->topics.count > 0 && m->topics.count <= DISCOVERY_NAMES_MAX ? (size_t)m->topics.count : 0;
     struct topic_ref *topics = arena_alloc(&r->arena, count * sizeof(*topics));
     if (topics == NULL || r->connection == NULL) {
-        answer(r);
+        respond(r);
         return;
     }
     for (size_t i = 0; i < count; i++) {
-        const struct kafka_metadata_request_topic *asked = &m->topics.items[i];
-        bool by_id = !kafka_uuid_is_zero(asked->topic_id);
-        topics[i] = by_id ? (struct topic_ref){.id = asked->topic_id.bytes}
-                          : (struct topic_ref){.name = kafka_request_text(r, asked->name)};
+        const struct kafka_metadata_request_topic *requested = &m->topics.items[i];
+        bool by_id = !kafka_uuid_is_zero(requested->topic_id);
+        topics[i] = by_id ? (struct topic_ref){.id = requested->topic_id.bytes}
+                          : (struct topic_ref){.name = kafka_request_text(r, requested->name)};
     }
     r->cancel = cancel_discovery;
     call->discovery.data = r;
@@ -238,7 +242,7 @@ void kafka_metadata(struct request *r)
 {
     const struct kafka_metadata_request *m = r->message;
     if (wants_all(r, m) && view_has_failed(r->server->service)) {
-        kafka_refuse_all_topics(r);
+        kafka_reject_all_topics(r);
         return;
     }
     struct metadata_call *call = request_state(r, sizeof(*call));
@@ -246,9 +250,9 @@ void kafka_metadata(struct request *r)
     call->creation.data = call;
     auto_create_init(&call->creation, r->server->service, &r->arena, m->allow_auto_topic_creation);
     for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_metadata_request_topic *asked = &m->topics.items[i];
-        if (kafka_uuid_is_zero(asked->topic_id) && asked->name.size > 0)
-            auto_create_add(&call->creation, asked->name.data, (size_t)asked->name.size);
+        const struct kafka_metadata_request_topic *requested = &m->topics.items[i];
+        if (kafka_uuid_is_zero(requested->topic_id) && requested->name.size > 0)
+            auto_create_add(&call->creation, requested->name.data, (size_t)requested->name.size);
     }
     if (!auto_create_start(request_session(r), &call->creation, on_topics_created))
         await_leaders(call);

@@ -1,3 +1,4 @@
+/* Delays Kafka requests until the cluster metadata is loaded; see metadata_wait.h. */
 #include "node/frontend/kafka/metadata_wait.h"
 #include "node/service/discovery.h"
 #include "node/service/metadata_view.h"
@@ -7,7 +8,8 @@ struct metadata_wait {
     void (*handler)(struct request *r);
 };
 
-/* All other APIs name their partitions or groups, and have a retriable error for each. */
+/* Returns true if the API must wait for the metadata. All other APIs name their partitions or groups, and
+ * have a retriable error for each. */
 static bool describes_cluster(int16_t key)
 {
     switch (key) {
@@ -27,10 +29,10 @@ static bool describes_cluster(int16_t key)
 
 static void reject(struct request *r)
 {
-    kafka_refuse(r, "this node has not loaded the cluster metadata since it started");
+    kafka_reject(r, "this node has not loaded the cluster metadata since it started");
 }
 
-/* Leaves the request as its handler expects to find it. */
+/* Detaches and returns the wait, so the handler receives a request without state. */
 static struct metadata_wait *take_wait(struct request *r)
 {
     struct metadata_wait *w = r->state;
@@ -63,7 +65,7 @@ void kafka_await_metadata(struct request *r, void (*handler)(struct request *r))
     }
     struct metadata_wait *w = arena_alloc(&r->arena, sizeof(*w));
     if (w == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     w->discovery.data = r;

@@ -1,4 +1,4 @@
-/* DRAIN_NODE, UPGRADE_CLUSTER and NODE_CONTROL. */
+/* Handles DRAIN_NODE, UPGRADE_CLUSTER and NODE_CONTROL. */
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"

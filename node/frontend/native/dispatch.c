@@ -1,3 +1,4 @@
+/* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
@@ -49,7 +50,7 @@ const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type)
     return handler != NULL ? handler->request : NULL;
 }
 
-static void refuse_unknown(struct native_connection *c, const struct frame *frame)
+static void reject_unknown(struct native_connection *c, const struct frame *frame)
 {
     char message[96];
     snprintf(message, sizeof(message), "this node does not know requests of type %u", frame->head.type);
@@ -83,7 +84,7 @@ static bool frame_is_allowed(struct native_connection *c, const struct frame *fr
     if ((c->base.state == CONNECTION_NEW) != (frame->head.type == FRAME_HELLO)) {
         connection_fail(&c->base, ERR_PROTOCOL,
                         c->base.state == CONNECTION_NEW ? "the first frame must be HELLO"
-                                                        : "HELLO may be sent once only");
+                                                        : "HELLO may be sent only once");
         return false;
     }
     return true;
@@ -97,7 +98,7 @@ void dispatch_frame(struct native_connection *c, struct frame *frame)
         return;
     }
     if (handler == NULL) {
-        refuse_unknown(c, frame);
+        reject_unknown(c, frame);
         slice_unref(&frame->payload);
         return;
     }

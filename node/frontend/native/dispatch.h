@@ -1,16 +1,16 @@
-/* From a frame to its handler: one table of request types, in dispatch.c; one file per kind of request beside
- * it. */
+/* Dispatches frames of the native protocol to their handlers. The table of request types is in dispatch.c,
+ * and related handlers share a source file. */
 #ifndef FRONTEND_NATIVE_DISPATCH_H
 #define FRONTEND_NATIVE_DISPATCH_H
 
 #include "node/frontend/native/request.h"
 
-/* Takes over the frame's payload. */
+/* Creates a request from the frame and calls its handler. Takes ownership of the frame's payload. */
 void dispatch_frame(struct native_connection *c, struct frame *frame);
-/* What the header of a frame of this type is unpacked as; NULL: it is no request. */
+/* Returns the protobuf descriptor for the header of this frame type, or NULL if the type is not a request. */
 const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type);
 
-/* Handlers. `message` is of the type's own request, unpacked in the request's arena. */
+/* The request handlers. `message` is the request's protobuf message, unpacked in the request's arena. */
 void native_hello(struct request *r, const ProtobufCMessage *message);
 void native_ping(struct request *r, const ProtobufCMessage *message);
 void native_metadata(struct request *r, const ProtobufCMessage *message);

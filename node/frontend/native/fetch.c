@@ -1,4 +1,4 @@
-/* FETCH and LIST_OFFSET. */
+/* Handles FETCH and LIST_OFFSET. */
 #include "node/service/data/fetch.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/service/data/positions.h"
@@ -23,7 +23,8 @@ static void respond_fetched(struct request *r, const struct fetch_call *call)
     request_respond_payload(r, &response.base, call->chunks, call->chunk_count);
 }
 
-/* The first batch may exceed max_bytes, which is more than the request has reserved. */
+/* Checks a result that is larger than the request has reserved, which happens when the first batch exceeds
+ * max_bytes. Returns 0 if it may be sent. Otherwise releases the records and returns the error. */
 static int check_excess(const struct request *r, struct fetch_call *call)
 {
     size_t reserved_bytes = server_fetch_bytes(r->server, call->max_bytes);

@@ -1,4 +1,4 @@
-/* JOIN_GROUP, GROUP_HEARTBEAT and LEAVE_GROUP, and the GROUP_ASSIGNMENT frames that the node pushes. */
+/* Handles JOIN_GROUP, GROUP_HEARTBEAT and LEAVE_GROUP, and pushes GROUP_ASSIGNMENT frames. */
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
@@ -27,7 +27,7 @@ bool native_push_assignment(struct member_channel *channel, const struct engine_
     return true;
 }
 
-/* Returns false if the request has been rejected. */
+/* Decodes the partitions that the member owns. Returns false if the request has been rejected. */
 static bool decode_owned(struct member_req *req, Flotilla__GroupPartitions *const *owned, size_t count)
 {
     if (partition_set_unpack(owned, count, &req->owned) == 0)

@@ -1,4 +1,5 @@
-/* LIST_GROUPS, DESCRIBE_GROUP and DELETE_GROUP, and the helpers of all consumer group requests. */
+/* Handles LIST_GROUPS, DESCRIBE_GROUP and DELETE_GROUP, and contains the helpers of all consumer group
+ * requests. */
 #include "node/frontend/native/groups.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
@@ -124,7 +125,8 @@ static void encoded_member_close(struct encoded_member *member)
 struct consumer_decoder {
     const struct service *service;
     struct encoded_member *member;
-    size_t subscribed_budget, assigned_budget; /* topics and partitions, for all members together */
+    /* Remaining number of topics and partitions to decode, for all members together. */
+    size_t subscribed_budget, assigned_budget;
 };
 
 static bool spend(size_t *budget, size_t count)
@@ -145,7 +147,8 @@ static bool add_subscribed(void *data, const struct consumer_topic *topic)
         view_topic_by_name(d->service, topic->name.data, (size_t)topic->name.size);
     if (meta == NULL)
         return true;
-    if ((m->n_topics & (m->n_topics + 1)) == 0) /* full: the capacity is a power of two, minus one */
+    /* The array is full: its capacity is always a power of two minus one. */
+    if ((m->n_topics & (m->n_topics + 1)) == 0)
         m->topics = d->member->classic_topics =
             memory_realloc(m->topics, (2 * m->n_topics + 1) * sizeof(char *));
     m->topics[m->n_topics++] = borrow(meta->name);
@@ -209,7 +212,8 @@ static void encode_member(struct consumer_decoder *decoder, const struct group_s
     m->heartbeat_age_ms = from->heartbeat_age_ms;
     if (group->kind != GROUP_KIND_CLASSIC)
         encode_native_consumer(from, to);
-    else if (strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0) /* other types are opaque */
+    /* Other protocol types cannot be decoded. */
+    else if (strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
         encode_kafka_consumer(decoder, from, to);
 }
 
@@ -219,7 +223,7 @@ static void respond_description(struct request *r, const struct group_descriptio
     size_t count = group->summary.member_count;
     size_t budget = 2 * view_max_partitions_per_response(r->server->service);
     struct consumer_decoder decoder = {r->server->service, NULL, budget, budget};
-    /* On the heap, because responding frees the request's arena before the members can be closed. */
+    /* The members are on the heap, because responding frees the request's arena before they can be closed. */
     struct encoded_member *members = memory_zalloc((count + 1) * sizeof(*members));
     Flotilla__GroupMember **pointers = memory_alloc((count + 1) * sizeof(*pointers));
     for (size_t i = 0; i < count; i++) {

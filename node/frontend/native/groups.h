@@ -1,4 +1,4 @@
-/* Shared by the handlers of consumer group requests: group_members.c, groups.c and offsets.c. */
+/* Helpers that the handlers of consumer group requests share (group_members.c, groups.c and offsets.c). */
 #ifndef FRONTEND_NATIVE_GROUPS_H
 #define FRONTEND_NATIVE_GROUPS_H
 
@@ -8,10 +8,11 @@
 /* Allocates the request's state: a service request of `size` bytes whose first member is a struct group_req.
  * The call is canceled if the connection closes. */
 void *native_group_call(struct request *r, size_t size, const char *group);
-/* A group_cb that responds with a status alone, which names the coordinator if that may have moved. */
+/* Responds with only a status, which includes the current coordinator if it may have moved. Usable as a
+ * group_cb. */
 void native_group_respond(struct group_req *req, int error);
 
-/* The `push` function of a connection's member_channel. */
+/* Sends an assignment to a member. Implements `push` of a connection's member_channel. */
 bool native_push_assignment(struct member_channel *channel, const struct engine_push *push);
 
 /* Committed offsets for a response, in the request's arena. */

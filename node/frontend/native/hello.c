@@ -1,3 +1,4 @@
+/* Handles HELLO, which negotiates the protocol version and checks the cluster id, and PING. */
 #include "node/frontend/common/admission.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/error.h"
@@ -7,8 +8,8 @@
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
 
-static int settle_version(const Flotilla__HelloRequest *m, uint32_t *version, char *message,
-                          size_t message_size)
+static int negotiate_version(const Flotilla__HelloRequest *m, uint32_t *version, char *message,
+                             size_t message_size)
 {
     uint32_t high = m->max_version < FRAME_PROTOCOL_MAX ? m->max_version : FRAME_PROTOCOL_MAX;
     uint32_t low = m->min_version > FRAME_PROTOCOL_MIN ? m->min_version : FRAME_PROTOCOL_MIN;
@@ -16,7 +17,7 @@ static int settle_version(const Flotilla__HelloRequest *m, uint32_t *version, ch
     if (low <= high)
         return 0;
     snprintf(message, message_size,
-             "the client speaks protocol versions %" PRIu32 " to %" PRIu32 ", this node %d to %d",
+             "the client supports protocol versions %" PRIu32 " to %" PRIu32 ", this node %d to %d",
              m->min_version, m->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
     return ERR_UNSUPPORTED_VERSION;
 }
@@ -24,7 +25,7 @@ static int settle_version(const Flotilla__HelloRequest *m, uint32_t *version, ch
 static int check_hello(const struct server *s, const Flotilla__HelloRequest *m, uint32_t *version,
                        char *message, size_t message_size)
 {
-    int rv = settle_version(m, version, message, message_size);
+    int rv = negotiate_version(m, version, message, message_size);
     if (rv != 0)
         return rv;
     if (m->cluster_id[0] == '\0' || strcmp(m->cluster_id, s->config->cluster_id) == 0)
@@ -43,13 +44,14 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     uint32_t version;
     int rv = check_hello(s, m, &version, reason, sizeof(reason));
     if (rv != 0) {
-        LOG_REFUSAL(c, "refused a client", "peer=%s error=%s", env_stream_peer(c->stream), error_name(rv));
+        LOG_REJECTION(c, "rejected a client handshake", "peer=%s error=%s", env_stream_peer(c->stream), error_name(rv));
         request_fail(r, rv, reason);
         connection_finish(c);
         return;
     }
     if (!admission_confirm(c, strcmp(m->client_id, FRAME_ADMIN_CLIENT_ID) == 0)) {
-        request_fail(r, ERR_OVERLOADED, NULL); /* sends nothing: the connection has the error already */
+        /* This only ends the request. admission_confirm has already sent the error. */
+        request_fail(r, ERR_OVERLOADED, NULL);
         return;
     }
     env_timer_stop(s->env, &c->timer);
@@ -71,5 +73,5 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
 void native_ping(struct request *r, const ProtobufCMessage *message)
 {
     (void)message;
-    request_fail(r, 0, NULL); /* a status alone, of success */
+    request_fail(r, 0, NULL); /* Error 0 sends a success status. */
 }

@@ -1,4 +1,4 @@
-/* METADATA: the nodes, and the partitions and leaders of topics. */
+/* Handles METADATA, which returns the nodes and the partitions and leaders of topics. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
 #include "node/service/admin/auto_create.h"
@@ -6,14 +6,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The answer is built in the request's arena; `full` when its bound is reached, or `room`. */
-struct metadata_answer {
+/* The state for building a response in the request's arena. `full` is set when the arena or `partitions_left`
+ * is exhausted. */
+struct metadata_builder {
     struct request *request;
     Flotilla__TopicInfo **topics;
     size_t count, capacity;
-    size_t room; /* for so many partitions, or topics that are not there */
+    size_t partitions_left; /* Number of partitions that still fit. A missing topic counts as one. */
     bool full;
-    bool passing; /* says of a topic that it is not there, which may be so for reasons that no view counts */
+    /* True if a topic has an error. The error can clear without a change of the view version, so the client
+     * must not cache the response. */
+    bool has_topic_error;
 };
 
 static Flotilla__PartitionInfo *partition_info(struct request *r, const struct partition_meta *p)
@@ -46,7 +49,7 @@ static bool fill_partitions(struct request *r, Flotilla__TopicInfo *info, const 
     return true;
 }
 
-static Flotilla__TopicInfo *add_topic(struct metadata_answer *a, const char *name, int error)
+static Flotilla__TopicInfo *add_topic(struct metadata_builder *a, const char *name, int error)
 {
     struct request *r = a->request;
     Flotilla__TopicInfo *info = request_array(r, 1, sizeof(*info));
@@ -56,7 +59,7 @@ static Flotilla__TopicInfo *add_topic(struct metadata_answer *a, const char *nam
         a->full = true;
         return NULL;
     }
-    a->passing |= error != 0;
+    a->has_topic_error |= error != 0;
     *status = status_make(error, NULL);
     flotilla__topic_info__init(info);
     info->status = status;
@@ -65,19 +68,20 @@ static Flotilla__TopicInfo *add_topic(struct metadata_answer *a, const char *nam
     return info;
 }
 
-static bool take_room(struct metadata_answer *a, size_t partitions)
+static bool reserve_partitions(struct metadata_builder *a, size_t partitions)
 {
-    if (partitions > a->room)
+    if (partitions > a->partitions_left)
         a->full = true;
     else
-        a->room -= partitions;
+        a->partitions_left -= partitions;
     return !a->full;
 }
 
 static void add_known_topic(void *data, const struct topic_meta *topic)
 {
-    struct metadata_answer *a = data;
-    Flotilla__TopicInfo *info = take_room(a, topic->partition_count) ? add_topic(a, topic->name, 0) : NULL;
+    struct metadata_builder *a = data;
+    Flotilla__TopicInfo *info =
+        reserve_partitions(a, topic->partition_count) ? add_topic(a, topic->name, 0) : NULL;
     if (info == NULL)
         return;
     info->id.data = (uint8_t *)(uintptr_t)topic->id;
@@ -86,21 +90,21 @@ static void add_known_topic(void *data, const struct topic_meta *topic)
     a->full = !fill_partitions(a->request, info, topic);
 }
 
-static void add_missing_topic(struct metadata_answer *a, const char *name, int error)
+static void add_missing_topic(struct metadata_builder *a, const char *name, int error)
 {
     const struct auto_create_req *creation = a->request->state;
     int creation_error = creation != NULL ? auto_create_error(creation, name, strlen(name)) : 0;
     add_topic(a, name, creation_error != 0 ? creation_error : error);
 }
 
-static void add_topics(struct metadata_answer *a, const Flotilla__MetadataRequest *m,
-                       const struct metadata *tables)
+static void add_topics(struct metadata_builder *a, const Flotilla__MetadataRequest *m,
+                       const struct metadata *metadata)
 {
-    a->capacity = m->all_topics ? metadata_topic_count(tables) : m->n_topics;
+    a->capacity = m->all_topics ? metadata_topic_count(metadata) : m->n_topics;
     a->topics = request_array(a->request, a->capacity, sizeof(a->topics[0]));
     a->full = a->topics == NULL;
     if (m->all_topics) {
-        metadata_each_topic(tables, add_known_topic, a);
+        metadata_each_topic(metadata, add_known_topic, a);
         return;
     }
     for (size_t i = 0; i < m->n_topics && !a->full; i++) {
@@ -108,7 +112,7 @@ static void add_topics(struct metadata_answer *a, const Flotilla__MetadataReques
         int error = view_find_topic(a->request->server->service, m->topics[i], &topic);
         if (error == 0)
             add_known_topic(a, topic);
-        else if (take_room(a, 1))
+        else if (reserve_partitions(a, 1))
             add_missing_topic(a, m->topics[i], error);
     }
 }
@@ -128,18 +132,18 @@ static void respond(struct request *r)
         return;
     }
 
-    struct metadata_answer a = {.request = r, .room = view_max_partitions_per_response(s)};
+    struct metadata_builder a = {.request = r, .partitions_left = view_max_partitions_per_response(s)};
     struct node_infos nodes;
     add_topics(&a, m, view_metadata(s));
     if (a.full || !node_infos_build(r, &nodes)) {
-        request_fail(r, ERR_TOO_LARGE, "the answer is too large; ask for fewer topics at a time");
+        request_fail(r, ERR_TOO_LARGE, "the response is too large; request fewer topics at a time");
         return;
     }
     response.nodes = nodes.infos;
     response.n_nodes = nodes.count;
     response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
     response.controller_id = view_controller(s);
-    if (a.passing)
+    if (a.has_topic_error)
         response.view = 0;
     response.n_topics = a.count;
     response.topics = a.topics;
@@ -156,7 +160,7 @@ static void on_topics_created(struct auto_create_req *creation)
         respond(r);
 }
 
-/* Returns false if no topic needs to be created. */
+/* Starts the automatic creation of missing topics. Returns false if no topic needs to be created. */
 static bool create_missing_topics(struct request *r, const Flotilla__MetadataRequest *m)
 {
     struct auto_create_req *creation = request_state(r, sizeof(*creation));

@@ -1,3 +1,4 @@
+/* The connection_protocol callbacks of the native protocol, and the encoding of outgoing frames. */
 #include "node/frontend/native/native_connection.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
@@ -9,8 +10,8 @@
 static void on_hello_timeout(struct env_timer *timer)
 {
     struct connection *c = container_of(timer, struct connection, timer);
-    LOG_REFUSAL(c, "closed a connection that did not say HELLO", "peer=%s", env_stream_peer(c->stream));
-    connection_fail(c, ERR_TIMED_OUT, "no HELLO came in time");
+    LOG_REJECTION(c, "closed a connection that did not send HELLO", "peer=%s", env_stream_peer(c->stream));
+    connection_fail(c, ERR_TIMED_OUT, "the client did not send HELLO in time");
 }
 
 static void on_fetch_gate_opened(struct quota_gate *gate)
@@ -104,7 +105,7 @@ void native_send(struct native_connection *c, uint16_t type, uint16_t flags, uin
         return;
     }
     size_t header_size = protobuf_c_message_get_packed_size(header);
-    unsigned char *out = connection_gather_space(base, FRAME_HEAD_SIZE + header_size);
+    unsigned char *out = connection_reserve_output(base, FRAME_HEAD_SIZE + header_size);
     frame_head_encode(out, type, flags, correlation, header_size, payload_size);
     protobuf_c_message_pack(header, out + FRAME_HEAD_SIZE);
     for (unsigned i = 0; i < payload_count; i++)

@@ -1,5 +1,6 @@
-/* A connection of the native front door: HELLO first, then frames both ways, answers in any order, and push
- * streams. Internal to this room. */
+/* A connection of the native frontend. `struct native_connection` holds its pending requests, subscriptions
+ * and quota gates. The first frame must be HELLO. After it, responses may be sent in any order and are
+ * interleaved with pushed frames. Internal to the native frontend. */
 #ifndef FRONTEND_NATIVE_NATIVE_CONNECTION_H
 #define FRONTEND_NATIVE_NATIVE_CONNECTION_H
 
@@ -13,30 +14,31 @@
 
 enum {
     NATIVE_HELLO_TIMEOUT_MS = 10000,
-    /* Before HELLO a stranger gets no more than this. */
+    /* Limit on the frame size until the handshake has completed. */
     NATIVE_HELLO_MAX_SIZE = 16 * 1024,
     NATIVE_HEADER_MAX_SIZE = 1024 * 1024,
 };
 
 struct native_connection {
     struct connection base;
-    struct queue requests; /* struct request, in order of arrival */
+    struct queue requests; /* Pending requests, in order of arrival. */
 
     struct quota_gate produce_gate;
-    struct quota_gate fetch_gate; /* also holds back pushes */
+    struct quota_gate fetch_gate; /* Delays fetches and subscription pushes. */
 
-    /* subscription.c */
+    /* subscription.c owns these fields. */
     struct queue subscriptions;
     unsigned subscription_count;
     struct queue push_waiting;
     size_t push_reserved;
 
-    struct member_channel members; /* receives the assignments of consumer group members */
+    struct member_channel members; /* Receives the assignments of consumer group members. */
 };
 
 extern const struct connection_protocol native_protocol;
 
-/* Queues one frame; takes over the payload's references. The write follows at the end of the loop turn. */
+/* Queues one frame, which is written at the end of the loop iteration. Takes ownership of the payload's
+ * references. */
 void native_send(struct native_connection *c, uint16_t type, uint16_t flags, uint64_t correlation,
                  const ProtobufCMessage *header, struct slice *payload, unsigned payload_count);
 

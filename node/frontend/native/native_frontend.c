@@ -1,3 +1,4 @@
+/* Creates and frees the shared state of the native frontend, and registers its metrics. */
 #include "node/frontend/native/native_frontend.h"
 #include "node/base/memory.h"
 #include <stdio.h>
@@ -25,12 +26,11 @@ static void add_metrics(struct native_frontend *f, struct metrics *metrics)
         metrics_add_counter(metrics, &m->requests[type], "flotilla_requests_total",
                             "Requests of native clients, by type.", labels, &f->requests[type]);
         metrics_add_counter(metrics, &m->failed[type], "flotilla_requests_failed_total",
-                            "Requests of native clients answered with an error, by type.", labels,
-                            &f->failed[type]);
+                            "Requests of native clients that failed, by type.", labels, &f->failed[type]);
     }
     metrics_add_counter(metrics, &m->pushed_bytes, "flotilla_pushed_bytes_total",
                         "Record bytes pushed to subscribers.", "", &f->pushed_bytes);
-    const char *help = "From the request being read to its answer being queued.";
+    const char *help = "Time from reading a native request to queueing its response.";
     metrics_add_histogram(metrics, &m->produce, "flotilla_request_seconds", help, "type=\"produce\"",
                           &f->produce_ns);
     metrics_add_histogram(metrics, &m->fetch, "flotilla_request_seconds", help, "type=\"fetch\"",

@@ -13,12 +13,12 @@ struct native_frontend {
     uint64_t requests[NATIVE_REQUEST_TYPES];
     uint64_t failed[NATIVE_REQUEST_TYPES];
     uint64_t pushed_bytes;
-    struct histogram produce_ns; /* from reading the request to queueing the response */
+    struct histogram produce_ns; /* Time from reading the request to queueing the response. */
     struct histogram fetch_ns;
-    struct native_metrics *registered; /* private */
+    struct native_metrics *registered; /* Private. */
 };
 
-/* The `start` and `stop` functions of native_protocol. */
+/* These functions implement `start` and `stop` of native_protocol. */
 void *native_frontend_start(struct server *s);
 void native_frontend_stop(struct server *s, void *state);
 

@@ -1,3 +1,4 @@
+/* Builds the NodeInfo messages of a response. */
 #include "node/frontend/native/node_info.h"
 #include "node/service/addresses.h"
 #include <string.h>
@@ -15,7 +16,7 @@ static void encode_node(const struct session *session, const struct node_view *n
     flotilla__node_info__init(info);
     info->id = node->id;
     info->alive = node->is_alive;
-    if (node->meta == NULL) { /* port 0 means that clients cannot connect yet */
+    if (node->meta == NULL) { /* Port 0 means that clients cannot connect yet. */
         info->host = (char *)(uintptr_t)node->peer_host;
         return;
     }

@@ -12,7 +12,7 @@ struct node_infos {
     size_t count;
 };
 
-/* Requires the request's connection. Returns false if the arena is full. */
+/* Fills `nodes`. The request must still have its connection. Returns false if the arena is full. */
 bool node_infos_build(struct request *r, struct node_infos *nodes);
 
 #endif

@@ -1,4 +1,4 @@
-/* COMMIT_OFFSETS and FETCH_OFFSETS. */
+/* Handles COMMIT_OFFSETS and FETCH_OFFSETS. */
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
@@ -48,7 +48,7 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message)
     group_commit_offsets(request_session(r), req, native_group_respond);
 }
 
-/* ---- the list in an answer ---- */
+/* ---- offset lists for responses ---- */
 
 static bool grow(struct offset_list *list)
 {

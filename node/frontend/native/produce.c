@@ -1,4 +1,4 @@
-/* PRODUCE and INIT_PRODUCER. */
+/* Handles PRODUCE and INIT_PRODUCER. */
 #include "node/service/data/produce.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
@@ -28,7 +28,7 @@ static void on_produced(struct produce_call *call, int status)
     struct request *r = call->data;
     struct native_produce *produce = r->state;
     env_timer_stop(r->server->env, &produce->timeout);
-    if (r->answered) {
+    if (r->responded) {
         request_finish(r);
     } else if (status == 0) {
         respond_produced(r, call);
@@ -41,13 +41,14 @@ static void on_produced(struct produce_call *call, int status)
     }
 }
 
-/* A batch that was still waiting fails with a definite error. For any other, the outcome is unknown. */
+/* Handles the client's timeout. A batch that was still queued fails with a definite error. If the partition
+ * already has the batch, the outcome is unknown. */
 static void on_timeout(struct env_timer *timer)
 {
     struct native_produce *produce = container_of(timer, struct native_produce, timeout);
     if (!partition_call_cancel(&produce->call.partition))
-        request_answer_early(produce->call.data, ERR_TIMED_OUT,
-                             "no quorum stored the batch in time; it may still be committed");
+        request_fail_early(produce->call.data, ERR_TIMED_OUT,
+                           "no quorum stored the batch in time; it may still be committed");
 }
 
 static void cancel(struct request *r)

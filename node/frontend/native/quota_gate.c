@@ -1,3 +1,4 @@
+/* Queues a connection's requests while a quota delay is in effect; see quota_gate.h. */
 #include "node/frontend/native/quota_gate.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -47,7 +48,7 @@ void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(
     r->cancel = cancel_held;
 }
 
-/* Each request that starts may block the gate again. */
+/* Starts the held requests in order. Each of them may block the gate again. */
 static void on_delay_over(struct env_timer *timer)
 {
     struct quota_gate *gate = container_of(timer, struct quota_gate, timer);

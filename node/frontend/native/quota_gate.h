@@ -14,17 +14,18 @@
 struct quota_gate {
     struct connection *connection;
     enum quota_kind kind;
-    struct queue held; /* requests, oldest first */
+    struct queue held; /* Delayed requests, oldest first. */
     struct env_timer timer;
     uint64_t blocked_until_ns;
-    bool is_partial_delay; /* the quota returned its maximum, so more delay may remain */
+    bool is_partial_delay; /* True if the quota returned its maximum delay, so more delay may remain. */
     void (*opened)(struct quota_gate *gate);
 };
 
-/* `opened` is called when a delay has ended and the held requests have started. It may be NULL. */
+/* Initializes an open gate. `opened`, which may be NULL, is called when a delay has ended and the held
+ * requests have started. */
 void quota_gate_init(struct quota_gate *gate, struct connection *c, enum quota_kind kind,
                      void (*opened)(struct quota_gate *gate));
-/* Requires that the held requests have been canceled. */
+/* Stops the gate's timer. The held requests must have been canceled. */
 void quota_gate_close(struct quota_gate *gate);
 
 /* Calls `start` now, or when the gate opens. Uses the request's state until then. If the connection closes

@@ -1,3 +1,4 @@
+/* Builds and sends the responses and statuses of the native protocol. */
 #include "node/frontend/native/request.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -46,11 +47,11 @@ void request_detach_all(struct native_connection *c)
 
 /* ---- responses ---- */
 
-static void answer(struct request *r, const ProtobufCMessage *response, struct slice *payload,
-                   unsigned payload_count)
+static void send_response(struct request *r, const ProtobufCMessage *response, struct slice *payload,
+                          unsigned payload_count)
 {
-    ASSERT(!r->answered);
-    r->answered = true;
+    ASSERT(!r->responded);
+    r->responded = true;
     if (r->connection != NULL && !r->silent) {
         native_send(native_connection_of(r->connection), r->type, FRAME_RESPONSE, r->correlation, response,
                     payload, payload_count);
@@ -63,7 +64,7 @@ static void answer(struct request *r, const ProtobufCMessage *response, struct s
 void request_respond_payload(struct request *r, const ProtobufCMessage *response, struct slice *payload,
                              unsigned payload_count)
 {
-    answer(r, response, payload, payload_count);
+    send_response(r, response, payload, payload_count);
     request_finish(r);
 }
 
@@ -72,25 +73,26 @@ void request_respond(struct request *r, const ProtobufCMessage *response)
     request_respond_payload(r, response, NULL, 0);
 }
 
-/* `Status status = 1` is the first field of every response, so this one stands for any of them. */
-static Flotilla__PingResponse status_alone(const Flotilla__Status *status)
+/* Returns a response that contains only a status. `Status status = 1` is the first field of every response,
+ * so a PingResponse decodes as any response type. */
+static Flotilla__PingResponse status_only_response(const Flotilla__Status *status)
 {
     Flotilla__PingResponse response = FLOTILLA__PING_RESPONSE__INIT;
     response.status = (Flotilla__Status *)(uintptr_t)status;
     return response;
 }
 
-static void answer_status(struct request *r, const Flotilla__Status *status)
+static void send_status(struct request *r, const Flotilla__Status *status)
 {
-    Flotilla__PingResponse response = status_alone(status);
+    Flotilla__PingResponse response = status_only_response(status);
     if (status->error != 0)
         native_frontend(r->server)->failed[r->type]++;
-    answer(r, &response.base, NULL, 0);
+    send_response(r, &response.base, NULL, 0);
 }
 
 void request_fail_status(struct request *r, const Flotilla__Status *status)
 {
-    answer_status(r, status);
+    send_status(r, status);
     request_finish(r);
 }
 
@@ -114,15 +116,15 @@ bool request_check_topic_id(struct request *r, const ProtobufCBinaryData *topic_
     return false;
 }
 
-void request_answer_early(struct request *r, int error, const char *message)
+void request_fail_early(struct request *r, int error, const char *message)
 {
     Flotilla__Status status = status_make(error, message);
-    answer_status(r, &status);
+    send_status(r, &status);
 }
 
 void request_send_error(struct native_connection *c, uint64_t correlation, int error, const char *message)
 {
     Flotilla__Status status = status_make(error, message);
-    Flotilla__PingResponse response = status_alone(&status);
+    Flotilla__PingResponse response = status_only_response(&status);
     native_send(c, FRAME_ERROR, FRAME_RESPONSE, correlation, &response.base, NULL, 0);
 }

@@ -1,4 +1,4 @@
-/* The state of the cluster and of one topic, as far as the answering node knows. */
+/* Handles CLUSTER_STATUS and DESCRIBE_TOPIC. Both report the state as this node knows it. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
 #include "node/service/addresses.h"
@@ -68,7 +68,8 @@ static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *respo
     return true;
 }
 
-/* The response points into `list`. */
+/* Adds this node's problems to the response, which then points into `list`. Returns false if the arena is
+ * full. */
 static bool fill_problems(struct request *r, struct problem_list *list,
                           Flotilla__ClusterStatusResponse *response)
 {

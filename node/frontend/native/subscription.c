@@ -1,3 +1,4 @@
+/* The flow control and life cycle of subscriptions; see subscription.h. */
 #include "node/frontend/native/subscription.h"
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
@@ -7,14 +8,14 @@
 
 struct subscription {
     struct native_connection *connection;
-    struct queue node;         /* in the connection's subscriptions, until it is closed */
-    struct queue waiting_node; /* in the connection's push_waiting, or in no queue */
+    struct queue node;         /* Link in the connection's subscriptions, until this one is closed. */
+    struct queue waiting_node; /* Link in the connection's push_waiting queue; otherwise unlinked. */
     uint64_t id;
     struct cursor *cursor;
-    struct request *request; /* the SUBSCRIBE, until the cursor has opened */
-    size_t reserved_bytes;   /* of the connection's window, during a read */
-    int64_t pushed_offset;   /* the next offset, as the client knows it */
-    int64_t credit_bytes;    /* negative after a batch that exceeded the credit */
+    struct request *request; /* The SUBSCRIBE request, until the cursor has opened. */
+    size_t reserved_bytes;   /* Part of the connection's window that the current read has reserved. */
+    int64_t pushed_offset;   /* The next_offset that was last sent to the client. */
+    int64_t credit_bytes;    /* Remaining credit. It is negative after a batch that exceeded it. */
 };
 
 static struct subscription *find(const struct native_connection *c, uint64_t id)
@@ -186,7 +187,7 @@ static void on_read(void *data, const struct cursor_records *records)
         native_frontend(c->base.server)->pushed_bytes += records->size_bytes;
         send_push(s, &status, records->chunks, records->chunk_count);
     }
-    read_or_enqueue(s); /* the high watermark may have advanced during the read */
+    read_or_enqueue(s); /* The high watermark may have advanced during the read. */
     subscription_resume(c);
 }
 
@@ -223,7 +224,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     if (!request_check_topic_id(r, &m->topic_id))
         return;
     if (find(c, m->subscription) != NULL) {
-        request_fail(r, ERR_EXISTS, "this subscription number is in use already");
+        request_fail(r, ERR_EXISTS, "this subscription id is already in use");
         return;
     }
     if (c->subscription_count == SUBSCRIPTIONS_MAX) {

@@ -1,5 +1,5 @@
-/* SUBSCRIBE, CREDIT and UNSUBSCRIBE. A subscription pushes the committed batches of one partition as they
- * arrive. It is a cursor (service/data/cursor.h) with flow control.
+/* Handles SUBSCRIBE, CREDIT and UNSUBSCRIBE. A subscription pushes the committed batches of one partition as
+ * they arrive. It is a cursor (service/data/cursor.h) with flow control.
  *
  * A subscription reads only while it has credit from the client, the connection's window has free space, and
  * the fetch quota allows it. The subscriptions of a connection that wait for the window or the quota form a
@@ -10,7 +10,7 @@
 #include "node/frontend/native/native_connection.h"
 
 enum {
-    SUBSCRIPTIONS_MAX = 10000, /* per connection */
+    SUBSCRIPTIONS_MAX = 10000, /* Limit per connection. */
     PUSH_MAX_BYTES = 1024 * 1024,
     /* The window limits the bytes of one connection that are being read or are unsent. */
     PUSH_WINDOW_BYTES = 4 * 1024 * 1024,

@@ -1,4 +1,4 @@
-/* The THROTTLE request. */
+/* Handles THROTTLE, which reads and sets the limits for background I/O. */
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/background_io.h"
 

@@ -1,4 +1,4 @@
-/* CREATE_TOPIC, DELETE_TOPIC and ALTER_TOPIC. */
+/* Handles CREATE_TOPIC, DELETE_TOPIC and ALTER_TOPIC. */
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"

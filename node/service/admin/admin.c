@@ -1,3 +1,4 @@
+/* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -186,9 +187,9 @@ static int apply_control(struct service *s, const struct node_control *control, 
 {
     bool sets_level = control->log_level[0] != '\0';
     int level = sets_level ? log_level_parse(control->log_level) : 0;
-    /* A loopback connection is not proof enough: it may come through a proxy or a tunnel. */
+    /* Requiring a loopback connection is not enough, because it may come through a proxy or a tunnel. */
     if (control->set_blocked_peers && !s->config->allow_fault_injection) {
-        *message = "peers are blocked only on a node that was started with allow-fault-injection";
+        *message = "blocking peers requires a node that was started with allow-fault-injection";
         return ERR_PERMISSION;
     }
     if (level < 0) {

@@ -17,24 +17,27 @@ typedef void (*admin_cb)(struct admin_req *req, int status);
 struct admin_req {
     /* Set by the caller. */
     void *data;
-    uint64_t timeout_ms; /* see admin_timeout_ms */
-    bool validate_only;  /* create, alter and upgrade: report the outcome, but change nothing */
+    uint64_t timeout_ms; /* See admin_timeout_ms. */
+    /* If true, create, alter and upgrade calls report their outcome but change nothing. */
+    bool validate_only;
 
     /* Results. */
-    const char *message; /* why the call failed, or a remark on success; may be empty. Points into `op`. */
-    bool created;        /* create: the topic exists now, even if waiting for its leaders has timed out */
-    uint8_t topic_id[TOPIC_ID_SIZE]; /* create and delete */
-    uint32_t partitions;             /* create */
-    uint32_t replicas;               /* create */
-    uint32_t remaining_leaderships;  /* drain */
-    uint32_t previous_feature_level; /* upgrade */
-    uint32_t feature_level;          /* upgrade */
+    /* Reason for a failure, or a remark on success. May be empty. Points into `op`. */
+    const char *message;
+    /* True if admin_create_topic created the topic, even if waiting for its leaders timed out. */
+    bool created;
+    uint8_t topic_id[TOPIC_ID_SIZE]; /* Id of the created or deleted topic. */
+    uint32_t partitions;             /* Partition count of the created topic. */
+    uint32_t replicas;               /* Replication factor of the created topic. */
+    uint32_t remaining_leaderships;  /* Partitions that a drained node still leads. */
+    uint32_t previous_feature_level; /* Feature level before an upgrade. */
+    uint32_t feature_level;          /* Feature level after an upgrade. */
 
     /* Private. */
     admin_cb cb;
     struct cluster_op op;
     struct env_task task;
-    void *scratch; /* heap memory, freed on completion */
+    void *scratch; /* Heap memory that is freed on completion. */
 };
 
 /* Returns the timeout that applies when a client asks for `requested_ms`: 30 s for 0, and at most 10 min. */
@@ -44,14 +47,16 @@ uint64_t admin_timeout_ms(uint64_t requested_ms);
 
 struct topic_spec {
     const char *name;
-    uint32_t partitions; /* 0: the default when creating, unchanged when altering */
-    uint32_t replicas;   /* 0: the default; ignored when altering */
+    uint32_t partitions; /* 0 selects the default when creating, and keeps the count when altering. */
+    uint32_t replicas;   /* 0 selects the default. Ignored when altering. */
     const struct topic_config_entry *config;
     size_t config_count;
-    bool reset_other_settings; /* when altering: settings that `config` omits return to their defaults */
+    /* If true, altering resets the settings that `config` omits to their defaults. */
+    bool reset_other_settings;
 };
 
-/* Completes once every partition has a leader. `spec` itself is not referenced after the call. */
+/* Creates a topic, and completes once every partition has a leader. `spec` itself is not referenced after the
+ * call returns. */
 void admin_create_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                         admin_cb cb);
 /* Changes settings and adds partitions. Completes once every partition has a leader. */
@@ -63,16 +68,17 @@ enum { DELETE_TO_HIGH_WATERMARK = -1 };
 
 struct record_deletion {
     int32_t partition;
-    int64_t offset; /* records below it are deleted; or DELETE_TO_HIGH_WATERMARK */
+    int64_t offset; /* Records below this offset are deleted. May be DELETE_TO_HIGH_WATERMARK. */
 
     /* Results. */
-    int status;           /* why the partition was left out; if 0, the callback's status applies */
-    int64_t start_offset; /* the new log start offset */
+    /* Error for which the partition was skipped. If it is 0, the callback's status applies. */
+    int status;
+    int64_t start_offset; /* The new log start offset. */
 };
 
 /* Advances the log start offset of partitions that this node leads, because only the leader can check an
- * offset against the high watermark. The new offsets are stored in the cluster metadata, so they also bind
- * later leaders. */
+ * offset against the high watermark. The new offsets are stored in the cluster metadata, so they also apply
+ * to later leaders. */
 void admin_delete_records(const struct session *session, struct admin_req *req, const char *topic,
                           struct record_deletion *deletions, size_t count, admin_cb cb);
 
@@ -88,9 +94,9 @@ void admin_upgrade_cluster(const struct session *session, struct admin_req *req,
 
 /* Settings of the local node that can change at run time. */
 struct node_control {
-    const char *log_level; /* empty: unchanged */
+    const char *log_level; /* An empty string keeps the current level. */
     bool set_blocked_peers;
-    const uint32_t *blocked_peers; /* all traffic with these nodes is dropped; for tests */
+    const uint32_t *blocked_peers; /* All traffic with these nodes is dropped. Only for tests. */
     size_t blocked_peer_count;
 };
 /* Applies `control` to this node. Fails with ERR_PERMISSION if peers are to be blocked and the node does not

@@ -1,3 +1,4 @@
+/* Creates missing topics, or checks for them at the controller; see auto_create.h. */
 #include "node/service/admin/auto_create.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -6,7 +7,8 @@
 #include <string.h>
 
 enum {
-    CREATE_TIMEOUT_MS = 5000, /* after that, the client is told that there is no leader yet, and retries */
+    /* After this timeout the client gets ERR_LEADER_NOT_AVAILABLE and retries. */
+    CREATE_TIMEOUT_MS = 5000,
     CHECK_TIMEOUT_MS = 1000,
 };
 
@@ -28,7 +30,8 @@ void auto_create_init(struct auto_create_req *req, struct service *service, stru
     queue_init(&req->topics);
 }
 
-/* A mere check is pointless on the controller itself, whose metadata has every topic. */
+/* Returns true if a missing topic should be sent to the controller. The controller itself needs no existence
+ * check, because its metadata has every topic. */
 static bool should_ask_controller(const struct auto_create_req *req)
 {
     const struct service *s = req->service;

@@ -13,7 +13,7 @@
 #include "node/service/admin/admin.h"
 #include "proto/arena.h"
 
-/* Topics per request. The client is told that further ones are missing, and its next request creates them. */
+/* Limit per request. Further topics are reported as missing, and the client's next request creates them. */
 enum { AUTO_CREATE_TOPICS_MAX = 100 };
 
 struct auto_create_req {
@@ -34,13 +34,13 @@ void auto_create_init(struct auto_create_req *req, struct service *service, stru
                       bool client_allows_creation);
 /* Adds the topic, unless it exists, its name is invalid or a limit is reached. Copies the `size` bytes. */
 void auto_create_add(struct auto_create_req *req, const char *name, size_t size);
-/* Returns false if there is nothing to do. Otherwise `cb` runs exactly once, never from inside, within 5 s.
- */
+/* Starts creating or checking the added topics. Returns false if there are none. Otherwise `cb` runs exactly
+ * once, within 5 s and never from inside this call. */
 bool auto_create_start(const struct session *session, struct auto_create_req *req,
                        void (*cb)(struct auto_create_req *req));
 
 /* Returns the error for a topic that is still missing from the view: ERR_LEADER_NOT_AVAILABLE if it is about
- * to appear, or the reason why creating it failed. Returns 0 if this request knows nothing about it. */
+ * to appear, or the reason why creating it failed. Returns 0 if this request has no result for the topic. */
 int auto_create_error(const struct auto_create_req *req, const char *name, size_t size);
 /* Returns true while a topic that already existed at the controller is missing from the view. */
 bool auto_create_awaits_metadata(const struct auto_create_req *req);

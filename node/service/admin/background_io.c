@@ -1,3 +1,4 @@
+/* Validates and applies run-time changes to the background I/O limits. */
 #include "node/service/admin/background_io.h"
 #include "node/base/logger.h"
 #include "node/config/config.h"

@@ -7,11 +7,11 @@
 
 #include <stdint.h>
 
-/* All in bytes per second. */
+/* All fields are in bytes per second. */
 struct background_io_state {
     uint64_t min;
     uint64_t max;
-    uint64_t rate; /* the current limit, between the two */
+    uint64_t rate; /* The current limit, between `min` and `max`. */
 };
 
 /* Sets the limits that are not 0, and fills `state`. A maximum below the existing minimum lowers that too.

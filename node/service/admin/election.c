@@ -1,3 +1,4 @@
+/* Polls partitions until their preferred replicas lead; see election.h. */
 #include "node/service/admin/election.h"
 #include "node/base/memory.h"
 #include "node/service/admin/admin.h"

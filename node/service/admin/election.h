@@ -13,24 +13,24 @@ enum election_outcome {
     ELECTION_DONE,
     ELECTION_NOT_NEEDED,
     ELECTION_PREFERRED_NOT_IN_SYNC,
-    ELECTION_NO_MAJORITY, /* of an unclean election */
+    ELECTION_NO_MAJORITY, /* An unclean election was requested for a partition without a leader. */
     ELECTION_UNKNOWN_PARTITION,
-    ELECTION_TOPIC_DELETED, /* during the wait */
+    ELECTION_TOPIC_DELETED, /* The topic was deleted during the wait. */
 };
 
 struct partition_election {
     const char *topic;
     int32_t partition;
-    enum election_outcome outcome; /* result */
+    enum election_outcome outcome; /* Set by admin_elect_leaders. */
 };
 
 struct election_req {
     /* Set by the caller; the rest must be zero. */
     void *data;
-    struct partition_election *partitions; /* must stay in place until the callback */
+    struct partition_election *partitions; /* Must stay valid until the callback. */
     size_t count;
     bool unclean;
-    uint64_t timeout_ms; /* see admin_timeout_ms */
+    uint64_t timeout_ms; /* See admin_timeout_ms. */
 
     /* Private. */
     struct service *service;
@@ -40,7 +40,8 @@ struct election_req {
     void (*cb)(struct election_req *req);
 };
 
-/* Calls `cb` exactly once, never from inside, when every outcome is final or the timeout has expired. */
+/* Calls `cb` exactly once, never from inside this call, when every outcome is final or the timeout has
+ * expired. */
 void admin_elect_leaders(const struct session *session, struct election_req *req,
                          void (*cb)(struct election_req *req));
 /* Expires the timeout now. Allowed only before the callback, which still runs later. */

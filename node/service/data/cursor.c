@@ -1,3 +1,4 @@
+/* Implements cursors with a partition watcher and one read at a time; see cursor.h. */
 #include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -12,13 +13,14 @@ struct cursor {
     const struct cursor_callbacks *callbacks;
     void *data;
     struct cursor_position position;
-    struct partition
-        *partition; /* set while it is watched: the watcher is notified before the replica stops */
+    /* Set only while the replica is watched. The watcher is notified before the replica stops, so the pointer
+     * never dangles. */
+    struct partition *partition;
     struct partition_watcher watcher;
     struct fetch_req fetch;
     bool opening;
     bool reading;
-    bool closed; /* the pending open or read frees the cursor */
+    bool closed; /* If true, the callback of the pending open or read frees the cursor. */
 };
 
 static void stop_watching(struct cursor *c)
@@ -110,7 +112,8 @@ const struct cursor_position *cursor_position(const struct cursor *c)
     return &c->position;
 }
 
-/* An offset between the high watermark and the log end offset waits. One beyond the end fails its read. */
+/* An offset between the high watermark and the log end offset must wait. An offset beyond the log end counts
+ * as readable, so its read reports the error. */
 bool cursor_is_readable(const struct cursor *c)
 {
     int64_t offset = c->position.next_offset;
@@ -123,7 +126,7 @@ static void on_read(struct fetch_req *fetch, int status)
     struct cursor *c = container_of(fetch, struct cursor, fetch);
     c->reading = false;
     if (c->closed) {
-        free(c); /* a canceled read has no slices */
+        free(c); /* A canceled read has no slices to release. */
         return;
     }
     c->position.high_watermark = fetch->high_watermark;

@@ -16,33 +16,37 @@ struct cursor;
 
 struct cursor_position {
     int64_t next_offset;
-    int64_t high_watermark; /* as of the last read */
+    int64_t high_watermark; /* The high watermark at the time of the last read. */
     int64_t log_start_offset;
     struct route route;
 };
 
 struct cursor_records {
-    struct slice *chunks; /* whole batches, back to back; the callee takes the references, not the array */
+    /* Complete batches, back to back. The callback takes ownership of the references, but not of the
+     * array. */
+    struct slice *chunks;
     unsigned chunk_count;
     size_t size_bytes;
-    uint32_t throttle_ms; /* the fetch quota forbids another read on this connection for this long */
+    uint32_t throttle_ms; /* Time for which the fetch quota forbids another read on this connection. */
 };
 
-/* Every callback may close the cursor. After an error, closing is all that is allowed. */
+/* Every callback may close the cursor. After an error, cursor_close is the only valid call. */
 struct cursor_callbacks {
-    /* Errors: those of partition_call.h, and ERR_OFFSET_OUT_OF_RANGE below the log start offset. */
+    /* Called when opening completes. `status` is 0, an error from partition_call.h, or
+     * ERR_OFFSET_OUT_OF_RANGE for an offset below the log start offset. */
     void (*opened)(void *data, int status);
-    /* The high watermark has advanced. */
+    /* Called when the high watermark has advanced. */
     void (*readable)(void *data);
     void (*read)(void *data, const struct cursor_records *records);
-    /* A read has failed, or this node no longer leads the partition. */
+    /* Called when a read has failed, or this node no longer leads the partition. */
     void (*failed)(void *data, int status);
     /* Returns how many of `wanted_bytes` fit into memory now. Called when a read from disk starts, which may
      * be long after cursor_read. */
     size_t (*limit_read)(void *data, size_t wanted_bytes);
 };
 
-/* `session` and `callbacks` must remain valid until cursor_close, which is required also after an error. */
+/* Opens a cursor at `offset`. `session` and `callbacks` must remain valid until cursor_close, which must also
+ * be called after an error. */
 struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
                            const struct cursor_callbacks *callbacks, void *data);
 void cursor_close(struct cursor *cursor);

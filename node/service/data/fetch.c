@@ -6,7 +6,8 @@
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-/* A fetch that needs more than one byte is not read again for every new batch, but at most this often. */
+/* Minimum interval between the passes of a fetch whose min_bytes exceeds 1. It avoids a new pass for every
+ * appended batch. */
 enum { PASS_INTERVAL_MS = 2 };
 
 static void stop_watching(struct fetch_op *f)
@@ -72,7 +73,7 @@ static void on_partition_changed(struct partition_watcher *w, int status)
         env_timer_start(f->service->env, &f->delayed_pass, PASS_INTERVAL_MS * NS_PER_MS, on_delayed_pass);
 }
 
-/* Returns false if the partition has changed since the pass read it. */
+/* Starts watching the item's partition. Returns false if the partition has changed since the pass read it. */
 static bool watch(struct fetch_item *item)
 {
     struct partition *partition;
@@ -131,7 +132,8 @@ void service_fetch_cancel(struct fetch_call *call)
 
 /* ---- starting ---- */
 
-/* One partition's election must not delay the records or redirects of the others. */
+/* Returns true if none of the partitions has a leader. The fetch waits only then, because one partition's
+ * election must not delay the records or redirects of the others. */
 static bool all_await_leaders(struct fetch_op *f)
 {
     for (unsigned i = 0; i < f->call->partition_count; i++) {
@@ -146,7 +148,7 @@ static bool all_await_leaders(struct fetch_op *f)
 static void on_leader_wait_done(struct partition_call *call, int status)
 {
     struct fetch_op *f = container_of(call, struct fetch_op, leader_wait);
-    (void)status; /* the pass resolves every partition again */
+    (void)status; /* The pass resolves every partition again. */
     f->awaiting_leader = false;
     run_pass(f);
 }

@@ -17,21 +17,23 @@
 #include "node/service/partition_call.h"
 
 enum {
-    /* A larger result leaves the CPU caches before it is sent, and again before the client parses it. */
+    /* Limit on one result. A larger one would be evicted from the CPU caches before it is sent, and again
+     * before the client parses it. */
     FETCH_MAX_BYTES = 4 * 1024 * 1024,
 };
 
 struct fetch_partition {
     /* Set by the caller. */
     struct partition_id id;
-    int32_t expected_epoch; /* negative: any */
+    int32_t expected_epoch; /* A negative value accepts any leader epoch. */
     int64_t offset;
-    size_t max_bytes; /* at least 1 */
+    size_t max_bytes; /* Must be at least 1. */
 
     /* Results. A partition with records has no error. */
-    int status; /* see partition_call.h; also ERR_OFFSET_OUT_OF_RANGE and errors of the disk */
+    int status; /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, or a disk error. */
     struct route route;
-    int64_t high_watermark; /* -1, like log_start_offset, if this node does not lead the partition */
+    /* This field and log_start_offset are -1 if this node does not lead the partition. */
+    int64_t high_watermark;
     int64_t log_start_offset;
     int64_t next_offset;
     size_t size_bytes;
@@ -39,7 +41,8 @@ struct fetch_partition {
 
 /* The caller's memory limits. They change with the load, so the fetch queries them whenever it needs them. */
 struct fetch_limits {
-    /* Return how many of `wanted_bytes` fit now: into the whole result, and into one read from disk. */
+    /* These callbacks return how many of `wanted_bytes` fit now, into the entire result and into one disk
+     * read, respectively. */
     size_t (*result_bytes)(void *data, size_t wanted_bytes);
     size_t (*read_bytes)(void *data, size_t wanted_bytes);
     bool (*may_wait)(void *data);
@@ -47,34 +50,35 @@ struct fetch_limits {
 
 struct fetch_op;
 
-/* Owned by the caller, who keeps it and `partitions` in place until the callback. */
+/* The caller owns this, and keeps it and `partitions` valid until the callback. */
 struct fetch_call {
     /* Set by the caller. */
-    void *data; /* also passed to `limits` */
+    void *data; /* Also passed to the callbacks in `limits`. */
     const struct fetch_limits *limits;
     struct fetch_partition *partitions;
     unsigned partition_count;
-    size_t max_bytes; /* at least 1 */
+    size_t max_bytes; /* Must be at least 1. */
     size_t min_bytes;
     uint64_t max_wait_ms;
 
     /* Results. */
-    struct slice *chunks; /* the batches of all partitions, in order; the callee takes the references, not the
-                             array */
+    /* The batches of all partitions, in order. The callback takes ownership of the references, but not of the
+     * array. */
+    struct slice *chunks;
     unsigned chunk_count;
-    uint32_t throttle_ms; /* the fetch quota forbids another fetch on this connection for this long */
+    uint32_t throttle_ms; /* Time for which the fetch quota forbids another fetch on this connection. */
 
-    struct fetch_op *op; /* private */
+    struct fetch_op *op; /* Private. */
 };
 
-/* Calls back exactly once, never from inside any of these functions. The status is 0, with errors reported
- * per partition, or ERR_CANCELED. The session must remain valid until the callback or service_fetch_cancel.
- */
+/* Starts a fetch. `cb` runs exactly once, never from inside a function of this header. Its status is 0, with
+ * errors reported per partition, or ERR_CANCELED. The session must remain valid until the callback or
+ * service_fetch_cancel. */
 void service_fetch(const struct session *session, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status));
-/* Ends the wait for records as if `max_wait_ms` had passed. Only before the callback. */
+/* Ends the wait for records as if `max_wait_ms` had passed. May be called only before the callback. */
 void service_fetch_expire(struct fetch_call *call);
-/* Makes the fetch fail with ERR_CANCELED and no records. Only before the callback. */
+/* Makes the fetch fail with ERR_CANCELED and no records. May be called only before the callback. */
 void service_fetch_cancel(struct fetch_call *call);
 /* Returns the memory that a fetch allocates, apart from records. */
 size_t service_fetch_state_bytes(unsigned partition_count);

@@ -19,8 +19,8 @@ struct fetch_op {
     struct fetch_call *call;
     void (*cb)(struct fetch_call *call, int status);
     struct service *service;
-    const struct session *session; /* NULL once the fetch is canceled */
-    size_t max_bytes;              /* the lowest of the caller's, the node's and the quota's limit */
+    const struct session *session; /* NULL once the fetch is canceled. */
+    size_t max_bytes;              /* The lowest of the caller's, the node's and the quota's limit. */
     size_t min_bytes;
     struct partition_call leader_wait;
     bool awaiting_leader;
@@ -30,16 +30,17 @@ struct fetch_op {
     struct env_timer delayed_pass;
     struct env_task pass;
 
-    /* The current pass. */
-    bool failed; /* a partition has an error */
-    bool full;   /* more records exist than fit into the result */
+    /* The state of the current pass over the partitions. */
+    bool failed; /* True if a partition has an error. */
+    bool full;   /* True if more records exist than fit into the result. */
     uint64_t started_ms;
     unsigned next_item;
-    struct queue reads; /* in flight */
+    struct queue reads; /* Reads in flight. */
     unsigned read_count;
-    size_t reserved_bytes;  /* for the reads in flight */
-    size_t size_bytes;      /* of all chunks; also counted in the service's fetched_bytes */
-    size_t discarded_bytes; /* read, but over a limit of the caller */
+    size_t reserved_bytes; /* Bytes reserved for the reads in flight. */
+    size_t size_bytes;     /* Total size of the chunks. It is also counted in the service's fetched_bytes. */
+    /* Bytes that were read and dropped because they exceeded a limit of the caller. */
+    size_t discarded_bytes;
     unsigned chunk_count;
 
     struct fetch_item items[];
@@ -52,8 +53,8 @@ static inline size_t min_size(size_t a, size_t b)
 
 /* ---- fetch_pass.c ---- */
 
-/* Reads what is available from all partitions, within the limits. Ends with fetch_pass_done, possibly from
- * inside. Requires that the fetch holds no chunks. */
+/* Reads the available records of all partitions, within the limits. Calls fetch_pass_done at the end,
+ * possibly before it returns. The fetch must not hold any chunks. */
 void fetch_pass_start(struct fetch_op *f);
 void fetch_pass_cancel(struct fetch_op *f);
 void fetch_drop_chunks(struct fetch_op *f);

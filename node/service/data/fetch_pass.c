@@ -1,8 +1,8 @@
 /* One pass over the partitions of a fetch. A few partitions are read concurrently, in the caller's order.
- * Each read reserves the most that it can return; later partitions get what it does not use.
+ * Each read reserves the most that it can return, and later partitions get the unused part.
  *
  * The log returns at least one batch of any size, but only the first batch of a result may exceed the
- * caller's limits. So the first read runs alone, and a later read that is too large is discarded. */
+ * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded. */
 #include "node/base/memory.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
@@ -14,11 +14,13 @@
 enum {
     CONCURRENT_READS = 4,
     READ_MAX_BYTES = 1024 * 1024,
-    /* Ends a pass, which could otherwise read and discard one large batch from every partition. */
+    /* A pass ends after discarding this much. It could otherwise read and discard one large batch from every
+     * partition. */
     DISCARD_MAX_BYTES = 1024 * 1024,
     /* Limits the length of the result's chunk list when batches are small. */
     RESULT_MAX_CHUNKS = 2048,
-    /* Reads from disk can queue for a long time. After this time, a pass that has records starts no more. */
+    /* Disk reads can queue for a long time. After this time, a pass that already has records starts no
+     * further reads. */
     PASS_MAX_MS = 500,
 };
 
@@ -107,7 +109,7 @@ static int check_item(struct fetch_item *item, int64_t offset, struct partition 
 static void fail_item(struct fetch_item *item, int status)
 {
     if (item->partition->size_bytes > 0)
-        return; /* the records are returned, and the next fetch reports the error */
+        return; /* Return the records that were read. The next fetch reports the error. */
     item->partition->status = status;
     item->fetch->failed = true;
 }
@@ -161,14 +163,16 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
 }
 
-/* An offset between the high watermark and the log end offset waits. One beyond the end fails its read. */
+/* Returns true if the offset is between the high watermark and the log end offset. An offset beyond the log
+ * end is still read, so the read reports the error. */
 static bool has_nothing_to_read(const struct partition *p, int64_t offset)
 {
     return offset >= partition_high_watermark(p) && offset <= partition_end_offset(p);
 }
 
-/* Returns false if the item must be tried again after a read in flight has released its reservation.
- * `batch_bytes` is the expected size of the batch at `offset`, or 0. */
+/* Starts a read for the item if it has records and the limits allow it. Returns false if the item must be
+ * tried again after a read in flight has released its reservation. `batch_bytes` is the expected size of the
+ * batch at `offset`, or 0. */
 static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_bytes)
 {
     struct fetch_op *f = item->fetch;
@@ -201,8 +205,8 @@ static void discard(struct fetch_op *f, struct log_read_req *read)
     f->full = true;
 }
 
-/* Estimates the next batch of a partition by the first one of this read, so that a partition that has reached
- * its limit does not cost a discarded read in every fetch. */
+/* Returns the size of the read's first batch, as an estimate for the partition's next batch. Without it, a
+ * partition that has reached its limit would cost a discarded read in every fetch. */
 static size_t estimate_next_batch(const struct log_read_req *read)
 {
     return BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));
@@ -214,7 +218,8 @@ static void handle_read(struct fetch_read *read, int status)
     struct log_read_req *result = &read->req.read;
     if (status != 0) {
         struct partition *partition;
-        (void)fetch_resolve(item, &partition); /* the error may be due to a new leader */
+        /* Refresh the route, because a leader change may have caused the error. */
+        (void)fetch_resolve(item, &partition);
         fail_item(item, status);
     } else if (exceeds_caller_limits(item, result->size)) {
         discard(item->fetch, result);
@@ -233,7 +238,7 @@ static void on_read(struct fetch_req *req, int status)
     f->read_count--;
     f->reserved_bytes -= read->reserved_bytes;
     queue_remove(&read->node);
-    if (f->session != NULL) /* a canceled read has no slices */
+    if (f->session != NULL) /* A canceled read has no slices to release. */
         handle_read(read, status);
     free(read);
     continue_pass(f);

@@ -1,3 +1,4 @@
+/* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"
@@ -47,7 +48,7 @@ void service_list_offset(const struct session *session, struct list_offset_call 
 
 /* ---- by leader epoch ---- */
 
-enum { ONE_BATCH = 1 }; /* a read returns its first batch whatever the size limit */
+enum { ONE_BATCH = 1 }; /* A read returns at least one batch, regardless of the size limit. */
 
 /* A binary search over batch headers; epochs never decrease along a log. Batches before `from` have an epoch
  * that is not later than the wanted one, and batches from `to` on have a later one. */

@@ -15,12 +15,12 @@ struct list_offset_call {
     int64_t target_ms;
 
     /* Results. */
-    int64_t offset; /* -1: no such record */
+    int64_t offset; /* -1 if there is no such record. */
     int64_t timestamp_ms;
-    int64_t end_offset; /* the high watermark that the result is based on */
+    int64_t end_offset; /* The high watermark that the result is based on. */
     int32_t leader_epoch;
 
-    void (*cb)(struct list_offset_call *call, int status); /* private */
+    void (*cb)(struct list_offset_call *call, int status); /* Private. */
 };
 
 /* Finds the first committed record at or after `target_ms`, or a special position. The result is
@@ -35,10 +35,10 @@ struct epoch_end_call {
     int32_t wanted_epoch;
 
     /* Results; both are -1 if `wanted_epoch` is negative or later than the leader's. */
-    int32_t epoch;      /* the latest epoch that is not later than the wanted one */
-    int64_t end_offset; /* the first offset of a later epoch, or the high watermark */
+    int32_t epoch;      /* The latest epoch that is not later than `wanted_epoch`. */
+    int64_t end_offset; /* The first offset of a later epoch, or the high watermark. */
 
-    void (*cb)(struct epoch_end_call *call, int status); /* private */
+    void (*cb)(struct epoch_end_call *call, int status); /* Private. */
 };
 
 /* Finds the offset at which a leader epoch ends. A consumer uses it to detect truncation (KIP-320). */

@@ -1,3 +1,4 @@
+/* Routes produce calls to partitions, and allocates producer ids. */
 #include "node/service/data/produce.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"

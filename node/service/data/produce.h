@@ -12,17 +12,18 @@ struct produce_call {
     /* Set by the caller. */
     void *data;
     struct partition_call partition;
-    struct slice batch;               /* one complete v2 batch; the caller keeps it until the callback */
-    int acks;                         /* ACKS_ALL, ACKS_LEADER or ACKS_NONE */
-    struct unacked_sequences earlier; /* all zeros if the frontend does not track them */
-    size_t quota_bytes;               /* bytes that the client sent for it, including protocol overhead */
+    struct slice batch; /* One complete v2 batch. The caller keeps it valid until the callback. */
+    int acks;           /* ACKS_ALL, ACKS_LEADER or ACKS_NONE. */
+    /* The producer's earlier unacknowledged batches; all zeros if the frontend does not track them. */
+    struct unacked_sequences earlier;
+    size_t quota_bytes; /* Bytes to charge to the quota, including protocol overhead. */
 
     /* Results. */
     int64_t base_offset;
-    int64_t log_append_time_ms; /* -1: the topic uses the producer's timestamps */
-    int64_t log_start_offset;   /* -1: unknown */
-    int durability;             /* the acks that the result stands for */
-    const char *message;        /* details of an error, or ""; points into this struct */
+    int64_t log_append_time_ms; /* -1 if the topic uses the producer's timestamps. */
+    int64_t log_start_offset;   /* -1 if it is unknown. */
+    int durability;             /* The acks level that the write has reached. */
+    const char *message;        /* Details of an error, or "". Valid as long as this struct. */
 
     /* Private. */
     void (*cb)(struct produce_call *call, int status);
@@ -42,11 +43,12 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
 
 struct producer_id_call {
     void *data;
-    int64_t producer_id; /* result; its epoch is 0 */
-    const char *message; /* details of an error, or ""; valid during the callback */
+    int64_t producer_id; /* The allocated id, whose epoch is 0. */
+    const char *message; /* Details of an error, or "". Valid only during the callback. */
 };
 
-/* Allocates an id that no other producer of the cluster has. Calls back once, never from inside. */
+/* Allocates an id that no other producer of the cluster has. `cb` runs exactly once, never from inside this
+ * call. */
 void service_new_producer_id(const struct session *session, struct producer_id_call *call,
                              void (*cb)(struct producer_id_call *call, int status));
 

@@ -1,3 +1,4 @@
+/* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
 #include "node/service/groups/classic_members.h"
 #include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
@@ -20,7 +21,7 @@ void classic_members_joined(void *data, void *request, const struct classic_join
 
 static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
-    /* A copy, because the callback may run, and free the request, before the coordinator returns. */
+    /* Pass a copy, because the callback may run, and free the request, before the coordinator returns. */
     struct classic_join join = container_of(base, struct classic_join_req, base)->join;
     (void)partition;
     classic_coordinator_join(coordinator_classic(coordinator), &join);
@@ -29,7 +30,7 @@ static void run_join(struct group_req *base, struct partition *partition, struct
 void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb)
 {
     static const struct group_op op = {.defers_start = true, .run = run_join, .abandon = abandon};
-    req->host[0] = '/'; /* Kafka's tools show "/10.0.0.7" */
+    req->host[0] = '/'; /* Kafka's tools show hosts as "/10.0.0.7". */
     session_peer_host(session, req->host + 1);
     req->join.group = req->base.group;
     req->join.client_host = req->host;
@@ -49,7 +50,8 @@ void classic_members_synced(void *data, void *request, const struct classic_sync
 
 static void run_sync(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
-    struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync; /* see run_join */
+    /* Pass a copy, for the same reason as in run_join. */
+    struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync;
     (void)partition;
     classic_coordinator_sync(coordinator_classic(coordinator), &sync);
 }

@@ -1,8 +1,8 @@
 /* Membership in classic groups, in which the clients compute the assignment (coordinator/classic/classic.h).
  * groups.h has the rules for requests and callbacks.
  *
- * The status of a callback says whether the call reached the coordinator. The coordinator's own verdict is a
- * Kafka error code in the result, because Kafka defines this protocol. */
+ * The status of a callback indicates whether the call reached the coordinator. The coordinator's decision is
+ * a Kafka error code in the result, because Kafka defines this protocol. */
 #ifndef SERVICE_GROUPS_CLASSIC_MEMBERS_H
 #define SERVICE_GROUPS_CLASSIC_MEMBERS_H
 
@@ -11,26 +11,29 @@
 
 struct classic_join_req {
     struct group_req base;
-    struct classic_join join;            /* set by the caller, except `group`, `client_host` and `request` */
-    const struct classic_joined *result; /* with status 0; valid until the callback returns */
-    char host[1 + SESSION_PEER_SIZE];    /* private */
+    struct classic_join join; /* Set by the caller, except `group`, `client_host` and `request`. */
+    /* Set if the status is 0, and valid until the callback returns. */
+    const struct classic_joined *result;
+    char host[1 + SESSION_PEER_SIZE]; /* Private. */
 };
-/* Completes when the group has its next generation. Canceling it does not remove the member. */
+/* Joins a group, and completes when the group has its next generation. Canceling the call does not remove the
+ * member. */
 void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb);
 
 struct classic_sync_req {
     struct group_req base;
-    struct classic_sync sync;            /* set by the caller, except `group` and `request` */
-    const struct classic_synced *result; /* with status 0; valid until the callback returns */
+    struct classic_sync sync; /* Set by the caller, except `group` and `request`. */
+    /* Set if the status is 0, and valid until the callback returns. */
+    const struct classic_synced *result;
 };
-/* Completes when the group leader's assignment is committed. */
+/* Submits or awaits the assignment, and completes when the group leader's assignment is committed. */
 void group_classic_sync(const struct session *session, struct classic_sync_req *req, group_cb cb);
 
 struct classic_member_ref {
-    const char *member_id;   /* NULL: the client sent an id that no member can have */
-    const char *instance_id; /* NULL: a dynamic member */
-    int32_t generation;      /* ignored when leaving */
-    int16_t error;           /* result */
+    const char *member_id;   /* NULL if the client sent an invalid id. */
+    const char *instance_id; /* NULL for a dynamic member. */
+    int32_t generation;      /* Ignored when leaving. */
+    int16_t error;           /* The resulting Kafka error code for this member. */
 };
 
 struct classic_members_req {

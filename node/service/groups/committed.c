@@ -1,3 +1,4 @@
+/* Commits, fetches and deletes the offsets of consumer groups. */
 #include "node/service/groups/committed.h"
 #include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
@@ -53,7 +54,7 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
 
 /* ---- fetch ---- */
 
-/* The replica is looked up again, because it may have been closed during the ReadIndex round. */
+/* The replica is looked up again, because it may have been closed while ReadIndex was in flight. */
 static void on_read_confirmed(struct read_index_req *read_index, int status)
 {
     struct group_read_req *req = container_of(read_index, struct group_read_req, read_index);
@@ -103,7 +104,8 @@ bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id
 static void on_deleted(struct group_forget_req *deletion, int status)
 {
     struct group_delete_req *req = container_of(deletion, struct group_delete_req, deletion);
-    if (status == ERR_GROUP_NOT_EMPTY && req->skip_subscribed) { /* a member has subscribed meanwhile */
+    /* A member subscribed after the first check. */
+    if (status == ERR_GROUP_NOT_EMPTY && req->skip_subscribed) {
         partition_set_add(&req->skipped, &req->partitions);
         status = 0;
     }

@@ -13,17 +13,18 @@ struct group_commit_req {
     /* Set by the caller. */
     const struct offset_commit *offsets;
     size_t count;
-    /* The committer in the classic protocol, or NULL. If its `error` is set afterwards, the status is 0 and
-     * nothing was committed. */
+    /* The committing member of a classic group, or NULL. If its `error` is set afterwards, the status is 0
+     * and nothing was committed. */
     struct classic_member_ref *classic_member;
-    const char *member_id; /* otherwise: a native member, or empty for a client outside the group */
+    /* Used if `classic_member` is NULL: the id of a native member, or "" for a client outside the group. */
+    const char *member_id;
     int64_t member_epoch;
 
-    /* Result: this node is the coordinator and has accepted the classic member, so that the status concerns
-     * only the offsets. */
+    /* Set to true if this node is the coordinator and has accepted the classic member. The status then
+     * concerns only the offsets. */
     bool accepted;
 
-    struct offsets_commit_req commit; /* private */
+    struct offsets_commit_req commit; /* Private. */
 };
 
 /* Commits all offsets atomically, and completes once they are durable on a quorum. Fails with
@@ -38,7 +39,7 @@ struct group_description;
 
 struct group_read_req {
     struct group_req base;
-    const struct group_description *description; /* result of group_describe (inspect.h) */
+    const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */
     struct read_index_req read_index;
@@ -53,7 +54,7 @@ void group_fetch_offsets(const struct session *session, struct group_read_req *r
  * metadata is valid until the request's callback returns. */
 void group_each_offset(const struct group_read_req *req, const uint8_t *topic_id,
                        void (*each)(void *data, const struct offset_commit *offset), void *data);
-/* Returns false if no offset is committed for the partition. */
+/* Looks up the committed offset of a partition. Returns false if there is none. */
 bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,
                        struct offset_commit *offset);
 
@@ -62,12 +63,13 @@ bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id
 struct group_delete_req {
     struct group_req base;
 
-    /* For group_delete_offsets. The caller closes both sets after the callback. */
-    struct partition_set partitions; /* sorted */
-    bool skip_subscribed;            /* skip the partitions of subscribed topics instead of failing */
-    struct partition_set skipped;    /* result */
+    /* Only group_delete_offsets uses these fields. The caller closes both sets after the callback. */
+    struct partition_set partitions; /* Must be sorted. */
+    /* If true, partitions of subscribed topics are skipped instead of failing the call. */
+    bool skip_subscribed;
+    struct partition_set skipped; /* Receives the partitions that were skipped. */
 
-    struct group_forget_req deletion; /* private */
+    struct group_forget_req deletion; /* Private. */
 };
 
 /* Deletes the offsets of `partitions`. Fails with ERR_UNKNOWN_GROUP, or with ERR_GROUP_NOT_EMPTY if a member

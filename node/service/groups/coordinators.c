@@ -1,3 +1,4 @@
+/* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -19,7 +20,8 @@ enum {
     CLASSIC_NODE_BYTES_MAX = 64 * 1024 * 1024,
 };
 
-/* A copy, because the metadata is freed and rebuilt when its replica is reopened. */
+/* A copy of a topic's name and id. The metadata cannot be referenced, because it is freed and rebuilt when
+ * its replica is reopened. */
 struct topic_label {
     char name[TOPIC_NAME_MAX + 1];
     uint8_t id[TOPIC_ID_SIZE];
@@ -28,10 +30,10 @@ struct topic_label {
 struct coordinators {
     struct service *service;
     struct groups *groups;
-    /* The metadata version of `view`; 0: there is no view yet. */
+    /* The metadata version of `view`, or 0 if there is no view yet. */
     uint64_t version;
     struct engine_topic *topics;
-    struct topic_label *labels; /* one per topic */
+    struct topic_label *labels; /* One entry per topic. */
     size_t capacity;
     struct engine_topics view;
 };
@@ -64,7 +66,8 @@ static void copy_topics(struct coordinators *c, const struct metadata *m)
     c->version = metadata_version(m);
 }
 
-/* Returns NULL until the metadata has been current once: before that, a missing topic may still exist. */
+/* Returns the topic list, or NULL until the metadata has been current once. Before that, a missing topic may
+ * still exist. */
 static const struct engine_topics *topics(void *data, uint64_t *version)
 {
     struct coordinators *c = data;

@@ -1,4 +1,5 @@
-/* How the calls in this folder run on a coordinator. Internal to the service layer. */
+/* The interface through which the calls in this folder run on a coordinator. Internal to the service
+ * layer. */
 #ifndef SERVICE_GROUPS_GROUP_OP_H
 #define SERVICE_GROUPS_GROUP_OP_H
 
@@ -14,12 +15,13 @@ enum group_name_rule {
 
 struct group_op {
     enum group_name_rule name_rule;
-    /* `run` may produce a result that cannot be kept for a deferred callback, so it must not be called from
-     * inside the submitting function. */
+    /* True if `run` must not be called from inside the submitting function, because its result cannot be kept
+     * for a deferred callback. */
     bool defers_start;
     /* Executes the call, and ends it with group_req_finish, immediately or later. */
     void (*run)(struct group_req *req, struct partition *partition, struct coordinator *coordinator);
-    /* Makes the coordinator drop its reference to a request that waits there. NULL: `run` ends by itself. */
+    /* Makes the coordinator drop its reference to a request that waits there. NULL if the call never waits at
+     * the coordinator. */
     void (*abandon)(struct group_req *req, struct coordinator *coordinator);
 };
 
@@ -35,10 +37,11 @@ void group_req_finish(struct group_req *req, int status);
 /* Returns the local replica that a routed call ran on if it is still a coordinator, otherwise NULL. */
 struct partition *group_req_partition(const struct group_req *req);
 
-/* The `run` of a `struct group_read_req`: calls its `read` once a quorum has confirmed the coordinator. */
+/* Calls the request's `read` once a quorum has confirmed the coordinator. Serves as `run` for a `struct
+ * group_read_req`. */
 void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator);
 
-/* The effects of the coordinators (struct groups_options). */
+/* The callbacks through which the coordinators respond and push assignments (struct groups_options). */
 bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push);
 void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch);
 void classic_members_joined(void *data, void *request, const struct classic_joined *result);

@@ -1,3 +1,4 @@
+/* Routes, completes and cancels calls about a consumer group; see groups.h. */
 #include "node/service/groups/groups.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -67,7 +68,8 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     struct group_req *req = container_of(call, struct group_req, call);
     struct coordinator *coordinator = coordinator_of(partition);
     if (coordinator == NULL) {
-        router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE); /* it starts in a moment */
+        /* The coordinator starts shortly after the election. */
+        router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE);
         return;
     }
     req->waits_at_coordinator = req->op->abandon != NULL;

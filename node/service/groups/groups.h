@@ -30,11 +30,12 @@ typedef void (*group_cb)(struct group_req *req, int status);
 struct group_req {
     /* Set by the caller. */
     void *data;
-    const char *group; /* NULL: the client sent something that is not a name */
+    const char *group; /* NULL if the client sent an invalid name. */
 
     /* Results. */
-    const char *message;        /* why the call failed; NULL or empty if the status says it all */
-    struct partition_call call; /* `call.route` names the coordinator; the rest is private */
+    /* Reason for a failure. NULL or empty if there are no details beyond the status. */
+    const char *message;
+    struct partition_call call; /* `call.route` identifies the coordinator. The rest is private. */
 
     /* Private. */
     const struct group_op *op;

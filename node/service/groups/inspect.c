@@ -1,3 +1,4 @@
+/* Builds protocol-neutral summaries and descriptions of consumer groups. */
 #include "node/service/groups/inspect.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -105,7 +106,7 @@ int group_list(const struct session *session, void (*each)(void *data, const str
 
 /* ---- describe ---- */
 
-/* Frees `members`. The callback may free `req`. */
+/* Runs the callback with the description, and then frees `members`. The callback may free `req`. */
 static void finish_description(struct group_read_req *req, struct group_summary summary,
                                struct group_member_view *members)
 {

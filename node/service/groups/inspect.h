@@ -9,16 +9,16 @@
 #include "node/service/groups/committed.h"
 
 enum group_kind {
-    GROUP_KIND_OFFSETS_ONLY, /* offsets are committed under the name, but no member has ever joined */
+    GROUP_KIND_OFFSETS_ONLY, /* Offsets are committed under the name, but no member has ever joined. */
     GROUP_KIND_NATIVE,
     GROUP_KIND_CLASSIC,
 };
 
 enum group_phase {
     GROUP_PHASE_EMPTY,
-    GROUP_PHASE_RECONCILING, /* native: partitions are moving between members */
-    GROUP_PHASE_PREPARING,   /* classic: waiting for the members to join */
-    GROUP_PHASE_COMPLETING,  /* classic: waiting for the leader's assignment */
+    GROUP_PHASE_RECONCILING, /* A native group is moving partitions between members. */
+    GROUP_PHASE_PREPARING,   /* A classic group is waiting for its members to join. */
+    GROUP_PHASE_COMPLETING,  /* A classic group is waiting for its leader's assignment. */
     GROUP_PHASE_STABLE,
 };
 
@@ -26,21 +26,21 @@ struct group_summary {
     const char *name;
     enum group_kind kind;
     enum group_phase phase;
-    const char *protocol_type; /* such as "consumer" or "connect"; may be empty */
-    const char *assignor;      /* may be empty */
-    int64_t epoch;             /* of a classic group: its generation */
+    const char *protocol_type; /* For example "consumer" or "connect". May be empty. */
+    const char *assignor;      /* May be empty. */
+    int64_t epoch;             /* The group epoch, or the generation of a classic group. */
     size_t member_count;
 };
 
 struct group_member_view {
     const char *id;
-    const char *instance_id; /* NULL: a dynamic member */
+    const char *instance_id; /* NULL for a dynamic member. */
     const char *client_id;
-    const char *host; /* of a classic member: with a leading slash, as Kafka shows it */
+    const char *host; /* A classic member's host has a leading slash, as in Kafka. */
     int64_t epoch;
     uint64_t heartbeat_age_ms;
 
-    /* Only in a native group. */
+    /* These fields are set only in a native group. */
     const char *rack;
     const char *const *topics;
     size_t topic_count;
@@ -48,24 +48,24 @@ struct group_member_view {
     const struct partition_set *assigned;
     const struct partition_set *target;
 
-    /* Only in a classic group. The encoding depends on the protocol type. */
+    /* These fields are set only in a classic group. Their encoding depends on the protocol type. */
     struct classic_bytes subscription;
     struct classic_bytes assignment;
 };
 
 struct group_description {
     struct group_summary summary;
-    const struct group_member_view *members; /* summary.member_count of them */
+    const struct group_member_view *members; /* Array of summary.member_count entries. */
 };
 
-/* Visits the groups that this node coordinates; a client asks every node. The strings of a summary are valid
- * until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any if the
- * lists of all nodes together could be incomplete. */
+/* Visits the groups that this node coordinates; a client queries every node. The strings of a summary are
+ * valid until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any
+ * group if the combined lists of all nodes could be incomplete. */
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
                void *data);
 
-/* Like group_fetch_offsets, and also sets `req->description`, which is valid until the callback returns.
- * Fails with ERR_UNKNOWN_GROUP. */
+/* Works like group_fetch_offsets, and also sets `req->description`, which is valid until the callback
+ * returns. Fails with ERR_UNKNOWN_GROUP if the group does not exist. */
 void group_describe(const struct session *session, struct group_read_req *req, group_cb cb);
 
 #endif

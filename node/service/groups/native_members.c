@@ -1,3 +1,4 @@
+/* Validates the join, heartbeat and leave calls of native groups and runs them on the coordinator. */
 #include "node/service/groups/native_members.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
@@ -9,7 +10,7 @@
 #include <string.h>
 
 enum {
-    LABEL_MAX_BYTES = 255, /* of an instance id or a rack */
+    LABEL_MAX_BYTES = 255, /* Limit on an instance id or a rack name. */
     SUBSCRIPTION_TOPICS_MAX = 1000,
     SUBSCRIPTION_MAX_BYTES = 64 * 1024,
     TIMEOUT_MIN_MS = 100,
@@ -63,7 +64,7 @@ static bool timeout_is_valid(uint32_t ms)
     return ms == 0 || (ms >= TIMEOUT_MIN_MS && ms <= TIMEOUT_MAX_MS);
 }
 
-/* Returns the problem, or NULL. */
+/* Returns an error message, or NULL if the subscription is valid. */
 static const char *check_subscription(const struct member_spec *spec)
 {
     size_t bytes = 0;
@@ -76,10 +77,10 @@ static const char *check_subscription(const struct member_spec *spec)
             return "a topic's name is invalid";
         bytes += strlen(spec->topics[i]);
     }
-    return bytes <= SUBSCRIPTION_MAX_BYTES ? NULL : "the names of the topics are over 64 KiB together";
+    return bytes <= SUBSCRIPTION_MAX_BYTES ? NULL : "the topic names exceed 64 KiB in total";
 }
 
-/* Returns the problem, or NULL. */
+/* Returns an error message, or NULL if the request is valid. */
 static const char *check_join(const struct member_req *req)
 {
     const struct member_spec *spec = &req->spec;
@@ -96,7 +97,7 @@ static const char *check_join(const struct member_req *req)
         return "assignor must be sticky, range or round-robin";
     if (!timeout_is_valid(spec->session_timeout_ms) || !timeout_is_valid(spec->grace_ms) ||
         !timeout_is_valid(spec->revocation_timeout_ms))
-        return "timeouts are 100 ms to one hour; 0: the node's default";
+        return "timeouts must be between 100 ms and one hour, or 0 for the node's default";
     return NULL;
 }
 
@@ -139,7 +140,7 @@ static void run_join(struct group_req *base, struct partition *partition, struct
                                .request = req};
     (void)partition;
     if (join.value == NULL) {
-        base->message = "a text is not UTF-8";
+        base->message = "a string is not valid UTF-8";
         group_req_finish(base, ERR_INVALID_ARGUMENT);
         return;
     }
@@ -148,7 +149,8 @@ static void run_join(struct group_req *base, struct partition *partition, struct
     partition_set_close(&join.owned);
 }
 
-/* At least three heartbeats fit into a session timeout. */
+/* Returns the configured heartbeat interval, lowered so at least three heartbeats fit into the session
+ * timeout. */
 static uint32_t heartbeat_interval_ms(const struct node_config *config, const struct member_spec *spec)
 {
     uint64_t session_ms =

@@ -13,7 +13,8 @@ struct member_channel {
     struct engine_connection connection;
 };
 
-/* `push` returns false if the connection is full; it is called again after the member's next heartbeat. */
+/* Initializes a channel. `push` returns false if the connection is full, and is then called again after the
+ * member's next heartbeat. */
 void member_channel_init(struct member_channel *channel,
                          bool (*push)(struct member_channel *channel, const struct engine_push *assignment));
 /* Starts the grace period of the channel's members. `push` is not called again. */
@@ -21,13 +22,13 @@ void member_channel_close(struct member_channel *channel, struct service *s);
 
 /* Strings are never NULL. */
 struct member_spec {
-    const char *instance_id; /* empty: a dynamic member */
+    const char *instance_id; /* Empty for a dynamic member. */
     const char *rack;
     char **topics;
     size_t topic_count;
     const char *pattern;
     const char *assignor;
-    uint32_t session_timeout_ms, grace_ms, revocation_timeout_ms; /* 0: the node's default */
+    uint32_t session_timeout_ms, grace_ms, revocation_timeout_ms; /* 0 selects the node's default. */
 };
 
 struct member_req {
@@ -35,23 +36,25 @@ struct member_req {
 
     /* Set by the caller. */
     const char *member_id;
-    int64_t epoch;              /* after a successful join: the member's new epoch */
-    struct member_spec spec;    /* join; leave uses only `instance_id` */
-    struct partition_set owned; /* join and heartbeat; the caller closes it after the callback */
-    bool reports_owned;         /* heartbeat */
+    int64_t epoch;           /* The member's epoch. A successful join updates it. */
+    struct member_spec spec; /* Used by group_join. group_leave uses only `instance_id`. */
+    /* Partitions that the member owns, for join and heartbeat. The caller closes the set after the
+     * callback. */
+    struct partition_set owned;
+    bool reports_owned; /* True if a heartbeat includes `owned`. */
 
-    uint32_t heartbeat_interval_ms; /* result of a join */
+    uint32_t heartbeat_interval_ms; /* Set by group_join. */
 
     /* Private. */
     struct member_channel *channel;
     char message[200];
 };
 
-/* Completes once the membership is committed. Assignments follow through `channel`, which must stay open
- * until the callback or group_req_cancel. */
+/* Joins a group, and completes once the membership is committed. Assignments follow through `channel`, which
+ * must stay open until the callback or group_req_cancel. */
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb);
-/* Fails with ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */
+/* Renews the member's session. Can fail with ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */
 void group_heartbeat(const struct session *session, struct member_req *req, group_cb cb);
 /* Removes the member with `member_id`, or if that is empty, the one with `spec.instance_id`. */
 void group_leave(const struct session *session, struct member_req *req, group_cb cb);

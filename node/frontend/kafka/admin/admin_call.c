@@ -1,10 +1,11 @@
+/* Validates the items of an administrative request and runs them with limited concurrency. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/duplicate_names.h"
 #include "proto/error.h"
 #include <string.h>
 
 enum {
-    /* Operations of one request that the cluster has at a time. */
+    /* Maximum number of one request's items that are in flight at a time. */
     PARALLEL_MAX = 64,
 };
 
@@ -12,7 +13,7 @@ struct admin_call *admin_call_create(struct request *r, size_t count)
 {
     struct admin_item *items = arena_alloc(&r->arena, count * sizeof(*items));
     if (items == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return NULL;
     }
     struct admin_call *call = request_state(r, sizeof(*call));
@@ -30,7 +31,7 @@ struct admin_call *admin_call_create(struct request *r, size_t count)
     return call;
 }
 
-void admin_refuse(struct admin_item *item, int16_t error, const char *message)
+void admin_reject(struct admin_item *item, int16_t error, const char *message)
 {
     item->error = error;
     item->message = message;
@@ -41,7 +42,7 @@ void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int
     const char *text = name.size <= TOPIC_NAME_MAX ? kafka_request_text(item->call->request, name) : NULL;
     item->key = name;
     if (text == NULL || topic_name_check(text) != 0)
-        admin_refuse(item, error_if_invalid, error_text(ERR_INVALID_TOPIC));
+        admin_reject(item, error_if_invalid, error_text(ERR_INVALID_TOPIC));
     else
         item->name = text;
 }
@@ -51,15 +52,15 @@ static struct kafka_string item_key(const void *items, size_t index)
     return ((const struct admin_item *)items)[index].key;
 }
 
-void admin_refuse_duplicates(struct admin_call *call)
+void admin_reject_duplicates(struct admin_call *call)
 {
     const enum repeat *repeats = repeats_find(&call->request->arena, call->items, call->count, item_key);
     for (size_t i = 0; i < call->count; i++) {
         struct admin_item *item = &call->items[i];
         if (repeats == NULL) {
-            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request lists too many topics");
+            admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "the request lists too many topics");
         } else if (repeats[i] != REPEAT_NONE) {
-            admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "the request names this topic more than once");
+            admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "the request names this topic more than once");
             item->is_repeat = repeats[i] == REPEAT_LATER;
         }
     }
@@ -67,34 +68,36 @@ void admin_refuse_duplicates(struct admin_call *call)
 
 /* ---- running ---- */
 
-/* Operations call back later, never from inside. */
-static void begin_some(struct admin_call *call)
+/* Starts items up to the concurrency limit, and responds once none is pending. Service calls never complete
+ * synchronously, so this loop is not re-entered. */
+static void start_items(struct admin_call *call)
 {
     while (call->next < call->count && call->pending < PARALLEL_MAX) {
         size_t index = call->next++;
         struct admin_item *item = &call->items[index];
         if (call->request->connection == NULL && call->request->server->service->draining)
-            admin_refuse(item, KAFKA_ERR_NOT_CONTROLLER, NULL); /* the cluster is about to close */
+            /* The node is about to close its cluster module. */
+            admin_reject(item, KAFKA_ERR_NOT_CONTROLLER, NULL);
         if (item->error != KAFKA_ERR_NONE)
             continue;
         call->pending++;
         call->begin(item, index);
         if (item->error != KAFKA_ERR_NONE)
-            call->pending--; /* it has thought better of it */
+            call->pending--; /* `begin` rejected the item instead of submitting it. */
     }
     if (call->pending == 0)
-        call->answer(call);
+        call->respond(call);
 }
 
 void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *item, size_t index),
-                    void (*answer)(struct admin_call *call))
+                    void (*respond)(struct admin_call *call))
 {
     call->begin = begin;
-    call->answer = answer;
-    begin_some(call);
+    call->respond = respond;
+    start_items(call);
 }
 
-/* Without a controller a client asks again, after a look at who it is. */
+/* Returns the Kafka error for `status`. NOT_CONTROLLER makes the client look up the controller and retry. */
 static int16_t error_of(int status)
 {
     return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_CONTROLLER : kafka_error_from(status);
@@ -105,9 +108,9 @@ void admin_item_done(struct admin_req *req, int status)
     struct admin_item *item = req->data;
     struct admin_call *call = item->call;
     if (status != 0)
-        admin_refuse(item, error_of(status), req->message[0] != '\0' ? req->message : error_text(status));
+        admin_reject(item, error_of(status), req->message[0] != '\0' ? req->message : error_text(status));
     call->pending--;
-    begin_some(call);
+    start_items(call);
 }
 
 uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms)

@@ -1,12 +1,12 @@
-/* AlterConfigs, which replaces all settings of a topic, and IncrementalAlterConfigs, which changes those that
- * it names. */
+/* Handles AlterConfigs, which replaces all settings of a topic, and IncrementalAlterConfigs, which changes
+ * only the listed ones. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include <string.h>
 
-/* Kafka's numbers for what is done to a setting. */
+/* Kafka's wire codes for the operations on a setting. */
 enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1, CONFIG_APPEND = 2, CONFIG_SUBTRACT = 3 };
 
 /* These requests carry no timeout. This one is well below the 30 s after which clients give up. */
@@ -15,7 +15,7 @@ enum { ALTER_TIMEOUT_MS = 15000 };
 static const char not_a_topic[] =
     "only topics can be altered; a node's settings are in its configuration file";
 
-/* One for each resource, in the order of the request; filled with what is known before the answer. */
+/* Returns the array of results, which has one entry per resource, in request order. */
 static struct kafka_alter_configs_response_resource *results_of(const struct admin_call *call)
 {
     return call->context;
@@ -29,7 +29,7 @@ static struct admin_call *call_create(struct request *r, int32_t count)
     call->context = KAFKA_NEW(&r->arena, alter_configs_response_resource, call->count);
     if (call->context != NULL)
         return call;
-    kafka_refuse_too_large(r);
+    kafka_reject_too_large(r);
     return NULL;
 }
 
@@ -40,13 +40,13 @@ static void set_resource(struct admin_call *call, size_t index, int8_t type, str
     results_of(call)[index].resource_type = type;
     results_of(call)[index].resource_name = name;
     if (type != CONFIG_RESOURCE_TOPIC) {
-        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, not_a_topic);
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, not_a_topic);
         return;
     }
     admin_item_set_topic(item, name,
                          name.size > 0 ? KAFKA_ERR_INVALID_TOPIC_EXCEPTION : KAFKA_ERR_INVALID_REQUEST);
     if (item->error == KAFKA_ERR_NONE && kafka_topic_by_name(s, name) == NULL)
-        admin_refuse(item, kafka_unknown_topic(s), "there is no such topic");
+        admin_reject(item, kafka_unknown_topic(s), "there is no such topic");
 }
 
 static void fill_results(struct admin_call *call)
@@ -57,17 +57,19 @@ static void fill_results(struct admin_call *call)
     }
 }
 
-/* Adds a change. A null value is a malformed request here, but an invalid setting in CreateTopics. */
+/* Adds a change, and returns false if the item was rejected. A null value is a malformed request here, but an
+ * invalid setting in CreateTopics. */
 static bool add_change(struct config_change *c, struct kafka_string name,
                        enum topic_config_operation operation, struct kafka_string value)
 {
     if (!kafka_string_is_null(value))
         return config_change_add(c, name, operation, value);
-    admin_refuse(c->item, KAFKA_ERR_INVALID_REQUEST, "a setting has a null value");
+    admin_reject(c->item, KAFKA_ERR_INVALID_REQUEST, "a setting has a null value");
     return false;
 }
 
-/* The check is quadratic, so it is skipped for lists that the cluster rejects as too long. */
+/* Returns true if a setting is listed twice. The check is quadratic, so it is skipped for lists that the
+ * cluster rejects as too long. */
 static bool has_duplicates(const struct config_change *c)
 {
     if (c->count > TOPIC_CONFIG_ENTRIES_MAX)
@@ -83,7 +85,7 @@ static void alter(const struct config_change *c, bool reset_others, bool validat
 {
     struct admin_item *item = c->item;
     if (has_duplicates(c)) {
-        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "a setting is named more than once");
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "a setting is named more than once");
         return;
     }
     const struct topic_spec spec = {.name = item->name,
@@ -101,16 +103,17 @@ static void begin_replacing(struct admin_item *item, size_t index)
 {
     struct request *r = item->call->request;
     const struct kafka_alter_configs_request *m = r->message;
-    const struct kafka_alter_configs_request_resource *asked = &m->resources.items[index];
+    const struct kafka_alter_configs_request_resource *requested = &m->resources.items[index];
     struct config_change c;
-    bool fits = config_change_init(&c, item, (size_t)asked->configs.count);
-    for (int32_t i = 0; i < asked->configs.count && fits; i++)
-        fits = add_change(&c, asked->configs.items[i].name, TOPIC_CONFIG_SET, asked->configs.items[i].value);
+    bool fits = config_change_init(&c, item, (size_t)requested->configs.count);
+    for (int32_t i = 0; i < requested->configs.count && fits; i++)
+        fits = add_change(&c, requested->configs.items[i].name, TOPIC_CONFIG_SET,
+                          requested->configs.items[i].value);
     if (fits)
         alter(&c, true, m->validate_only);
 }
 
-static void answer_replaced(struct admin_call *call)
+static void respond_replaced(struct admin_call *call)
 {
     struct kafka_alter_configs_response response = kafka_alter_configs_response_default;
     fill_results(call);
@@ -127,26 +130,26 @@ void kafka_alter_configs(struct request *r)
         return;
     for (size_t i = 0; i < call->count; i++)
         set_resource(call, i, m->resources.items[i].resource_type, m->resources.items[i].resource_name);
-    admin_refuse_duplicates(call);
-    admin_call_run(call, begin_replacing, answer_replaced);
+    admin_reject_duplicates(call);
+    admin_call_run(call, begin_replacing, respond_replaced);
 }
 
 /* ---- IncrementalAlterConfigs ---- */
 
 static bool change(struct config_change *c,
-                   const struct kafka_incremental_alter_configs_request_config *asked)
+                   const struct kafka_incremental_alter_configs_request_config *requested)
 {
-    switch (asked->config_operation) {
+    switch (requested->config_operation) {
     case CONFIG_SET:
-        return add_change(c, asked->name, TOPIC_CONFIG_SET, asked->value);
+        return add_change(c, requested->name, TOPIC_CONFIG_SET, requested->value);
     case CONFIG_APPEND:
-        return add_change(c, asked->name, TOPIC_CONFIG_APPEND, asked->value);
+        return add_change(c, requested->name, TOPIC_CONFIG_APPEND, requested->value);
     case CONFIG_SUBTRACT:
-        return add_change(c, asked->name, TOPIC_CONFIG_SUBTRACT, asked->value);
+        return add_change(c, requested->name, TOPIC_CONFIG_SUBTRACT, requested->value);
     case CONFIG_DELETE:
-        return config_change_reset(c, asked->name);
+        return config_change_reset(c, requested->name);
     default:
-        admin_refuse(c->item, KAFKA_ERR_INVALID_REQUEST,
+        admin_reject(c->item, KAFKA_ERR_INVALID_REQUEST,
                      "unknown operation, allowed: SET, DELETE, APPEND, SUBTRACT");
         return false;
     }
@@ -155,16 +158,16 @@ static bool change(struct config_change *c,
 static void begin_changing(struct admin_item *item, size_t index)
 {
     const struct kafka_incremental_alter_configs_request *m = item->call->request->message;
-    const struct kafka_incremental_alter_configs_request_resource *asked = &m->resources.items[index];
+    const struct kafka_incremental_alter_configs_request_resource *requested = &m->resources.items[index];
     struct config_change c;
-    bool fits = config_change_init(&c, item, (size_t)asked->configs.count);
-    for (int32_t i = 0; i < asked->configs.count && fits; i++)
-        fits = change(&c, &asked->configs.items[i]);
+    bool fits = config_change_init(&c, item, (size_t)requested->configs.count);
+    for (int32_t i = 0; i < requested->configs.count && fits; i++)
+        fits = change(&c, &requested->configs.items[i]);
     if (fits)
         alter(&c, false, m->validate_only);
 }
 
-static void answer_changed(struct admin_call *call)
+static void respond_changed(struct admin_call *call)
 {
     struct kafka_incremental_alter_configs_response response =
         kafka_incremental_alter_configs_response_default;
@@ -182,6 +185,6 @@ void kafka_incremental_alter_configs(struct request *r)
         return;
     for (size_t i = 0; i < call->count; i++)
         set_resource(call, i, m->resources.items[i].resource_type, m->resources.items[i].resource_name);
-    admin_refuse_duplicates(call);
-    admin_call_run(call, begin_changing, answer_changed);
+    admin_reject_duplicates(call);
+    admin_call_run(call, begin_changing, respond_changed);
 }

@@ -1,3 +1,4 @@
+/* Builds the list of setting changes for one topic. */
 #include "node/frontend/kafka/admin/config_change.h"
 
 bool config_change_init(struct config_change *c, struct admin_item *item, size_t capacity)
@@ -5,13 +6,13 @@ bool config_change_init(struct config_change *c, struct admin_item *item, size_t
     *c = (struct config_change){.item = item};
     c->entries = arena_alloc(&item->call->request->arena, capacity * sizeof(*c->entries));
     if (c->entries == NULL)
-        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "too many settings in one request");
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "too many settings in one request");
     return c->entries != NULL;
 }
 
-static bool refuse(struct config_change *c, const char *why)
+static bool reject(struct config_change *c, const char *reason)
 {
-    admin_refuse(c->item, KAFKA_ERR_INVALID_CONFIG, why);
+    admin_reject(c->item, KAFKA_ERR_INVALID_CONFIG, reason);
     return false;
 }
 
@@ -20,10 +21,10 @@ bool config_change_add(struct config_change *c, struct kafka_string name,
 {
     struct request *r = c->item->call->request;
     if (kafka_string_is_null(value))
-        return refuse(c, "a setting has a null value");
+        return reject(c, "a setting has a null value");
     const char *name_text = kafka_request_text(r, name), *value_text = kafka_request_text(r, value);
     if (name_text == NULL || value_text == NULL)
-        return refuse(c, "a setting cannot be read");
+        return reject(c, "a setting contains a zero byte or is too large");
     c->entries[c->count++] = (struct topic_config_entry){name_text, value_text, operation};
     return true;
 }
@@ -32,7 +33,7 @@ bool config_change_reset(struct config_change *c, struct kafka_string name)
 {
     const char *text = kafka_request_text(c->item->call->request, name);
     if (text == NULL)
-        return refuse(c, "a setting cannot be read");
+        return reject(c, "a setting contains a zero byte or is too large");
     if (topic_config_key(text) != NULL)
         c->entries[c->count++] = (struct topic_config_entry){.name = text};
     return true;

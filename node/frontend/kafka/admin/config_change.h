@@ -1,4 +1,5 @@
-/* The settings that a request gives a topic, as the cluster takes them. Internal to this room. */
+/* Converts the topic settings in a Kafka request to the entries that the service layer accepts. Each function
+ * returns false after it has rejected the item. Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_ADMIN_CONFIG_CHANGE_H
 #define FRONTEND_KAFKA_ADMIN_CONFIG_CHANGE_H
 
@@ -6,15 +7,15 @@
 
 struct config_change {
     struct admin_item *item;
-    struct topic_config_entry *entries; /* in the arena */
+    struct topic_config_entry *entries; /* Allocated in the arena. */
     size_t count;
 };
 
-/* Room for `capacity` of them. False, like the others: the item has been refused. */
+/* Allocates space for `capacity` entries. */
 bool config_change_init(struct config_change *c, struct admin_item *item, size_t capacity);
 bool config_change_add(struct config_change *c, struct kafka_string name,
                        enum topic_config_operation operation, struct kafka_string value);
-/* Restores the default. Like Kafka, ignores an unknown name. */
+/* Adds an entry that restores the default. Like Kafka, it ignores an unknown name. */
 bool config_change_reset(struct config_change *c, struct kafka_string name);
 
 #endif

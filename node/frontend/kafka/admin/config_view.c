@@ -1,3 +1,4 @@
+/* Maps the types of topic settings to Kafka's type codes. */
 #include "node/frontend/kafka/admin/config_view.h"
 
 enum config_type config_view_type(const struct topic_config_key *key)

@@ -1,10 +1,10 @@
-/* Settings as Kafka's configuration APIs show them. Internal to this room. */
+/* The codes with which Kafka's configuration APIs describe settings. Internal to the Kafka frontend. */
 #ifndef FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
 #define FRONTEND_KAFKA_ADMIN_CONFIG_VIEW_H
 
 #include "node/service/metadata_view.h"
 
-/* Kafka's numbers on its wire. */
+/* The values of these enums are defined by Kafka's wire protocol. */
 enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4 };
 enum config_source { CONFIG_SOURCE_TOPIC = 1, CONFIG_SOURCE_BROKER = 4, CONFIG_SOURCE_DEFAULT = 5 };
 enum config_type {

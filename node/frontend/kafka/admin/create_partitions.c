@@ -1,4 +1,4 @@
-/* CreatePartitions: topics grow. */
+/* Handles CreatePartitions, which adds partitions to existing topics. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -7,26 +7,28 @@
 
 enum { MESSAGE_SIZE = 160 };
 
-static const char *too_few(struct request *r, const struct topic_meta *topic, int32_t wanted)
+static const char *format_too_few_partitions(struct request *r, const struct topic_meta *topic,
+                                             int32_t wanted)
 {
     char text[MESSAGE_SIZE];
     int size = snprintf(text, sizeof(text),
-                        "the topic has %" PRIu32 " partitions; it can only be given more, not %" PRId32,
+                        "the topic has %" PRIu32 " partitions; the new count must be higher, but is %" PRId32,
                         topic->partition_count, wanted);
     return arena_strndup(&r->arena, text, (size_t)size);
 }
 
-static void check(struct admin_item *item, const struct kafka_create_partitions_request_topic *asked)
+static void check(struct admin_item *item, const struct kafka_create_partitions_request_topic *requested)
 {
     struct request *r = item->call->request;
-    const struct topic_meta *topic = kafka_topic_by_name(r->server, asked->name);
+    const struct topic_meta *topic = kafka_topic_by_name(r->server, requested->name);
     if (topic == NULL)
-        admin_refuse(item, kafka_unknown_topic(r->server), "there is no such topic");
-    else if (asked->assignments.count > 0)
-        admin_refuse(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
-                     "the cluster places replicas by itself: leave the assignment out");
-    else if (asked->count <= 0 || (uint32_t)asked->count <= topic->partition_count)
-        admin_refuse(item, KAFKA_ERR_INVALID_PARTITIONS, too_few(r, topic, asked->count));
+        admin_reject(item, kafka_unknown_topic(r->server), "there is no such topic");
+    else if (requested->assignments.count > 0)
+        admin_reject(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
+                     "manual replica assignment is not supported; omit the assignment");
+    else if (requested->count <= 0 || (uint32_t)requested->count <= topic->partition_count)
+        admin_reject(item, KAFKA_ERR_INVALID_PARTITIONS,
+                     format_too_few_partitions(r, topic, requested->count));
 }
 
 static void begin(struct admin_item *item, size_t index)
@@ -39,14 +41,14 @@ static void begin(struct admin_item *item, size_t index)
     admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
 }
 
-static void answer(struct admin_call *call)
+static void respond(struct admin_call *call)
 {
     struct request *r = call->request;
     const struct kafka_create_partitions_request *m = r->message;
     struct kafka_create_partitions_response response = kafka_create_partitions_response_default;
     response.results.items = KAFKA_NEW(&r->arena, create_partitions_response_result, call->count);
     if (response.results.items == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     for (size_t i = 0; i < call->count; i++) {
@@ -72,6 +74,6 @@ void kafka_create_partitions(struct request *r)
         if (call->items[i].error == KAFKA_ERR_NONE)
             check(&call->items[i], &m->topics.items[i]);
     }
-    admin_refuse_duplicates(call);
-    admin_call_run(call, begin, answer);
+    admin_reject_duplicates(call);
+    admin_call_run(call, begin, respond);
 }

@@ -1,4 +1,5 @@
-/* CreateTopics: the controller checks and places; the answer waits until the partitions have leaders. */
+/* Handles CreateTopics. The controller validates each topic and places its replicas. The response is delayed
+ * until the partitions have leaders. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -6,42 +7,44 @@
 #include "proto/error.h"
 #include <string.h>
 
-enum { BY_DEFAULT = -1 }; /* of partitions or replicas, from version 4 on */
+enum { USE_DEFAULT = -1 }; /* A partition or replica count that selects the default (since version 4). */
 
 static const struct kafka_create_topics_request *message_of(const struct admin_call *call)
 {
     return call->request->message;
 }
 
-/* ---- asking ---- */
+/* ---- the request ---- */
 
-static void check_numbers(struct admin_item *item, const struct kafka_create_topics_request_topic *asked)
+static void check_numbers(struct admin_item *item, const struct kafka_create_topics_request_topic *requested)
 {
-    if (asked->assignments.count > 0)
-        admin_refuse(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
-                     "the cluster places replicas by itself: give their number, and that of partitions");
-    else if (asked->num_partitions != BY_DEFAULT && asked->num_partitions < 1)
-        admin_refuse(item, KAFKA_ERR_INVALID_PARTITIONS, error_text(ERR_INVALID_PARTITIONS));
-    else if (asked->replication_factor != BY_DEFAULT && asked->replication_factor < 1)
-        admin_refuse(item, KAFKA_ERR_INVALID_REPLICATION_FACTOR, error_text(ERR_INVALID_REPLICATION));
+    if (requested->assignments.count > 0)
+        admin_reject(
+            item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
+            "manual replica assignment is not supported; set the partition count and replication factor");
+    else if (requested->num_partitions != USE_DEFAULT && requested->num_partitions < 1)
+        admin_reject(item, KAFKA_ERR_INVALID_PARTITIONS, error_text(ERR_INVALID_PARTITIONS));
+    else if (requested->replication_factor != USE_DEFAULT && requested->replication_factor < 1)
+        admin_reject(item, KAFKA_ERR_INVALID_REPLICATION_FACTOR, error_text(ERR_INVALID_REPLICATION));
 }
 
 static void begin(struct admin_item *item, size_t index)
 {
     struct admin_call *call = item->call;
     const struct kafka_create_topics_request *m = message_of(call);
-    const struct kafka_create_topics_request_topic *asked = &m->topics.items[index];
+    const struct kafka_create_topics_request_topic *requested = &m->topics.items[index];
     struct config_change c;
-    bool fits = config_change_init(&c, item, (size_t)asked->configs.count);
-    for (int32_t i = 0; i < asked->configs.count && fits; i++)
-        fits = config_change_add(&c, asked->configs.items[i].name, TOPIC_CONFIG_SET,
-                                 asked->configs.items[i].value);
+    bool fits = config_change_init(&c, item, (size_t)requested->configs.count);
+    for (int32_t i = 0; i < requested->configs.count && fits; i++)
+        fits = config_change_add(&c, requested->configs.items[i].name, TOPIC_CONFIG_SET,
+                                 requested->configs.items[i].value);
     if (!fits)
         return;
     const struct topic_spec spec = {
         .name = item->name,
-        .partitions = asked->num_partitions == BY_DEFAULT ? 0 : (uint32_t)asked->num_partitions,
-        .replicas = asked->replication_factor == BY_DEFAULT ? 0 : (uint32_t)asked->replication_factor,
+        .partitions = requested->num_partitions == USE_DEFAULT ? 0 : (uint32_t)requested->num_partitions,
+        .replicas =
+            requested->replication_factor == USE_DEFAULT ? 0 : (uint32_t)requested->replication_factor,
         .config = c.entries,
         .config_count = c.count};
     item->req.validate_only = m->validate_only;
@@ -49,22 +52,25 @@ static void begin(struct admin_item *item, size_t index)
     admin_create_topic(&call->session, &item->req, &spec, admin_item_done);
 }
 
-/* ---- answering ---- */
+/* ---- the response ---- */
 
-/* As the request has it: a topic that has only been checked cannot be asked. */
-static const char *asked_value(struct request *r, const struct kafka_create_topics_request_topic *asked,
-                               const struct topic_config_key *key, bool *is_own)
+/* Returns the setting's value from the request, or its default, and sets `is_explicit` accordingly. The
+ * metadata cannot be used, because a topic that was only validated does not exist. */
+static const char *requested_value(struct request *r,
+                                   const struct kafka_create_topics_request_topic *requested,
+                                   const struct topic_config_key *key, bool *is_explicit)
 {
-    for (int32_t i = asked->configs.count - 1; i >= 0; i--) /* the last value of a repeated setting applies */
-        if (kafka_string_is(asked->configs.items[i].name, key->name)) {
-            *is_own = true;
-            return kafka_request_text(r, asked->configs.items[i].value);
+    /* The last value of a repeated setting applies. */
+    for (int32_t i = requested->configs.count - 1; i >= 0; i--)
+        if (kafka_string_is(requested->configs.items[i].name, key->name)) {
+            *is_explicit = true;
+            return kafka_request_text(r, requested->configs.items[i].value);
         }
-    *is_own = false;
+    *is_explicit = false;
     return key->default_value;
 }
 
-static bool fill_configs(struct request *r, const struct kafka_create_topics_request_topic *asked,
+static bool fill_configs(struct request *r, const struct kafka_create_topics_request_topic *requested,
                          struct kafka_create_topics_response_topic *t)
 {
     size_t count;
@@ -74,14 +80,14 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
         return false;
     t->configs.count = 0;
     for (size_t i = 0; i < count; i++) {
-        bool is_own;
-        const char *value = asked_value(r, asked, &keys[i], &is_own);
-        if (!is_own && keys[i].support == TOPIC_CONFIG_UNLISTED)
+        bool is_explicit;
+        const char *value = requested_value(r, requested, &keys[i], &is_explicit);
+        if (!is_explicit && keys[i].support == TOPIC_CONFIG_UNLISTED)
             continue;
         struct kafka_create_topics_response_config *c = &t->configs.items[t->configs.count++];
         c->name = kafka_string_of(keys[i].name);
         c->value = kafka_string_of(value);
-        c->config_source = is_own ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT;
+        c->config_source = is_explicit ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT;
     }
     return true;
 }
@@ -91,7 +97,7 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
 static bool exists_with_other_parameters(const struct admin_item *item)
 {
     switch (item->error) {
-    case KAFKA_ERR_INVALID_TOPIC_EXCEPTION: /* an internal topic */
+    case KAFKA_ERR_INVALID_TOPIC_EXCEPTION: /* The name is that of an internal topic. */
     case KAFKA_ERR_INVALID_PARTITIONS:
     case KAFKA_ERR_INVALID_REPLICATION_FACTOR:
     case KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT:
@@ -102,10 +108,10 @@ static bool exists_with_other_parameters(const struct admin_item *item)
     }
 }
 
-static bool fill(const struct admin_item *item, const struct kafka_create_topics_request_topic *asked,
+static bool fill(const struct admin_item *item, const struct kafka_create_topics_request_topic *requested,
                  struct kafka_create_topics_response_topic *t)
 {
-    t->name = asked->name;
+    t->name = requested->name;
     if (exists_with_other_parameters(item)) {
         t->error_code = KAFKA_ERR_TOPIC_ALREADY_EXISTS;
         t->error_message = kafka_string_of(error_text(ERR_TOPIC_EXISTS));
@@ -120,10 +126,10 @@ static bool fill(const struct admin_item *item, const struct kafka_create_topics
         memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
     t->num_partitions = (int32_t)item->req.partitions;
     t->replication_factor = (int16_t)item->req.replicas;
-    return fill_configs(item->call->request, asked, t);
+    return fill_configs(item->call->request, requested, t);
 }
 
-static void answer(struct admin_call *call)
+static void respond(struct admin_call *call)
 {
     struct request *r = call->request;
     struct kafka_create_topics_response response = kafka_create_topics_response_default;
@@ -136,7 +142,7 @@ static void answer(struct admin_call *call)
     if (fits)
         kafka_respond(r, &response);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
 }
 
 void kafka_create_topics(struct request *r)
@@ -150,6 +156,6 @@ void kafka_create_topics(struct request *r)
         if (call->items[i].error == KAFKA_ERR_NONE)
             check_numbers(&call->items[i], &m->topics.items[i]);
     }
-    admin_refuse_duplicates(call);
-    admin_call_run(call, begin, answer);
+    admin_reject_duplicates(call);
+    admin_call_run(call, begin, respond);
 }

@@ -1,4 +1,4 @@
-/* DeleteRecords: advances the log start offset of partitions that this node leads. */
+/* Handles DeleteRecords, which advances the log start offset of partitions that this node leads. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
 
@@ -13,16 +13,17 @@ static bool decode(struct admin_call *call, const struct kafka_delete_records_re
     struct request *r = call->request;
     call->context = arena_alloc(&r->arena, call->count * sizeof(struct record_deletion *));
     for (size_t i = 0; i < call->count && call->context != NULL; i++) {
-        const struct kafka_delete_records_request_topic *asked = &m->topics.items[i];
+        const struct kafka_delete_records_request_topic *requested = &m->topics.items[i];
         struct record_deletion *deletions =
-            arena_alloc(&r->arena, (size_t)asked->partitions.count * sizeof(*deletions));
+            arena_alloc(&r->arena, (size_t)requested->partitions.count * sizeof(*deletions));
         if (deletions == NULL)
             return false;
-        for (int32_t k = 0; k < asked->partitions.count; k++)
-            deletions[k] = (struct record_deletion){.partition = asked->partitions.items[k].partition_index,
-                                                    .offset = asked->partitions.items[k].offset};
+        for (int32_t k = 0; k < requested->partitions.count; k++)
+            deletions[k] =
+                (struct record_deletion){.partition = requested->partitions.items[k].partition_index,
+                                         .offset = requested->partitions.items[k].offset};
         deletions_of(call)[i] = deletions;
-        admin_item_set_topic(&call->items[i], asked->name, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+        admin_item_set_topic(&call->items[i], requested->name, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     }
     return call->context != NULL;
 }
@@ -68,7 +69,7 @@ static void respond(struct admin_call *call)
     if (fits)
         kafka_respond(r, &response);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
 }
 
 void kafka_delete_records(struct request *r)
@@ -80,5 +81,5 @@ void kafka_delete_records(struct request *r)
     if (decode(call, m))
         admin_call_run(call, begin, respond);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
 }

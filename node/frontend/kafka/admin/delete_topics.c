@@ -1,4 +1,4 @@
-/* DeleteTopics, by name and, from version 6 on, by id. */
+/* Handles DeleteTopics, which identifies topics by name or, since version 6, by id. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -18,19 +18,20 @@ static void set_by_id(struct admin_item *item, const struct kafka_uuid *id)
         return;
     }
     item->key = (struct kafka_string){(const char *)id->bytes, sizeof(id->bytes)};
-    admin_refuse(item, kafka_unknown_topic_id(item->call->request->server),
-                 "this node knows no topic with this id");
+    admin_reject(item, kafka_unknown_topic_id(item->call->request->server),
+                 "this node has no topic with this id");
 }
 
-static void set_by_name_or_id(struct admin_item *item, const struct kafka_delete_topics_request_topic *asked)
+static void set_by_name_or_id(struct admin_item *item,
+                              const struct kafka_delete_topics_request_topic *requested)
 {
-    bool has_name = !kafka_string_is_null(asked->name), has_id = !kafka_uuid_is_zero(asked->topic_id);
+    bool has_name = !kafka_string_is_null(requested->name), has_id = !kafka_uuid_is_zero(requested->topic_id);
     if (has_name == has_id)
-        admin_refuse(item, KAFKA_ERR_INVALID_REQUEST, "give either the topic's name or its id");
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "give either the topic's name or its id");
     else if (has_name)
-        set_by_name(item, asked->name);
+        set_by_name(item, requested->name);
     else
-        set_by_id(item, &asked->topic_id);
+        set_by_id(item, &requested->topic_id);
 }
 
 static void set_topics(struct admin_call *call, const struct kafka_delete_topics_request *m)
@@ -52,7 +53,7 @@ static void begin(struct admin_item *item, size_t index)
     admin_delete_topic(&item->call->session, &item->req, item->name, admin_item_done);
 }
 
-static struct kafka_string asked_name(const struct admin_call *call, size_t index)
+static struct kafka_string requested_name(const struct admin_call *call, size_t index)
 {
     const struct kafka_delete_topics_request *m = call->request->message;
     return call->request->version < FIRST_WITH_IDS ? m->topic_names.items[index]
@@ -65,19 +66,19 @@ static void fill(const struct admin_call *call, size_t index, struct kafka_delet
     const struct admin_item *item = &call->items[index];
     t->error_code = item->error;
     t->error_message = kafka_string_of(item->message);
-    t->name = item->name != NULL ? kafka_string_of(item->name) : asked_name(call, index);
+    t->name = item->name != NULL ? kafka_string_of(item->name) : requested_name(call, index);
     memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
     if (call->request->version >= FIRST_WITH_IDS && !kafka_uuid_is_zero(m->topics.items[index].topic_id))
         t->topic_id = m->topics.items[index].topic_id;
 }
 
-static void answer(struct admin_call *call)
+static void respond(struct admin_call *call)
 {
     struct request *r = call->request;
     struct kafka_delete_topics_response response = kafka_delete_topics_response_default;
     response.responses.items = KAFKA_NEW(&r->arena, delete_topics_response_topic, call->count);
     if (response.responses.items == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     for (size_t i = 0; i < call->count; i++)
@@ -94,6 +95,6 @@ void kafka_delete_topics(struct request *r)
     if (call == NULL)
         return;
     set_topics(call, m);
-    admin_refuse_duplicates(call);
-    admin_call_run(call, begin, answer);
+    admin_reject_duplicates(call);
+    admin_call_run(call, begin, respond);
 }

@@ -1,4 +1,4 @@
-/* DescribeCluster: the nodes and who of them is the controller. */
+/* Handles DescribeCluster, which lists the nodes and identifies the controller. */
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -32,13 +32,13 @@ static void add_node(void *data, const struct node_meta *node)
 static bool fill(struct request *r, struct kafka_describe_cluster_response *response)
 {
     const struct kafka_describe_cluster_request *m = r->message;
-    const struct metadata *tables = view_metadata(r->server->service);
+    const struct metadata *metadata = view_metadata(r->server->service);
     struct listing listing = {r, m->include_fenced_brokers, response};
     response->brokers.items =
-        KAFKA_NEW(&r->arena, describe_cluster_response_broker, metadata_node_count(tables));
+        KAFKA_NEW(&r->arena, describe_cluster_response_broker, metadata_node_count(metadata));
     if (response->brokers.items == NULL)
         return false;
-    metadata_each_node(tables, add_node, &listing);
+    metadata_each_node(metadata, add_node, &listing);
     response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     response->controller_id = kafka_controller_id(r);
     if (m->include_cluster_authorized_operations)
@@ -54,9 +54,9 @@ void kafka_describe_cluster(struct request *r)
         bool known = m->endpoint_type == ENDPOINT_CONTROLLERS;
         response.error_code =
             known ? KAFKA_ERR_MISMATCHED_ENDPOINT_TYPE : KAFKA_ERR_UNSUPPORTED_ENDPOINT_TYPE;
-        response.error_message = kafka_string_of("this port is that of brokers");
+        response.error_message = kafka_string_of("this listener supports only the broker endpoint type");
     } else if (!fill(r, &response)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     kafka_respond(r, &response);

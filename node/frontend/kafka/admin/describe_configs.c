@@ -1,4 +1,4 @@
-/* DescribeConfigs: the settings of topics, and of the node that is asked. */
+/* Handles DescribeConfigs, which returns the settings of topics and of this node. */
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -13,31 +13,31 @@ enum { BROKER_SETTINGS_MAX = 32, VALUE_SIZE = 1100, SYNONYMS_MAX = 2 };
 /* Admin tools describe all topics in one request, and each topic takes about 4 KiB. */
 enum { DESCRIBE_ARENA_BYTES = 64 * 1024 * 1024 };
 
-/* One resource being described. */
+/* The state for describing one resource. */
 struct description {
     struct request *request;
     const struct kafka_describe_configs_request *message;
-    const struct kafka_describe_configs_request_resource *asked;
+    const struct kafka_describe_configs_request_resource *requested;
     struct kafka_describe_configs_response_result *result;
-    bool full; /* the arena's bound is reached */
+    bool full; /* True once the arena's limit is reached. */
 };
 
 static bool is_wanted(const struct description *d, const char *name)
 {
-    const struct kafka_describe_configs_request_resource *asked = d->asked;
-    bool wanted = asked->configuration_keys.count <= 0;
-    for (int32_t i = 0; i < asked->configuration_keys.count && !wanted; i++)
-        wanted = kafka_string_is(asked->configuration_keys.items[i], name);
+    const struct kafka_describe_configs_request_resource *requested = d->requested;
+    bool wanted = requested->configuration_keys.count <= 0;
+    for (int32_t i = 0; i < requested->configuration_keys.count && !wanted; i++)
+        wanted = kafka_string_is(requested->configuration_keys.items[i], name);
     return wanted;
 }
 
-static void refuse(struct description *d, int16_t error, const char *message)
+static void reject(struct description *d, int16_t error, const char *message)
 {
     d->result->error_code = error;
     d->result->error_message = kafka_string_of(message);
 }
 
-static bool make_room(struct description *d, size_t count)
+static bool allocate_configs(struct description *d, size_t count)
 {
     d->result->configs.items = KAFKA_NEW(&d->request->arena, describe_configs_response_config, count);
     d->full = d->result->configs.items == NULL;
@@ -79,22 +79,22 @@ static void add_synonyms(struct description *d, struct kafka_describe_configs_re
 
 static void describe_topic(struct description *d)
 {
-    const struct topic_meta *topic = kafka_topic_by_name(d->request->server, d->asked->resource_name);
+    const struct topic_meta *topic = kafka_topic_by_name(d->request->server, d->requested->resource_name);
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
     if (topic == NULL) {
-        refuse(d, kafka_missing_topic(d->request, d->asked->resource_name), "there is no such topic");
+        reject(d, kafka_missing_topic(d->request, d->requested->resource_name), "there is no such topic");
         return;
     }
-    if (!make_room(d, count))
+    if (!allocate_configs(d, count))
         return;
     for (size_t i = 0; i < count && !d->full; i++) {
-        const char *own = topic_setting(topic, keys[i].name);
-        if (!is_wanted(d, keys[i].name) || (own == NULL && keys[i].support == TOPIC_CONFIG_UNLISTED))
+        const char *value = topic_setting(topic, keys[i].name);
+        if (!is_wanted(d, keys[i].name) || (value == NULL && keys[i].support == TOPIC_CONFIG_UNLISTED))
             continue;
         struct kafka_describe_configs_response_config *c =
-            add(d, keys[i].name, own != NULL ? own : keys[i].default_value, config_view_type(&keys[i]),
-                own != NULL ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT);
+            add(d, keys[i].name, value != NULL ? value : keys[i].default_value, config_view_type(&keys[i]),
+                value != NULL ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT);
         c->documentation =
             d->message->include_documentation ? kafka_string_of(keys[i].help) : kafka_string_null();
         add_synonyms(d, c, &keys[i]);
@@ -120,14 +120,15 @@ __attribute__((format(printf, 4, 5))) static void add_setting(struct description
         add(d, name, copy, type, CONFIG_SOURCE_BROKER)->read_only = true;
 }
 
-/* What programs look for, under Kafka's names; all of it comes from the node's configuration file. */
+/* Lists the node settings that tools commonly read, under Kafka's names. They are read-only, because they
+ * come from the node's configuration. */
 static void describe_node(struct description *d)
 {
     const struct server *s = d->request->server;
     const struct node_config *config = s->config;
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
-    if (!make_room(d, BROKER_SETTINGS_MAX + count))
+    if (!allocate_configs(d, BROKER_SETTINGS_MAX + count))
         return;
     add_setting(d, "broker.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
     add_setting(d, "node.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
@@ -151,29 +152,31 @@ static void describe_node(struct description *d)
             add_setting(d, keys[i].broker_name, config_view_type(&keys[i]), "%s", keys[i].default_value);
 }
 
-/* An empty name is that of settings which all nodes share; there are none that can be changed. */
+/* Describes a broker resource. An empty name requests the cluster-wide dynamic settings, of which there are
+ * none. */
 static void describe_broker(struct description *d)
 {
     char self[16];
     (void)snprintf(self, sizeof(self), "%" PRIu32, d->request->server->config->node_id);
-    if (kafka_string_is_empty(d->asked->resource_name))
+    if (kafka_string_is_empty(d->requested->resource_name))
         return;
-    if (kafka_string_is(d->asked->resource_name, self))
+    if (kafka_string_is(d->requested->resource_name, self))
         describe_node(d);
     else
-        refuse(d, KAFKA_ERR_INVALID_REQUEST, "a node's settings are told by the node itself: ask that one");
+        reject(d, KAFKA_ERR_INVALID_REQUEST,
+               "a node describes only its own settings; send the request to that node");
 }
 
 static void describe(struct description *d)
 {
-    d->result->resource_type = d->asked->resource_type;
-    d->result->resource_name = d->asked->resource_name;
-    if (d->asked->resource_type == CONFIG_RESOURCE_TOPIC)
+    d->result->resource_type = d->requested->resource_type;
+    d->result->resource_name = d->requested->resource_name;
+    if (d->requested->resource_type == CONFIG_RESOURCE_TOPIC)
         describe_topic(d);
-    else if (d->asked->resource_type == CONFIG_RESOURCE_BROKER)
+    else if (d->requested->resource_type == CONFIG_RESOURCE_BROKER)
         describe_broker(d);
     else
-        refuse(d, KAFKA_ERR_INVALID_REQUEST, "only topics and brokers have settings");
+        reject(d, KAFKA_ERR_INVALID_REQUEST, "only topics and brokers have settings");
 }
 
 void kafka_describe_configs(struct request *r)
@@ -187,12 +190,12 @@ void kafka_describe_configs(struct request *r)
     response.results.count = m->resources.count;
     d.full = response.results.items == NULL;
     for (int32_t i = 0; i < m->resources.count && !d.full; i++) {
-        d.asked = &m->resources.items[i];
+        d.requested = &m->resources.items[i];
         d.result = &response.results.items[i];
         describe(&d);
     }
     if (d.full)
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     else
         kafka_respond(r, &response);
 }

@@ -1,4 +1,4 @@
-/* DescribeLogDirs: what the replicas on this node take on its disk. */
+/* Handles DescribeLogDirs, which reports the disk usage of this node's replicas. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include <stdlib.h>
@@ -13,7 +13,7 @@ struct replica {
 
 struct listing {
     struct request *request;
-    struct replica *replicas; /* in the arena */
+    struct replica *replicas; /* Allocated in the arena. */
     size_t count;
     size_t capacity;
 };
@@ -41,12 +41,12 @@ static int by_topic(const void *a, const void *b)
     return order != 0 ? order : (x->index > y->index) - (x->index < y->index);
 }
 
-static void add_asked(struct listing *l, const struct kafka_describe_log_dirs_request_topic *asked)
+static void add_requested(struct listing *l, const struct kafka_describe_log_dirs_request_topic *requested)
 {
     const struct server *s = l->request->server;
-    const struct topic_meta *topic = kafka_topic_by_name(s, asked->topic);
-    for (int32_t i = 0; i < asked->partitions.count && topic != NULL; i++) {
-        int32_t index = asked->partitions.items[i];
+    const struct topic_meta *topic = kafka_topic_by_name(s, requested->topic);
+    for (int32_t i = 0; i < requested->partitions.count && topic != NULL; i++) {
+        int32_t index = requested->partitions.items[i];
         if (index >= 0 && (uint32_t)index < topic->partition_count)
             add_replica(l, topic, (uint32_t)index);
     }
@@ -76,7 +76,7 @@ static bool collect(struct listing *l)
     if (all)
         metadata_each_topic(metadata, add_all_replicas, l);
     for (int32_t i = 0; i < m->topics.count; i++)
-        add_asked(l, &m->topics.items[i]);
+        add_requested(l, &m->topics.items[i]);
     qsort(l->replicas, l->count, sizeof(l->replicas[0]), by_topic);
     drop_repeats(l);
     return true;
@@ -90,7 +90,8 @@ static size_t count_topics(const struct listing *l)
     return count;
 }
 
-/* Replicas [from, to) are those of one topic. */
+/* Fills `t` from the replicas in [from, to), which all belong to one topic. Returns false if the arena is
+ * full. */
 static bool fill_topic(const struct listing *l, size_t from, size_t to,
                        struct kafka_describe_log_dirs_response_topic *t)
 {
@@ -140,5 +141,5 @@ void kafka_describe_log_dirs(struct request *r)
     if (fill(&listing, &result))
         kafka_respond(r, &response);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
 }

@@ -1,5 +1,5 @@
-/* DescribeTopicPartitions: topics in name order, so many partitions at a time; a cursor says where to go on.
- */
+/* Handles DescribeTopicPartitions. It lists topics in name order with a limited number of partitions per
+ * response, and returns a cursor for the next page. */
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -12,14 +12,15 @@ enum { PARTITIONS_MAX = 2000 };
 struct description {
     struct request *request;
     struct kafka_describe_topic_partitions_response response;
-    const struct kafka_describe_topic_partitions_request_cursor *from; /* NULL: from the beginning */
-    struct kafka_string *names;                                        /* sorted, none twice */
+    /* The client's cursor; NULL for the first page. */
+    const struct kafka_describe_topic_partitions_request_cursor *from;
+    struct kafka_string *names; /* Topic names, sorted and without duplicates. */
     size_t name_count;
-    int32_t room; /* partitions that still fit into this answer */
-    bool full;    /* the arena's bound is reached */
+    int32_t partitions_left; /* Number of partitions that still fit into this response. */
+    bool full;               /* True once the arena's limit is reached. */
 };
 
-/* ---- which topics ---- */
+/* ---- selecting the topics ---- */
 
 static int by_name(const void *a, const void *b)
 {
@@ -44,13 +45,13 @@ static void drop_repeats(struct description *d)
 
 static bool collect_names(struct description *d, const struct kafka_describe_topic_partitions_request *m)
 {
-    const struct metadata *tables = view_metadata(d->request->server->service);
-    size_t count = m->topics.count > 0 ? (size_t)m->topics.count : metadata_topic_count(tables);
+    const struct metadata *metadata = view_metadata(d->request->server->service);
+    size_t count = m->topics.count > 0 ? (size_t)m->topics.count : metadata_topic_count(metadata);
     d->names = arena_alloc(&d->request->arena, count * sizeof(*d->names));
     if (d->names == NULL)
         return false;
     if (m->topics.count == 0)
-        metadata_each_topic(tables, add_name, d);
+        metadata_each_topic(metadata, add_name, d);
     for (int32_t i = 0; i < m->topics.count; i++)
         d->names[d->name_count++] = m->topics.items[i].name;
     qsort(d->names, d->name_count, sizeof(d->names[0]), by_name);
@@ -58,7 +59,7 @@ static bool collect_names(struct description *d, const struct kafka_describe_top
     return true;
 }
 
-/* ---- what of them ---- */
+/* ---- describing the topics ---- */
 
 static bool fill_partition(struct description *d, const struct partition_meta *meta,
                            struct kafka_describe_topic_partitions_response_partition *p)
@@ -66,8 +67,9 @@ static bool fill_partition(struct description *d, const struct partition_meta *m
     struct kafka_partition_view view;
     if (!kafka_partition_view(d->request, meta, &view))
         return false;
-    KAFKA_SHOW_PARTITION(p, meta, &view);
-    /* Who may lead without losing records is Raft's business; clients want lists, not nulls. */
+    KAFKA_FILL_PARTITION(p, meta, &view);
+    /* Eligible leader replicas do not apply, because Raft elects only complete replicas. Clients expect empty
+     * lists rather than nulls. */
     p->eligible_leader_replicas.count = 0;
     p->last_known_elr.count = 0;
     return true;
@@ -86,13 +88,13 @@ static void fill_partitions(struct description *d, const struct topic_meta *topi
                             struct kafka_describe_topic_partitions_response_topic *t)
 {
     uint32_t left = first < topic->partition_count ? topic->partition_count - first : 0;
-    uint32_t count = left < (uint32_t)d->room ? left : (uint32_t)d->room;
+    uint32_t count = left < (uint32_t)d->partitions_left ? left : (uint32_t)d->partitions_left;
     t->partitions.items = KAFKA_NEW(&d->request->arena, describe_topic_partitions_response_partition, count);
     d->full = t->partitions.items == NULL;
     for (uint32_t i = 0; i < count && !d->full; i++)
         d->full =
             !fill_partition(d, &topic->partitions[first + i], &t->partitions.items[t->partitions.count++]);
-    d->room -= (int32_t)count;
+    d->partitions_left -= (int32_t)count;
     if (!d->full && count < left)
         set_next(d, t->name, first + count);
 }
@@ -109,12 +111,12 @@ static void fill_topic(struct description *d, struct kafka_string name)
         t->error_code = kafka_missing_topic(r, name);
         return;
     }
-    bool goes_on = d->from != NULL && kafka_string_compare(d->from->topic_name, name) == 0 &&
+    bool resumes = d->from != NULL && kafka_string_compare(d->from->topic_name, name) == 0 &&
                    d->from->partition_index > 0;
     t->name = kafka_string_of(topic->name);
     t->topic_id = kafka_topic_uuid(topic);
     t->is_internal = topic->internal;
-    fill_partitions(d, topic, goes_on ? (uint32_t)d->from->partition_index : 0, t);
+    fill_partitions(d, topic, resumes ? (uint32_t)d->from->partition_index : 0, t);
 }
 
 static void fill_topics(struct description *d)
@@ -122,7 +124,7 @@ static void fill_topics(struct description *d)
     for (size_t i = 0; i < d->name_count && !d->full && d->response.next_cursor == NULL; i++) {
         if (d->from != NULL && kafka_string_compare(d->names[i], d->from->topic_name) < 0)
             continue;
-        if (d->room > 0)
+        if (d->partitions_left > 0)
             fill_topic(d, d->names[i]);
         else
             set_next(d, d->names[i], 0);
@@ -133,14 +135,15 @@ void kafka_describe_topic_partitions(struct request *r)
 {
     const struct kafka_describe_topic_partitions_request *m = r->message;
     if (m->topics.count == 0 && view_has_failed(r->server->service)) {
-        kafka_refuse_all_topics(r);
+        kafka_reject_all_topics(r);
         return;
     }
     struct description d = {
         .request = r, .response = kafka_describe_topic_partitions_response_default, .from = m->cursor};
-    d.room = m->response_partition_limit < PARTITIONS_MAX ? m->response_partition_limit : PARTITIONS_MAX;
-    if (d.room < 1)
-        d.room = 1; /* every response makes progress */
+    d.partitions_left =
+        m->response_partition_limit < PARTITIONS_MAX ? m->response_partition_limit : PARTITIONS_MAX;
+    if (d.partitions_left < 1)
+        d.partitions_left = 1; /* Every response must make progress. */
     d.full = !collect_names(&d, m);
     if (!d.full) {
         d.response.topics.items =
@@ -150,7 +153,7 @@ void kafka_describe_topic_partitions(struct request *r)
     if (!d.full)
         fill_topics(&d);
     if (d.full)
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     else
         kafka_respond(r, &d.response);
 }

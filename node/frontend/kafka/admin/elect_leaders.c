@@ -1,4 +1,4 @@
-/* ElectLeaders: see service/admin/election.h. */
+/* Handles ElectLeaders; see service/admin/election.h. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/admin/election.h"
@@ -11,20 +11,22 @@ struct election_call {
     struct request *request;
     struct kafka_elect_leaders_response response;
     struct election_req election;
-    bool all;  /* the request names no partitions */
-    bool full; /* the arena's limit is reached */
+    bool all;  /* True if the request is for all partitions. */
+    bool full; /* True once the arena's limit is reached. */
 };
 
 /* ---- decoding ---- */
 
-/* `indexes` NULL: the partitions from 0 to count - 1. */
+/* Adds `count` partitions of a topic to the election. If `indexes` is NULL, they are the partitions 0 to
+ * count - 1. */
 static void add_topic(struct election_call *call, struct kafka_string name, const int32_t *indexes,
                       uint32_t count)
 {
     struct request *r = call->request;
     struct kafka_elect_leaders_response_topic *t =
         &call->response.replica_election_results.items[call->response.replica_election_results.count++];
-    const char *text = kafka_request_text(r, name); /* a copy: the topic may be deleted during the wait */
+    /* The name is copied, because the topic may be deleted during the wait. */
+    const char *text = kafka_request_text(r, name);
     t->topic = text != NULL ? kafka_string_of(text) : name;
     t->partition_result.items = KAFKA_NEW(&r->arena, elect_leaders_response_partition, count);
     call->full |= r->arena.ran_out || t->partition_result.items == NULL;
@@ -36,7 +38,7 @@ static void add_topic(struct election_call *call, struct kafka_string name, cons
             .topic = text != NULL ? text : "", .partition = indexes != NULL ? indexes[i] : (int32_t)i};
 }
 
-static void add_whole_topic(void *data, const struct topic_meta *topic)
+static void add_all_partitions(void *data, const struct topic_meta *topic)
 {
     add_topic(data, kafka_string_of(topic->name), NULL, topic->partition_count);
 }
@@ -55,7 +57,7 @@ static bool decode(struct election_call *call, const struct kafka_elect_leaders_
         return false;
 
     if (call->all)
-        metadata_each_topic(metadata, add_whole_topic, call);
+        metadata_each_topic(metadata, add_all_partitions, call);
     for (int32_t i = 0; i < m->topic_partitions.count; i++) {
         const struct kafka_elect_leaders_request_topic *t = &m->topic_partitions.items[i];
         add_topic(call, t->topic, t->partitions.items, (uint32_t)t->partitions.count);
@@ -75,26 +77,27 @@ static int16_t error_of(const struct election_call *call, enum election_outcome 
     case ELECTION_DONE:
         break;
     case ELECTION_NOT_NEEDED:
-        *message =
-            call->election.unclean ? "the partition has a leader" : "the preferred replica leads already";
+        *message = call->election.unclean ? "the partition has a leader"
+                                          : "the preferred replica is already the leader";
         return KAFKA_ERR_ELECTION_NOT_NEEDED;
     case ELECTION_PREFERRED_NOT_IN_SYNC:
         *message = "the preferred replica is not in sync yet";
         return KAFKA_ERR_PREFERRED_LEADER_NOT_AVAILABLE;
     case ELECTION_NO_MAJORITY:
-        *message = "a majority of the replicas is needed; no election may lose what they have acknowledged";
+        *message = "an election needs a majority of the replicas; unclean elections are not supported";
         return KAFKA_ERR_ELIGIBLE_LEADERS_NOT_AVAILABLE;
     case ELECTION_UNKNOWN_PARTITION:
         *message = "there is no such partition";
         return kafka_unknown_topic(call->request->server);
     case ELECTION_TOPIC_DELETED:
-        *message = "the topic was deleted meanwhile";
+        *message = "the topic was deleted during the election";
         return KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
     }
     return KAFKA_ERR_NONE;
 }
 
-/* Like Kafka, omits the partitions that needed no election if the request was for all partitions. */
+/* Sends the response. Like Kafka, it omits the partitions that needed no election if the request was for all
+ * partitions. */
 static void respond(struct election_req *election)
 {
     struct election_call *call = election->data;
@@ -134,7 +137,7 @@ void kafka_elect_leaders(struct request *r)
     call->election.unclean = m->election_type == ELECT_UNCLEAN;
     call->election.timeout_ms = m->timeout_ms > 0 ? (uint64_t)m->timeout_ms : 0;
     if (!decode(call, m)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     } else if (m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN) {
         call->response.error_code = KAFKA_ERR_INVALID_REQUEST;
         respond(&call->election);

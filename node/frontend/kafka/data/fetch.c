@@ -1,5 +1,5 @@
-/* Fetch. Fetch sessions (KIP-227) are not implemented: every response has session id 0, which makes the
- * client send full requests. */
+/* Handles Fetch. Fetch sessions (KIP-227) are not implemented: every response has session id 0, which makes
+ * the client send full requests. */
 #include "node/service/data/fetch.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
@@ -57,7 +57,7 @@ static void encode_partitions(struct request *r, struct kafka_fetch *fetch)
                                  &result->route);
         }
     }
-    LEADER_HINTS_SHOW_NODES(&hints, &fetch->response, fetch_response_node_endpoint);
+    LEADER_HINTS_FILL_NODES(&hints, &fetch->response, fetch_response_node_endpoint);
 }
 
 static void on_fetched(struct fetch_call *call, int status)
@@ -87,14 +87,15 @@ static bool allocate_response(struct request *r, struct kafka_fetch_response *re
         return false;
     response->responses.count = m->topics.count;
     for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_fetch_request_topic *asked = &m->topics.items[i];
+        const struct kafka_fetch_request_topic *requested = &m->topics.items[i];
         struct kafka_fetch_response_topic *t = &response->responses.items[i];
-        t->topic = asked->topic;
-        t->topic_id = asked->topic_id;
-        t->partitions.items = KAFKA_NEW(&r->arena, fetch_response_partition, (size_t)asked->partitions.count);
+        t->topic = requested->topic;
+        t->topic_id = requested->topic_id;
+        t->partitions.items =
+            KAFKA_NEW(&r->arena, fetch_response_partition, (size_t)requested->partitions.count);
         if (t->partitions.items == NULL)
             return false;
-        t->partitions.count = asked->partitions.count;
+        t->partitions.count = requested->partitions.count;
     }
     request_hold(r, r->arena.allocated_bytes - decoded_bytes);
     return true;
@@ -115,12 +116,12 @@ static void decode_partitions(const struct request *r, struct fetch_partition *p
         struct partition_id id = r->version >= OLDEST_WITH_IDS ? partition_id_of(topic->topic_id.bytes, 0)
                                                                : kafka_partition_id(r, topic->topic, 0);
         for (int32_t k = 0; k < topic->partitions.count; k++) {
-            const struct kafka_fetch_request_partition *asked = &topic->partitions.items[k];
-            id.index = (uint32_t)asked->partition;
+            const struct kafka_fetch_request_partition *requested = &topic->partitions.items[k];
+            id.index = (uint32_t)requested->partition;
             *p++ = (struct fetch_partition){.id = id,
-                                            .expected_epoch = asked->current_leader_epoch,
-                                            .offset = asked->fetch_offset,
-                                            .max_bytes = at_least_one(asked->partition_max_bytes)};
+                                            .expected_epoch = requested->current_leader_epoch,
+                                            .offset = requested->fetch_offset,
+                                            .max_bytes = at_least_one(requested->partition_max_bytes)};
         }
     }
 }
@@ -152,7 +153,7 @@ void kafka_fetch(struct request *r)
     unsigned count = count_partitions(m);
     struct kafka_fetch *fetch = request_state(r, sizeof(*fetch) + count * sizeof(fetch->partitions[0]));
     if (!allocate_response(r, &fetch->response)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     decode_partitions(r, fetch->partitions);

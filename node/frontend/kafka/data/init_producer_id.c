@@ -1,7 +1,8 @@
+/* Handles InitProducerId for idempotent producers. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/produce.h"
 
-static void answer(struct request *r, int16_t error, int64_t producer_id, int16_t epoch)
+static void respond(struct request *r, int16_t error, int64_t producer_id, int16_t epoch)
 {
     struct kafka_init_producer_id_response response = kafka_init_producer_id_response_default;
     response.error_code = error;
@@ -13,21 +14,22 @@ static void answer(struct request *r, int16_t error, int64_t producer_id, int16_
 static void on_allocated(struct producer_id_call *call, int status)
 {
     if (status == 0)
-        answer(call->data, KAFKA_ERR_NONE, call->producer_id, 0);
-    else /* all clients retry after this error */
-        answer(call->data, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS, -1, -1);
+        respond(call->data, KAFKA_ERR_NONE, call->producer_id, 0);
+    else /* All clients retry after this error. */
+        respond(call->data, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS, -1, -1);
 }
 
-/* A producer that asks for a newer epoch of its id has lost track of what it has sent. A fresh id says the
- * same as a higher epoch would: whatever comes under the old one is another producer's. */
+/* Always allocates a new producer id. A producer requests a new epoch for its existing id when it has lost
+ * track of its sequence numbers. A new id serves that purpose too: batches with the old id count as another
+ * producer's. */
 void kafka_init_producer_id(struct request *r)
 {
     const struct kafka_init_producer_id_request *m = r->message;
     if (!kafka_string_is_null(m->transactional_id)) {
         /* Transactions are not supported; FindCoordinator returns the same error. */
         bool is_valid = m->transactional_id.size > 0;
-        answer(r, is_valid ? KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_ERR_INVALID_REQUEST, -1,
-               -1);
+        respond(r, is_valid ? KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_ERR_INVALID_REQUEST, -1,
+                -1);
         return;
     }
     struct producer_id_call *call = request_state(r, sizeof(*call));

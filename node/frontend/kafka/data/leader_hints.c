@@ -1,3 +1,4 @@
+/* Finds the leaders to report in Produce and Fetch responses (KIP-951). */
 #include "node/frontend/kafka/data/leader_hints.h"
 
 void leader_hints_init(struct leader_hints *h, struct request *r)
@@ -5,8 +6,8 @@ void leader_hints_init(struct leader_hints *h, struct request *r)
     *h = (struct leader_hints){.request = r};
 }
 
-/* Each node once. False: the arena is full. */
-static bool name_node(struct leader_hints *h, const struct node_meta *node)
+/* Adds the node to the list unless it is already there. Returns false if the arena is full. */
+static bool add_node(struct leader_hints *h, const struct node_meta *node)
 {
     for (size_t i = 0; i < h->count; i++)
         if (h->nodes[i] == node)
@@ -32,7 +33,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
     const struct node_meta *node =
         view_node_is_alive(s, leader) ? metadata_node(view_metadata(s), leader) : NULL;
     bool stale_self = leader == s->config->node_id && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
-    if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !name_node(h, node))
+    if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !add_node(h, node))
         return false;
     hint->leader_id = (int32_t)leader;
     hint->leader_epoch = route->leader_epoch;

@@ -1,5 +1,6 @@
-/* Who leads instead, for partitions that a request found without their leader (KIP-951): the client goes
- * there without asking for metadata first. Internal to this room. */
+/* Adds the current leader to Produce and Fetch responses for partitions that this node does not lead
+ * (KIP-951). The client can then go to the leader without a Metadata request. Internal to the Kafka
+ * frontend. */
 #ifndef FRONTEND_KAFKA_DATA_LEADER_HINTS_H
 #define FRONTEND_KAFKA_DATA_LEADER_HINTS_H
 
@@ -9,7 +10,8 @@
 
 struct leader_hints {
     struct request *request;
-    const struct node_meta **nodes; /* in the arena: those that have been named, each once */
+    /* The distinct nodes that the hints refer to, allocated in the arena. */
+    const struct node_meta **nodes;
     size_t count, capacity;
 };
 
@@ -19,11 +21,13 @@ struct leader_hint {
 };
 
 void leader_hints_init(struct leader_hints *h, struct request *r);
-/* False when the error does not mean that somebody else leads, or when nobody is known to. */
+/* Fills `hint` and records its node. Returns false if the error does not indicate another leader, or if no
+ * reachable leader is known. */
 bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route *route,
                        struct leader_hint *hint);
 
-/* Both responses have the same fields, in structs of their own. */
+/* These macros fill the hint of a partition and the list of node addresses. Produce and Fetch responses use
+ * different structs with the same field names. */
 #define LEADER_HINTS_SET(h, p, type, route)                                                                  \
     do {                                                                                                     \
         struct leader_hint hint_;                                                                            \
@@ -35,7 +39,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
         }                                                                                                    \
     } while (0)
 
-#define LEADER_HINTS_SHOW_NODES(h, response, type)                                                           \
+#define LEADER_HINTS_FILL_NODES(h, response, type)                                                           \
     do {                                                                                                     \
         if ((h)->count > 0)                                                                                  \
             (response)->node_endpoints.items = KAFKA_NEW(&(h)->request->arena, type, (h)->count);            \

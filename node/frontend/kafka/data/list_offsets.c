@@ -1,4 +1,5 @@
-/* ListOffsets. The ends of all partitions are requested concurrently; searches by timestamp are limited. */
+/* Handles ListOffsets. The start and end offsets of all partitions are requested concurrently, but only a
+ * limited number of searches by timestamp run at a time. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -6,22 +7,22 @@
 #include "proto/error.h"
 
 enum {
-    EARLIEST_LOCAL = -4, /* without tiered storage, the same as the log start offset */
+    EARLIEST_LOCAL = -4, /* Without tiered storage, this equals the log start offset. */
     OLDEST_WITH_NOT_AVAILABLE = 5,
-    /* All searches of a node share one queue. This limit per request bounds the delay for other clients, and
+    /* All searches of a node share one queue. This limit per request caps the delay for other clients, and
      * the work that is wasted when a client disconnects. */
     CONCURRENT_SEARCHES = 64,
 };
 
 struct list_item {
     struct list_offset_call call;
-    struct kafka_list_offsets_response_partition *result; /* NULL: the item is free */
+    struct kafka_list_offsets_response_partition *result; /* NULL if the item is free. */
     struct list_item *next_free;
 };
 
 struct kafka_list {
     struct kafka_list_offsets_response response;
-    int32_t topic, partition; /* position in the request of the next call */
+    int32_t topic, partition; /* Indexes of the next request entry to start. */
     unsigned pending, searching;
     bool may_search;
     bool has_failed;
@@ -30,9 +31,9 @@ struct kafka_list {
     struct list_item items[];
 };
 
-static int64_t target_of(const struct kafka_list_offsets_request_partition *asked)
+static int64_t target_of(const struct kafka_list_offsets_request_partition *requested)
 {
-    return asked->timestamp == EARLIEST_LOCAL ? POSITION_START : asked->timestamp;
+    return requested->timestamp == EARLIEST_LOCAL ? POSITION_START : requested->timestamp;
 }
 
 static bool is_search(int64_t target_ms)
@@ -53,7 +54,7 @@ static int16_t list_error(const struct request *r, int status, const struct part
     if (status == ERR_LEADER_NOT_AVAILABLE && call->route.kind == ROUTE_LOCAL &&
         r->version >= OLDEST_WITH_NOT_AVAILABLE)
         return KAFKA_ERR_OFFSET_NOT_AVAILABLE;
-    if (status == ERR_INVALID_ARGUMENT) /* a special timestamp of a later version */
+    if (status == ERR_INVALID_ARGUMENT) /* The timestamp is a special value from a later API version. */
         return KAFKA_ERR_UNSUPPORTED_VERSION;
     return kafka_partition_error(status, &call->route, call->expected_epoch);
 }
@@ -80,12 +81,12 @@ static void on_listed(struct list_offset_call *call, int status)
 }
 
 static void start_call(struct request *r, struct kafka_string topic,
-                       const struct kafka_list_offsets_request_partition *asked,
+                       const struct kafka_list_offsets_request_partition *requested,
                        struct kafka_list_offsets_response_partition *result)
 {
     struct kafka_list *list = r->state;
-    result->partition_index = asked->partition_index;
-    if (is_search(target_of(asked)) && !list->may_search) {
+    result->partition_index = requested->partition_index;
+    if (is_search(target_of(requested)) && !list->may_search) {
         result->error_code = kafka_error_from(ERR_OVERLOADED);
         return;
     }
@@ -93,17 +94,18 @@ static void start_call(struct request *r, struct kafka_string topic,
     struct list_offset_call *call = &item->call;
     list->free_items = item->next_free;
     item->result = result;
-    partition_call_init(&call->partition, kafka_partition_id(r, topic, asked->partition_index));
-    call->partition.expected_epoch = asked->current_leader_epoch;
-    call->partition.may_wait = !list->has_failed; /* or the waits for leaderless partitions would add up */
+    partition_call_init(&call->partition, kafka_partition_id(r, topic, requested->partition_index));
+    call->partition.expected_epoch = requested->current_leader_epoch;
+    /* Stop waiting after one failure, or the waits for leaderless partitions would add up. */
+    call->partition.may_wait = !list->has_failed;
     call->data = r;
-    call->target_ms = target_of(asked);
+    call->target_ms = target_of(requested);
     list->pending++;
     list->searching += is_search(call->target_ms);
     service_list_offset(request_session(r), call, on_listed);
 }
 
-/* Returns false if no partition is left. */
+/* Starts the call for the next partition. Returns false if no partition is left. */
 static bool start_next(struct request *r)
 {
     const struct kafka_list_offsets_request *m = r->message;
@@ -131,7 +133,7 @@ static void advance(struct request *r)
         kafka_respond(r, &list->response);
 }
 
-/* Returns false if the arena is full. */
+/* Allocates the arrays of the response. Returns false if the arena is full. */
 static bool allocate_response(struct request *r, struct kafka_list_offsets_response *response)
 {
     const struct kafka_list_offsets_request *m = r->message;
@@ -164,7 +166,8 @@ static unsigned max_concurrent_calls(const struct kafka_list_offsets_request *m)
     return others + (searches < CONCURRENT_SEARCHES ? searches : CONCURRENT_SEARCHES);
 }
 
-/* A leaving client gets the searches that have begun, and REQUEST_TIMED_OUT for the rest of a long list. */
+/* Stops new searches for a leaving client. It receives the results of the started ones, and REQUEST_TIMED_OUT
+ * for the rest. */
 static void end_wait(struct request *r)
 {
     struct kafka_list *list = r->state;
@@ -186,7 +189,7 @@ void kafka_list_offsets(struct request *r)
     list->item_count = count;
     list->may_search = server_may_wait(r->server, r->held_bytes);
     if (!allocate_response(r, &list->response)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     for (unsigned i = 0; i < count; i++)

@@ -1,5 +1,5 @@
-/* OffsetForLeaderEpoch. The partitions are searched one after the other, because one read can take more
- * memory than the whole response. */
+/* Handles OffsetForLeaderEpoch. The partitions are searched one after the other, because one read can take
+ * more memory than the entire response. */
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/positions.h"
@@ -7,7 +7,7 @@
 struct kafka_epochs {
     struct epoch_end_call call;
     struct kafka_offset_for_leader_epoch_response response;
-    int32_t topic, partition; /* position in the request of the current search */
+    int32_t topic, partition; /* Indexes of the request entry that is being searched. */
     bool has_failed;
 };
 
@@ -41,18 +41,19 @@ static void search_next(struct request *r)
         return;
     }
     const struct kafka_offset_for_leader_epoch_request_topic *topic = &m->topics.items[epochs->topic];
-    const struct kafka_offset_for_leader_epoch_request_partition *asked =
+    const struct kafka_offset_for_leader_epoch_request_partition *requested =
         &topic->partitions.items[epochs->partition];
     struct epoch_end_call *call = &epochs->call;
-    partition_call_init(&call->partition, kafka_partition_id(r, topic->topic, asked->partition));
-    call->partition.expected_epoch = asked->current_leader_epoch;
-    call->partition.may_wait = !epochs->has_failed; /* or the waits for leaderless partitions would add up */
+    partition_call_init(&call->partition, kafka_partition_id(r, topic->topic, requested->partition));
+    call->partition.expected_epoch = requested->current_leader_epoch;
+    /* Stop waiting after one failure, or the waits for leaderless partitions would add up. */
+    call->partition.may_wait = !epochs->has_failed;
     call->data = r;
-    call->wanted_epoch = asked->leader_epoch;
+    call->wanted_epoch = requested->leader_epoch;
     service_find_epoch_end(request_session(r), call, on_found);
 }
 
-/* Returns false if the arena is full. */
+/* Allocates the arrays of the response. Returns false if the arena is full. */
 static bool allocate_response(struct request *r, struct kafka_offset_for_leader_epoch_response *response)
 {
     const struct kafka_offset_for_leader_epoch_request *m = r->message;
@@ -84,7 +85,7 @@ void kafka_offset_for_leader_epoch(struct request *r)
 {
     struct kafka_epochs *epochs = request_state(r, sizeof(*epochs));
     if (!allocate_response(r, &epochs->response)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     r->cancel = cancel;

@@ -1,9 +1,10 @@
+/* Converts Kafka's partition names to ids, and service errors to Kafka's error codes. */
 #include "node/frontend/kafka/data/partitions.h"
 #include "proto/error.h"
 
 struct partition_id kafka_partition_id(const struct request *r, struct kafka_string topic, int32_t index)
 {
-    /* A negative index becomes one that no topic has. */
+    /* A negative index converts to a large one that no topic has. */
     return partition_id_by_name(request_session(r), topic.data, topic.size > 0 ? (size_t)topic.size : 0,
                                 (uint32_t)index);
 }

@@ -1,4 +1,5 @@
-/* Produce: one record batch for each of several partitions, and one service call for each batch.
+/* Handles Produce. A request has one record batch for each of several partitions, and each batch becomes one
+ * service call.
  *
  * Large batches remain slices of the request's frame. The response is sent when all calls have completed, or
  * when the client's timeout has passed. Calls that are in flight at the timeout outlive the request. */
@@ -14,13 +15,13 @@
 
 enum {
     TIMEOUT_MAX_MS = 10 * 60 * 1000,
-    OLDEST_WITH_BATCHES = 3, /* older versions carry formats that are not stored any more */
+    OLDEST_WITH_BATCHES = 3, /* Older versions carry legacy message formats, which are not supported. */
     OLDEST_WITH_ZSTD = 7,
     OLDEST_WITH_HINTS = 10,
     MAGIC_AT = 16,
     LENGTH_AT = 8,
     ATTRIBUTES_AT = 21,
-    /* A batch may keep this many times its own size alive. */
+    /* A batch is copied if referencing it would pin a buffer of more than this many times its size. */
     PIN_FACTOR = 4,
 };
 
@@ -32,9 +33,9 @@ struct produce_item {
 };
 
 struct kafka_produce {
-    struct request *request; /* NULL after the response */
+    struct request *request; /* NULL after the response has been sent. */
     struct env_timer timeout;
-    size_t uncharged_bytes; /* the first call charges the whole frame to the quota */
+    size_t uncharged_bytes; /* Size of the frame, until the first call has charged it to the quota. */
     uint32_t throttle_ms;
     unsigned pending;
     unsigned count;
@@ -69,7 +70,7 @@ static void add_hints(const struct kafka_produce *produce, struct kafka_produce_
             LEADER_HINTS_SET(&hints, &t->partition_responses.items[k], produce_response_current_leader,
                              &item->call.partition.route);
     }
-    LEADER_HINTS_SHOW_NODES(&hints, response, produce_response_node_endpoint);
+    LEADER_HINTS_FILL_NODES(&hints, response, produce_response_node_endpoint);
 }
 
 static bool fill(struct kafka_produce *produce, struct kafka_produce_response *response)
@@ -82,10 +83,10 @@ static bool fill(struct kafka_produce *produce, struct kafka_produce_response *r
         return false;
     response->responses.count = m->topic_data.count;
     for (int32_t i = 0; i < m->topic_data.count; i++) {
-        const struct kafka_produce_request_topic *asked = &m->topic_data.items[i];
+        const struct kafka_produce_request_topic *requested = &m->topic_data.items[i];
         struct kafka_produce_response_topic *t = &response->responses.items[i];
-        int32_t count = asked->partition_data.count > 0 ? asked->partition_data.count : 0;
-        t->name = asked->name;
+        int32_t count = requested->partition_data.count > 0 ? requested->partition_data.count : 0;
+        t->name = requested->name;
         t->partition_responses.items = KAFKA_NEW(&r->arena, produce_response_partition, (size_t)count);
         if (t->partition_responses.items == NULL)
             return false;
@@ -125,7 +126,7 @@ static void respond(struct kafka_produce *produce)
     else if (fill(produce, &response))
         kafka_respond(r, &response);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     produce->request = NULL;
 }
 
@@ -150,7 +151,7 @@ static void finish_item(struct produce_item *item, int16_t error)
 static void on_produced(struct produce_call *call, int status)
 {
     struct produce_item *item = container_of(call, struct produce_item, call);
-    if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* a defect of the batch itself */
+    if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* The batch itself is invalid. */
         finish_item(item, KAFKA_ERR_INVALID_RECORD);
     else
         finish_item(item, kafka_partition_error(status, &call->partition.route, LEADER_EPOCH_ANY));
@@ -168,7 +169,7 @@ static int16_t check_records(int16_t version, const struct kafka_bytes *records)
         return KAFKA_ERR_INVALID_RECORD;
     if (records->size < BATCH_HEADER_SIZE)
         return KAFKA_ERR_CORRUPT_MESSAGE;
-    /* More than one batch; fewer bytes than the batch claims fail its own check. */
+    /* Reject more than one batch. A truncated batch fails validation later. */
     if ((int64_t)load_be32(records->data + LENGTH_AT) + BATCH_LENGTH_OFFSET < records->size)
         return KAFKA_ERR_INVALID_RECORD;
     unsigned codec = load_be16(records->data + ATTRIBUTES_AT) & 7u;
@@ -269,7 +270,7 @@ void kafka_produce(struct request *r)
     produce->request = r;
     produce->uncharged_bytes = r->payload.size;
     produce->count = count;
-    produce->pending = count + 1; /* one for this function */
+    produce->pending = count + 1; /* The extra reference is released at the end of this function. */
     *(struct kafka_produce **)request_state(r, sizeof(produce)) = produce;
     r->cancel = cancel;
     if (m->timeout_ms > 0 && m->acks != ACKS_NONE) {

@@ -1,3 +1,4 @@
+/* The per-connection hash table of unacknowledged sequence ranges; see unacked.h. */
 #include "node/frontend/kafka/data/unacked.h"
 
 #include "node/base/hash.h"
@@ -11,16 +12,16 @@
 enum { KEY_TOPIC_AT = 12, KEY_MAX = KEY_TOPIC_AT + TOPIC_NAME_MAX };
 
 struct unacked_entry {
-    struct unacked_table *table; /* NULL: the connection is closed */
-    struct queue idle;           /* in the pool while in_flight is 0 */
+    struct unacked_table *table; /* NULL once the entry has been removed from its table. */
+    struct queue idle;           /* Link in the pool while in_flight is 0. */
     unsigned in_flight;
     int16_t epoch;
     struct unacked_sequences sequences;
-    int32_t previous_sequence; /* of the batch that was received last */
-    uint64_t first_ns;         /* when sequences.first was last received, or became the first */
+    int32_t previous_sequence; /* Base sequence of the most recently received batch. */
+    uint64_t first_ns;         /* Time at which sequences.first was last received or became the first. */
     uint64_t previous_ns;
     UT_hash_handle hh;
-    unsigned char key[]; /* producer id, partition, topic name */
+    unsigned char key[]; /* Producer id, partition index and topic name. */
 };
 
 void unacked_pool_init(struct unacked_pool *pool)
@@ -87,9 +88,9 @@ static struct unacked_entry *find_or_create(struct unacked_table *t, int64_t pro
     return e;
 }
 
-/* Clients retry in order, so a sequence that does not advance begins a round of retries at the client's
- * oldest batch. The first batch may have been acknowledged by another leader, or have failed in the client.
- */
+/* Returns true if the client has stopped retrying the first unacknowledged batch, which another leader may
+ * have acknowledged or which may have failed in the client. Clients retry in order, so a sequence that does
+ * not advance is the client's oldest batch. */
 static bool first_is_abandoned(const struct unacked_entry *e, int32_t sequence, uint64_t now_ns)
 {
     return !sequence_is_before(e->previous_sequence, sequence) &&
@@ -142,7 +143,7 @@ struct unacked_sequences unacked_begin(struct unacked_table *t, struct unacked_b
     return add_sequence(e, batch->base_sequence, now_ns);
 }
 
-/* The errors of a Produce response after which clients send the same batch again. */
+/* Returns true if clients resend the same batch after this Produce error. */
 static bool is_retriable(int16_t error)
 {
     switch (error) {
@@ -166,7 +167,7 @@ static void settle(struct unacked_entry *e, const struct unacked_batch *batch, i
     if (!s->any || batch->epoch != e->epoch || is_retriable(error))
         return;
     bool is_stored = error == KAFKA_ERR_NONE || error == KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER;
-    /* A batch that failed for good will not be retried, so the gap behind it is real. */
+    /* A batch that failed permanently will not be retried, so the gap behind it is real. */
     if (!is_stored || sequence_is_before(s->last, batch->next_sequence)) {
         s->any = false;
     } else if (sequence_is_before(s->first, batch->next_sequence)) {

@@ -6,8 +6,8 @@
  *
  * A connection has one entry per producer and partition. The entry exists while batches are in flight, and
  * after a retriable rejection until the rejected batches are acknowledged, the epoch changes or the
- * connection closes. Entries without batches in flight are limited per node; the oldest is evicted first.
- * Loop only. */
+ * connection closes. Entries without batches in flight are limited per node; the oldest is evicted first. All
+ * functions run on the event loop. */
 #ifndef FRONTEND_KAFKA_DATA_UNACKED_H
 #define FRONTEND_KAFKA_DATA_UNACKED_H
 
@@ -17,25 +17,25 @@
 
 enum {
     UNACKED_IDLE_MAX = 65536,
-    /* A client that retries later batches for so long, and not the first one, has given that one up. */
+    /* If a client retries only later batches for this long, the first batch is considered abandoned. */
     UNACKED_ABANDON_MS = 30 * 1000,
 };
 
 struct unacked_entry;
 
-/* Shared by the connections of a node. */
+/* The idle entries of all connections of a node. */
 struct unacked_pool {
-    struct queue idle; /* entries without batches in flight, oldest first */
+    struct queue idle; /* Entries without batches in flight, oldest first. */
     size_t idle_count;
 };
 
-/* Embedded in a connection. */
+/* The entries of one connection, which embeds this struct. */
 struct unacked_table {
     struct unacked_pool *pool;
     struct unacked_entry *entries;
 };
 
-/* Embedded in the owner of a batch in flight. All zeros: the batch is not tracked. */
+/* Embedded in the owner of a batch in flight. It is all zeros if the batch is not tracked. */
 struct unacked_batch {
     struct unacked_entry *entry;
     int16_t epoch;
@@ -45,7 +45,7 @@ struct unacked_batch {
 
 void unacked_pool_init(struct unacked_pool *pool);
 void unacked_table_init(struct unacked_table *t, struct unacked_pool *pool);
-/* Batches may still be in flight; unacked_end remains valid for them. */
+/* Removes all entries. Batches may still be in flight; unacked_end remains valid for them. */
 void unacked_table_close(struct unacked_table *t);
 
 /* Records a received batch, and returns the unacknowledged batches before it. Batches without a producer id

@@ -1,4 +1,4 @@
-/* DeleteGroups. */
+/* Handles DeleteGroups. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
@@ -48,7 +48,7 @@ void kafka_delete_groups(struct request *r)
     const struct kafka_delete_groups_request *m = r->message;
     size_t count = (size_t)m->groups_names.count;
     if (count > GROUPS_MAX) {
-        kafka_refuse(r, "too many groups in one request");
+        kafka_reject(r, "too many groups in one request");
         return;
     }
     struct delete_call *call = group_batch_create(r, sizeof(*call), count, respond);

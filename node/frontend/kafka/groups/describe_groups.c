@@ -1,4 +1,4 @@
-/* DescribeGroups: classic groups, and native groups as if they were classic ones. */
+/* Handles DescribeGroups. Native groups are presented as classic ones. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -30,7 +30,8 @@ static struct kafka_bytes take_bytes(struct request *r, struct bytes *encoded)
     return copied;
 }
 
-/* The consumer protocol has no patterns: only the topics that the member names are listed. */
+/* Encodes a native member's subscription. Kafka's consumer protocol has no patterns, so only explicitly named
+ * topics are listed. */
 static struct kafka_bytes encode_subscription(struct request *r, const struct group_member_view *member)
 {
     struct bytes encoded;
@@ -68,7 +69,8 @@ struct describe_item {
     struct kafka_describe_groups_response_group *result;
 };
 
-/* During a classic rebalance the protocol, and with it each member's metadata, is not agreed yet. */
+/* Returns false during a classic rebalance, when the protocol, and with it each member's metadata, is not
+ * agreed yet. */
 static bool has_protocol(const struct group_summary *group)
 {
     return group->kind != GROUP_KIND_CLASSIC || group->phase == GROUP_PHASE_STABLE;
@@ -92,7 +94,7 @@ static void encode_member(struct request *r, const struct group_summary *group,
     m->member_assignment = copy_bytes(r, from->assignment);
 }
 
-/* The caller checks whether the arena has run out. */
+/* Fills `g` from the description. The caller must check whether the arena has run out. */
 static void encode_group(struct request *r, const struct group_description *description,
                          struct kafka_describe_groups_response_group *g)
 {

@@ -1,4 +1,4 @@
-/* FindCoordinator: who leads the partitions in which groups are kept. */
+/* Handles FindCoordinator. A group's coordinator is the leader of its __consumer_offsets partition. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/discovery.h"
@@ -17,7 +17,8 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
     c->key = key;
     c->node_id = c->port = -1;
     if (key_type == KEY_TRANSACTION) {
-        /* The one error at which every client gives up; at others librdkafka asks again for ever. */
+        /* This is the only error after which every client gives up. librdkafka retries the others
+         * indefinitely. */
         c->error_code = KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         c->error_message = kafka_string_of("transactions are not supported");
         return;
@@ -43,7 +44,7 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
     c->port = address.port;
 }
 
-static void answer_one(struct request *r, const struct kafka_find_coordinator_request *m)
+static void respond_single(struct request *r, const struct kafka_find_coordinator_request *m)
 {
     struct kafka_find_coordinator_response_coordinator c =
         kafka_find_coordinator_response_coordinator_default;
@@ -57,13 +58,13 @@ static void answer_one(struct request *r, const struct kafka_find_coordinator_re
     kafka_respond(r, &response);
 }
 
-static void answer_all(struct request *r, const struct kafka_find_coordinator_request *m)
+static void respond_batch(struct request *r, const struct kafka_find_coordinator_request *m)
 {
     struct kafka_find_coordinator_response response = kafka_find_coordinator_response_default;
     response.coordinators.items =
         KAFKA_NEW(&r->arena, find_coordinator_response_coordinator, (size_t)m->coordinator_keys.count);
     if (response.coordinators.items == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     response.coordinators.count = m->coordinator_keys.count;
@@ -72,25 +73,25 @@ static void answer_all(struct request *r, const struct kafka_find_coordinator_re
     kafka_respond(r, &response);
 }
 
-static void answer(struct request *r)
+static void respond(struct request *r)
 {
     if (r->version < OLDEST_WITH_BATCH)
-        answer_one(r, r->message);
+        respond_single(r, r->message);
     else
-        answer_all(r, r->message);
+        respond_batch(r, r->message);
 }
 
 static void on_coordinators_known(struct discovery *discovery)
 {
     struct request *r = discovery->data;
     r->cancel = NULL;
-    answer(r);
+    respond(r);
 }
 
 static void cancel_discovery(struct request *r)
 {
     discovery_stop(r->state);
-    answer(r);
+    respond(r);
 }
 
 void kafka_find_coordinator(struct request *r)
@@ -103,7 +104,7 @@ void kafka_find_coordinator(struct request *r)
         count = 0;
     const char **groups = arena_alloc(&r->arena, count * sizeof(*groups));
     if (groups == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     for (size_t i = 0; i < count; i++)

@@ -1,3 +1,4 @@
+/* Error translation, call tracking and encoding helpers for Kafka's consumer group requests. */
 #include "node/frontend/kafka/groups/groups.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
@@ -9,7 +10,7 @@ int16_t kafka_group_error(const struct group_req *req, int status)
     case ERR_NOT_LEADER:
     case ERR_NOT_REPLICA:
     case ERR_SHUTTING_DOWN:
-    case ERR_OUTCOME_UNKNOWN: /* repeating a commit is harmless */
+    case ERR_OUTCOME_UNKNOWN: /* Repeating a commit is harmless. */
     case ERR_CANCELED:
         return KAFKA_ERR_NOT_COORDINATOR;
     case ERR_LEADER_NOT_AVAILABLE:
@@ -82,7 +83,7 @@ void group_batch_release(struct group_batch *batch)
     if (--batch->pending > 0)
         return;
     if (batch->full || batch->request->arena.ran_out)
-        kafka_refuse_too_large(batch->request);
+        kafka_reject_too_large(batch->request);
     else
         batch->respond(batch);
 }

@@ -1,4 +1,4 @@
-/* Shared by the handlers of consumer group requests. */
+/* Helpers that the handlers of Kafka's consumer group requests share. */
 #ifndef FRONTEND_KAFKA_GROUPS_GROUPS_H
 #define FRONTEND_KAFKA_GROUPS_GROUPS_H
 
@@ -16,10 +16,11 @@ void *kafka_group_call(struct request *r, size_t size, struct kafka_string group
 
 /* ---- requests about several groups ---- */
 
-/* The beginning of the request's state. */
+/* Tracks the calls of a request about several groups. It must be the first member of the request's state. */
 struct group_batch {
     struct request *request;
-    bool full; /* the arena's limit was reached: the request is rejected instead of calling `respond` */
+    /* True if the arena's limit was reached. The request is then rejected and `respond` is not called. */
+    bool full;
 
     /* Private. */
     struct group_req **calls;
@@ -39,11 +40,13 @@ void group_batch_release(struct group_batch *batch);
 
 /* ---- decoding and encoding ---- */
 
-/* The result's `member_id` is NULL if one of the ids contains a zero byte, or the arena is full. */
+/* Converts the ids of a member. The result's `member_id` is NULL if one of the ids contains a zero byte, or
+ * the arena is full. */
 struct classic_member_ref kafka_member_ref(struct request *r, struct kafka_string member_id,
                                            struct kafka_string instance_id, int32_t generation);
 
-/* Kafka's tools see every group as a classic one. These return its state, such as "Stable", and its type. */
+/* Kafka's tools see every group as a classic one. These functions return its state, such as "Stable", and its
+ * protocol type. */
 const char *kafka_group_state(enum group_phase phase);
 const char *kafka_group_protocol_type(const struct group_summary *group);
 

@@ -1,47 +1,47 @@
-/* JoinGroup: parked at the coordinator until the group has its next generation. */
+/* Handles JoinGroup. The request waits at the coordinator until the group has its next generation. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include <string.h>
 
-enum { OLDEST_WITH_MEMBER_ID = 4, OLDEST_WITH_NULL_PROTOCOL = 7, OLDEST_WITH_SKIPPING = 9 };
+enum { OLDEST_WITH_MEMBER_ID = 4, OLDEST_WITH_NULL_PROTOCOL = 7, OLDEST_WITH_SKIP_ASSIGNMENT = 9 };
 
 static struct kafka_bytes bytes_of(struct classic_bytes b)
 {
     return (struct kafka_bytes){b.data, (int32_t)b.size};
 }
 
-static bool fill_members(struct request *r, const struct classic_joined *answer,
+static bool fill_members(struct request *r, const struct classic_joined *result,
                          struct kafka_join_group_response *response)
 {
-    response->members.items = KAFKA_NEW(&r->arena, join_group_response_member, answer->member_count);
+    response->members.items = KAFKA_NEW(&r->arena, join_group_response_member, result->member_count);
     if (response->members.items == NULL)
         return false;
-    response->members.count = (int32_t)answer->member_count;
-    for (size_t i = 0; i < answer->member_count; i++) {
+    response->members.count = (int32_t)result->member_count;
+    for (size_t i = 0; i < result->member_count; i++) {
         struct kafka_join_group_response_member *m = &response->members.items[i];
-        m->member_id = kafka_string_of(answer->members[i].member_id);
-        m->group_instance_id = kafka_string_of(answer->members[i].instance_id);
-        m->metadata = bytes_of(answer->members[i].subscription);
+        m->member_id = kafka_string_of(result->members[i].member_id);
+        m->group_instance_id = kafka_string_of(result->members[i].instance_id);
+        m->metadata = bytes_of(result->members[i].subscription);
     }
     return true;
 }
 
-static void respond(struct request *r, const struct classic_joined *answer)
+static void respond(struct request *r, const struct classic_joined *result)
 {
     struct kafka_join_group_response response = kafka_join_group_response_default;
-    response.error_code = answer->error;
-    response.generation_id = answer->generation;
-    response.protocol_type = kafka_string_of(answer->protocol_type);
-    bool null_protocol = answer->protocol[0] == '\0' && r->version >= OLDEST_WITH_NULL_PROTOCOL;
-    response.protocol_name = kafka_string_of(null_protocol ? NULL : answer->protocol);
-    response.leader = kafka_string_of(answer->leader);
-    response.member_id = kafka_string_of(answer->member_id);
-    response.skip_assignment = answer->skip_assignment;
-    if (fill_members(r, answer, &response))
+    response.error_code = result->error;
+    response.generation_id = result->generation;
+    response.protocol_type = kafka_string_of(result->protocol_type);
+    bool null_protocol = result->protocol[0] == '\0' && r->version >= OLDEST_WITH_NULL_PROTOCOL;
+    response.protocol_name = kafka_string_of(null_protocol ? NULL : result->protocol);
+    response.leader = kafka_string_of(result->leader);
+    response.member_id = kafka_string_of(result->member_id);
+    response.skip_assignment = result->skip_assignment;
+    if (fill_members(r, result, &response))
         kafka_respond(r, &response);
     else
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
 }
 
 static void respond_error(struct request *r, int16_t error)
@@ -55,8 +55,8 @@ static void respond_error(struct request *r, int16_t error)
     kafka_respond(r, &response);
 }
 
-static bool take_protocols(struct request *r, const struct kafka_join_group_request *m,
-                           struct classic_join *join)
+static bool decode_protocols(struct request *r, const struct kafka_join_group_request *m,
+                             struct classic_join *join)
 {
     size_t count = m->protocols.count > 0 ? (size_t)m->protocols.count : 0;
     struct classic_protocol *protocols = arena_alloc(&r->arena, (count + 1) * sizeof(*protocols));
@@ -86,10 +86,10 @@ static const char *client_id_of(struct request *r)
     return kafka_string_is_empty(id) ? "" : arena_strndup(&r->arena, id.data, (size_t)id.size);
 }
 
-static bool take(struct request *r, const struct kafka_join_group_request *m, struct classic_join *join)
+static bool decode(struct request *r, const struct kafka_join_group_request *m, struct classic_join *join)
 {
     struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
-    if (member.member_id == NULL || !take_protocols(r, m, join))
+    if (member.member_id == NULL || !decode_protocols(r, m, join))
         return false;
     join->member_id = member.member_id;
     join->instance_id = member.instance_id;
@@ -98,7 +98,7 @@ static bool take(struct request *r, const struct kafka_join_group_request *m, st
     join->session_timeout_ms = m->session_timeout_ms;
     join->rebalance_timeout_ms = m->rebalance_timeout_ms;
     join->needs_member_id = r->version >= OLDEST_WITH_MEMBER_ID;
-    join->may_skip_assignment = r->version >= OLDEST_WITH_SKIPPING;
+    join->may_skip_assignment = r->version >= OLDEST_WITH_SKIP_ASSIGNMENT;
     return join->client_id != NULL && join->protocol_type != NULL;
 }
 
@@ -114,10 +114,10 @@ void kafka_join_group(struct request *r)
 {
     const struct kafka_join_group_request *m = r->message;
     struct classic_join_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
-    if (!take(r, m, &req->join)) {
+    if (!decode(r, m, &req->join)) {
         respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    r->end_wait = r->cancel; /* a rebalance can take minutes */
+    r->end_wait = r->cancel; /* A rebalance can take minutes. */
     group_classic_join(request_session(r), req, on_joined);
 }

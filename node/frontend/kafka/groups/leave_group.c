@@ -1,4 +1,4 @@
-/* LeaveGroup: one member, or from version 3 on, several. */
+/* Handles LeaveGroup, which removes one member or, since version 3, several. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -31,7 +31,7 @@ static void respond(struct group_req *base, int status)
     } else if (r->version < OLDEST_WITH_MEMBERS) {
         response.error_code = req->members[0].error;
     } else if (!encode_members(r, req, &response)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     kafka_respond(r, &response);
@@ -45,7 +45,7 @@ void kafka_leave_group(struct request *r)
     req->count = is_single ? 1 : (size_t)m->members.count;
     req->members = arena_alloc(&r->arena, req->count * sizeof(req->members[0]));
     if (req->members == NULL) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     if (is_single)

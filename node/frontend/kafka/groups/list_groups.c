@@ -1,15 +1,16 @@
-/* ListGroups: those that this node coordinates; a client asks every node. */
+/* Handles ListGroups. It returns only the groups that this node coordinates, because clients query every
+ * node. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include <string.h>
 #include <strings.h>
 
-static const char group_type[] = "classic"; /* of all of them */
+static const char group_type[] = "classic"; /* Every group is reported with this type. */
 
 struct listing {
     struct request *request;
-    bool wants[GROUP_PHASE_STABLE + 1];              /* by phase */
-    struct kafka_list_groups_response_group *groups; /* in the arena */
+    bool wants[GROUP_PHASE_STABLE + 1]; /* True for each phase that passes the request's filters. */
+    struct kafka_list_groups_response_group *groups; /* Allocated in the arena. */
     size_t count, capacity;
     bool full;
 };
@@ -66,7 +67,7 @@ void kafka_list_groups(struct request *r)
     response.groups.items = l.groups;
     response.groups.count = (int32_t)l.count;
     if (l.full)
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
     else
         kafka_respond(r, &response);
 }

@@ -1,5 +1,5 @@
-/* OffsetCommit: what can be committed goes into one batch of the coordinator's log; the rest has its own
- * error. */
+/* Handles OffsetCommit. The valid offsets are written as one batch to the coordinator's log, and each invalid
+ * one gets its own error. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -13,7 +13,7 @@ struct commit_call {
     struct request *request;
     struct classic_member_ref member;
     struct offset_results results;
-    struct offset_commit *commits; /* in the arena */
+    struct offset_commit *commits; /* Allocated in the arena. */
 };
 
 static size_t count_partitions(const struct kafka_offset_commit_request *m)
@@ -31,13 +31,13 @@ static bool prepare(struct commit_call *call, const struct kafka_offset_commit_r
     if (call->commits == NULL || !offset_results_init(&call->results, arena, m->topics.count))
         return false;
     for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_offset_commit_request_topic *asked = &m->topics.items[i];
+        const struct kafka_offset_commit_request_topic *requested = &m->topics.items[i];
         struct kafka_offset_commit_response_partition *partitions =
-            offset_results_add(&call->results, asked->name, asked->partitions.count);
+            offset_results_add(&call->results, requested->name, requested->partitions.count);
         if (partitions == NULL)
             return false;
-        for (int32_t k = 0; k < asked->partitions.count; k++)
-            partitions[k].partition_index = asked->partitions.items[k].partition_index;
+        for (int32_t k = 0; k < requested->partitions.count; k++)
+            partitions[k].partition_index = requested->partitions.items[k].partition_index;
     }
     return true;
 }
@@ -53,7 +53,7 @@ static void respond(struct group_req *base, int status)
 {
     struct commit_call *call = container_of(base, struct commit_call, req.base);
     struct kafka_offset_commit_response response = kafka_offset_commit_response_default;
-    if (!call->req.accepted) /* an error of the group or the member takes precedence */
+    if (!call->req.accepted) /* An error of the group or the member takes precedence. */
         offset_results_clear(&call->results);
     offset_results_set_error(&call->results, commit_error(call, status));
     response.topics.items = call->results.topics;
@@ -61,7 +61,8 @@ static void respond(struct group_req *base, int status)
     kafka_respond(call->request, &response);
 }
 
-/* Not kafka_unknown_topic: Java's consumer takes LEADER_NOT_AVAILABLE in a commit for fatal. */
+/* Returns the error for an unknown partition. kafka_unknown_topic is unsuitable, because Java's consumer
+ * treats LEADER_NOT_AVAILABLE in a commit as fatal. */
 static int16_t unknown_partition(const struct server *s)
 {
     return view_is_current(s->service) ? KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION
@@ -69,20 +70,20 @@ static int16_t unknown_partition(const struct server *s)
 }
 
 static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
-                       const struct kafka_offset_commit_request_partition *asked)
+                       const struct kafka_offset_commit_request_partition *requested)
 {
     struct request *r = call->request;
-    if (topic == NULL || asked->partition_index < 0 ||
-        (uint32_t)asked->partition_index >= topic->partition_count)
+    if (topic == NULL || requested->partition_index < 0 ||
+        (uint32_t)requested->partition_index >= topic->partition_count)
         return unknown_partition(r->server);
-    struct kafka_string metadata = asked->committed_metadata;
+    struct kafka_string metadata = requested->committed_metadata;
     size_t metadata_size = kafka_string_is_null(metadata) ? 0 : (size_t)metadata.size;
     if (!offsets_metadata_fits(metadata.data, metadata_size))
         return KAFKA_ERR_OFFSET_METADATA_TOO_LARGE;
     struct offset_commit *commit = &call->commits[call->req.count++];
-    *commit = (struct offset_commit){.partition = (uint32_t)asked->partition_index,
-                                     .offset = asked->committed_offset,
-                                     .leader_epoch = asked->committed_leader_epoch,
+    *commit = (struct offset_commit){.partition = (uint32_t)requested->partition_index,
+                                     .offset = requested->committed_offset,
+                                     .leader_epoch = requested->committed_leader_epoch,
                                      .metadata = metadata.data,
                                      .metadata_size = metadata_size};
     memcpy(commit->topic_id, topic->id, TOPIC_ID_SIZE);
@@ -92,11 +93,11 @@ static int16_t collect(struct commit_call *call, const struct topic_meta *topic,
 static void collect_all(struct commit_call *call, const struct kafka_offset_commit_request *m)
 {
     for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_offset_commit_request_topic *asked = &m->topics.items[i];
-        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, asked->name);
-        for (int32_t k = 0; k < asked->partitions.count; k++)
+        const struct kafka_offset_commit_request_topic *requested = &m->topics.items[i];
+        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, requested->name);
+        for (int32_t k = 0; k < requested->partitions.count; k++)
             call->results.topics[i].partitions.items[k].error_code =
-                collect(call, topic, &asked->partitions.items[k]);
+                collect(call, topic, &requested->partitions.items[k]);
     }
 }
 
@@ -106,7 +107,7 @@ void kafka_offset_commit(struct request *r)
     struct commit_call *call = kafka_group_call(r, sizeof(*call), m->group_id);
     call->request = r;
     if (!prepare(call, m)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     collect_all(call, m);

@@ -1,4 +1,5 @@
-/* OffsetDelete: committed offsets of topics that no member of the group subscribes to (KIP-496). */
+/* Handles OffsetDelete, which deletes committed offsets of topics that no member of the group subscribes to
+ * (KIP-496). */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -10,7 +11,7 @@ struct delete_call {
     struct group_delete_req req;
     struct request *request;
     struct offset_results results;
-    bool is_uncertain; /* a partition is unknown here, but may exist */
+    bool is_uncertain; /* True if a partition is missing from this node's possibly stale metadata. */
 };
 
 static bool prepare(struct delete_call *call, const struct kafka_offset_delete_request *m)
@@ -18,13 +19,13 @@ static bool prepare(struct delete_call *call, const struct kafka_offset_delete_r
     if (!offset_results_init(&call->results, &call->request->arena, m->topics.count))
         return false;
     for (int32_t i = 0; i < m->topics.count; i++) {
-        const struct kafka_offset_delete_request_topic *asked = &m->topics.items[i];
+        const struct kafka_offset_delete_request_topic *requested = &m->topics.items[i];
         struct kafka_offset_commit_response_partition *partitions =
-            offset_results_add(&call->results, asked->name, asked->partitions.count);
+            offset_results_add(&call->results, requested->name, requested->partitions.count);
         if (partitions == NULL)
             return false;
-        for (int32_t k = 0; k < asked->partitions.count; k++)
-            partitions[k].partition_index = asked->partitions.items[k].partition_index;
+        for (int32_t k = 0; k < requested->partitions.count; k++)
+            partitions[k].partition_index = requested->partitions.items[k].partition_index;
     }
     return true;
 }
@@ -89,11 +90,12 @@ void kafka_offset_delete(struct request *r)
     struct delete_call *call = kafka_group_call(r, sizeof(*call), m->group_id);
     call->request = r;
     if (!prepare(call, m)) {
-        kafka_refuse_too_large(r);
+        kafka_reject_too_large(r);
         return;
     }
     collect(call);
-    /* Nothing is deleted then, but the call still shows whether the client must find another coordinator. */
+    /* Delete nothing if a partition is uncertain. The call still runs, to detect whether the client must find
+     * another coordinator. */
     if (call->is_uncertain)
         partition_set_close(&call->req.partitions);
     call->req.skip_subscribed = true;

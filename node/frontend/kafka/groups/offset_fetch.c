@@ -1,4 +1,4 @@
-/* OffsetFetch: committed offsets of one group, or (from version 8 on) of several. */
+/* Handles OffsetFetch, which returns the committed offsets of one group or, since version 8, of several. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -11,24 +11,27 @@ enum { OLDEST_WITH_GROUPS = 8, OLDEST_WITH_ERROR = 2 };
 struct fetch_group {
     struct group_read_req req;
     struct request *request;
-    const struct kafka_offset_fetch_request_group *asked;
-    struct kafka_offset_fetch_response_group *answer;
+    const struct kafka_offset_fetch_request_group *requested;
+    struct kafka_offset_fetch_response_group *result;
 
     struct offset_commit
-        *found; /* in the arena, when all are asked for; by topic and partition once sorted */
+        *found; /* All offsets of the group, in the arena. Used only if the request lists no topics. */
     size_t count, capacity;
     bool full;
-    bool unknown_topic; /* one of those that were asked for, or that have offsets */
+    /* True if a requested topic, or a topic with offsets, is missing from the metadata. */
+    bool unknown_topic;
 };
 
 struct offsets_call {
     struct group_batch batch;
-    struct kafka_offset_fetch_request_group only;      /* of the versions without groups */
-    struct kafka_offset_fetch_response_group *results; /* in the arena */
+    struct kafka_offset_fetch_request_group
+        single_group;                                  /* The single group of a request before version 8. */
+    struct kafka_offset_fetch_response_group *results; /* Allocated in the arena. */
     int32_t count;
 };
 
-/* `found` NULL: nothing is committed. The answer may leave later, when the table has changed. */
+/* Fills one partition of the response; `found` is NULL if no offset is committed. The metadata is copied,
+ * because the offset table may change before the response is sent. Returns false if the arena is full. */
 static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_response_partition *p,
                         uint32_t partition, const struct offset_commit *found)
 {
@@ -43,23 +46,24 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
     return true;
 }
 
-/* ---- the partitions that were asked for ---- */
+/* ---- requests for specific partitions ---- */
 
-/* Without `with_offsets`, only lists the partitions, so that they can carry an error. */
-static bool answer_topic(struct fetch_group *g, bool with_offsets,
-                         const struct kafka_offset_fetch_request_topic *asked,
-                         struct kafka_offset_fetch_response_topic *t)
+/* Fills one topic of the response. If `with_offsets` is false, it only lists the partitions, so they can
+ * carry an error. Returns false if the arena is full. */
+static bool fill_topic(struct fetch_group *g, bool with_offsets,
+                       const struct kafka_offset_fetch_request_topic *requested,
+                       struct kafka_offset_fetch_response_topic *t)
 {
-    const struct topic_meta *topic = kafka_topic_by_name(g->request->server, asked->name);
-    int32_t count = asked->partition_indexes.count;
+    const struct topic_meta *topic = kafka_topic_by_name(g->request->server, requested->name);
+    int32_t count = requested->partition_indexes.count;
     g->unknown_topic |= topic == NULL;
-    t->name = asked->name;
+    t->name = requested->name;
     t->partitions.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_partition, (size_t)count);
     if (t->partitions.items == NULL)
         return false;
     t->partitions.count = count;
     for (int32_t i = 0; i < count; i++) {
-        uint32_t partition = (uint32_t)asked->partition_indexes.items[i];
+        uint32_t partition = (uint32_t)requested->partition_indexes.items[i];
         struct offset_commit found;
         bool known =
             topic != NULL && with_offsets && group_find_offset(&g->req, topic->id, partition, &found);
@@ -69,20 +73,20 @@ static bool answer_topic(struct fetch_group *g, bool with_offsets,
     return true;
 }
 
-static bool answer_asked(struct fetch_group *g, bool with_offsets)
+static bool fill_requested(struct fetch_group *g, bool with_offsets)
 {
-    int32_t count = g->asked->topics.count;
-    g->answer->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, (size_t)count);
-    if (g->answer->topics.items == NULL)
+    int32_t count = g->requested->topics.count;
+    g->result->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, (size_t)count);
+    if (g->result->topics.items == NULL)
         return false;
-    g->answer->topics.count = count;
+    g->result->topics.count = count;
     for (int32_t i = 0; i < count; i++)
-        if (!answer_topic(g, with_offsets, &g->asked->topics.items[i], &g->answer->topics.items[i]))
+        if (!fill_topic(g, with_offsets, &g->requested->topics.items[i], &g->result->topics.items[i]))
             return false;
     return true;
 }
 
-/* ---- all there are ---- */
+/* ---- requests for all offsets ---- */
 
 static bool grow(struct fetch_group *g)
 {
@@ -106,7 +110,7 @@ static void on_offset(void *data, const struct offset_commit *commit)
         g->found[g->count++] = *commit;
 }
 
-static int by_place(const void *a, const void *b)
+static int by_topic_and_partition(const void *a, const void *b)
 {
     const struct offset_commit *x = a, *y = b;
     int order = memcmp(x->topic_id, y->topic_id, TOPIC_ID_SIZE);
@@ -123,16 +127,16 @@ static size_t run_length(const struct offset_commit *at, const struct offset_com
     return n;
 }
 
-static bool answer_run(struct fetch_group *g, const struct offset_commit *run, size_t n)
+static bool fill_topic_from_offsets(struct fetch_group *g, const struct offset_commit *run, size_t n)
 {
-    const struct metadata *tables = view_metadata(g->request->server->service);
-    const struct topic_meta *topic = metadata_topic_by_id(tables, run->topic_id);
+    const struct metadata *metadata = view_metadata(g->request->server->service);
+    const struct topic_meta *topic = metadata_topic_by_id(metadata, run->topic_id);
     if (topic == NULL) {
         g->unknown_topic = true;
         return true;
     }
-    struct kafka_offset_fetch_response_topic *t = &g->answer->topics.items[g->answer->topics.count++];
-    /* The topic may be deleted while the answer waits for other groups. */
+    struct kafka_offset_fetch_response_topic *t = &g->result->topics.items[g->result->topics.count++];
+    /* Copy the name, because the topic may be deleted while the response waits for other groups. */
     const char *name = arena_strndup(&g->request->arena, topic->name, strlen(topic->name));
     t->partitions.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_partition, n);
     if (name == NULL || t->partitions.items == NULL)
@@ -145,24 +149,25 @@ static bool answer_run(struct fetch_group *g, const struct offset_commit *run, s
     return true;
 }
 
-static bool answer_all(struct fetch_group *g)
+static bool fill_all(struct fetch_group *g)
 {
-    if (g->request->arena.ran_out) /* for an earlier group: the request will be refused */
+    /* An earlier group filled the arena, so the request will be rejected. */
+    if (g->request->arena.ran_out)
         return false;
     group_each_offset(&g->req, NULL, on_offset, g);
     if (g->count == 0)
         return true;
-    qsort(g->found, g->count, sizeof(g->found[0]), by_place);
+    qsort(g->found, g->count, sizeof(g->found[0]), by_topic_and_partition);
     const struct offset_commit *end = g->found + g->count;
     size_t topics = 0, n;
     for (const struct offset_commit *at = g->found; at < end; at += run_length(at, end))
         topics++;
-    g->answer->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, topics);
-    if (g->answer->topics.items == NULL)
+    g->result->topics.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_topic, topics);
+    if (g->result->topics.items == NULL)
         return false;
     for (const struct offset_commit *at = g->found; at < end; at += n) {
         n = run_length(at, end);
-        if (!answer_run(g, at, n))
+        if (!fill_topic_from_offsets(g, at, n))
             return false;
     }
     return true;
@@ -188,18 +193,18 @@ static void respond(struct group_batch *batch)
 /* The oldest version has no field for the group's error, so each partition carries it. */
 static void set_error(struct fetch_group *g, int16_t error)
 {
-    g->answer->error_code = error;
+    g->result->error_code = error;
     if (g->request->version >= OLDEST_WITH_ERROR)
         return;
-    g->full |= !answer_asked(g, false);
-    for (int32_t i = 0; i < g->answer->topics.count && !g->full; i++)
-        for (int32_t k = 0; k < g->answer->topics.items[i].partitions.count; k++)
-            g->answer->topics.items[i].partitions.items[k].error_code = error;
+    g->full |= !fill_requested(g, false);
+    for (int32_t i = 0; i < g->result->topics.count && !g->full; i++)
+        for (int32_t k = 0; k < g->result->topics.items[i].partitions.count; k++)
+            g->result->topics.items[i].partitions.items[k].error_code = error;
 }
 
 static void read_offsets(struct fetch_group *g)
 {
-    bool fits = g->asked->topics.count < 0 ? answer_all(g) : answer_asked(g, true);
+    bool fits = g->requested->topics.count < 0 ? fill_all(g) : fill_requested(g, true);
     g->full |= !fits;
     /* An unknown topic was deleted, or this node's metadata is behind. In the latter case "no committed
      * offset" would make the consumers reset their positions. */
@@ -228,18 +233,19 @@ void kafka_offset_fetch(struct request *r)
     call->count = count;
     call->results = KAFKA_NEW(&r->arena, offset_fetch_response_group, (size_t)count);
     call->batch.full |= call->results == NULL;
-    call->only.group_id = m->group_id;
-    call->only.topics.items = m->topics.items;
-    call->only.topics.count = m->topics.count;
+    call->single_group.group_id = m->group_id;
+    call->single_group.topics.items = m->topics.items;
+    call->single_group.topics.count = m->topics.count;
     for (int32_t i = 0; i < count; i++) {
-        const struct kafka_offset_fetch_request_group *asked = is_single ? &call->only : &m->groups.items[i];
-        struct fetch_group *g = group_batch_add(&call->batch, sizeof(*g), asked->group_id);
+        const struct kafka_offset_fetch_request_group *requested =
+            is_single ? &call->single_group : &m->groups.items[i];
+        struct fetch_group *g = group_batch_add(&call->batch, sizeof(*g), requested->group_id);
         if (g == NULL)
             break;
         g->request = r;
-        g->asked = asked;
-        g->answer = &call->results[i];
-        g->answer->group_id = asked->group_id;
+        g->requested = requested;
+        g->result = &call->results[i];
+        g->result->group_id = requested->group_id;
         group_fetch_offsets(request_session(r), &g->req, on_fetched);
     }
     group_batch_release(&call->batch);

@@ -1,3 +1,4 @@
+/* Builds the per-partition results of OffsetCommit and OffsetDelete. */
 #include "node/frontend/kafka/groups/offset_results.h"
 #include "proto/kafka/errors.h"
 

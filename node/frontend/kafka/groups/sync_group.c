@@ -1,15 +1,15 @@
-/* SyncGroup: the leader brings the assignment, the others wait for it. */
+/* Handles SyncGroup. The group leader submits the assignment, and the other members wait for it. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 
-static void respond(struct request *r, const struct classic_synced *answer)
+static void respond(struct request *r, const struct classic_synced *result)
 {
     struct kafka_sync_group_response response = kafka_sync_group_response_default;
-    response.error_code = answer->error;
-    response.protocol_type = kafka_string_of(answer->protocol_type);
-    response.protocol_name = kafka_string_of(answer->protocol);
-    response.assignment = (struct kafka_bytes){answer->assignment.data, (int32_t)answer->assignment.size};
+    response.error_code = result->error;
+    response.protocol_type = kafka_string_of(result->protocol_type);
+    response.protocol_name = kafka_string_of(result->protocol);
+    response.assignment = (struct kafka_bytes){result->assignment.data, (int32_t)result->assignment.size};
     kafka_respond(r, &response);
 }
 
@@ -20,8 +20,8 @@ static void respond_error(struct request *r, int16_t error)
     kafka_respond(r, &response);
 }
 
-static bool take_assignments(struct request *r, const struct kafka_sync_group_request *m,
-                             struct classic_sync *sync)
+static bool decode_assignments(struct request *r, const struct kafka_sync_group_request *m,
+                               struct classic_sync *sync)
 {
     size_t count = m->assignments.count > 0 ? (size_t)m->assignments.count : 0;
     struct classic_assignment *list = arena_alloc(&r->arena, (count + 1) * sizeof(*list));
@@ -39,16 +39,16 @@ static bool take_assignments(struct request *r, const struct kafka_sync_group_re
     return true;
 }
 
-/* NULL stays NULL: not said. */
+/* Returns a copy of an optional field, or NULL if the client sent null. */
 static const char *optional_text(struct request *r, struct kafka_string text)
 {
     return kafka_string_is_null(text) ? NULL : kafka_request_text(r, text);
 }
 
-static bool take(struct request *r, const struct kafka_sync_group_request *m, struct classic_sync *sync)
+static bool decode(struct request *r, const struct kafka_sync_group_request *m, struct classic_sync *sync)
 {
     struct classic_member_ref member = kafka_member_ref(r, m->member_id, m->group_instance_id, 0);
-    if (member.member_id == NULL || !take_assignments(r, m, sync))
+    if (member.member_id == NULL || !decode_assignments(r, m, sync))
         return false;
     sync->member_id = member.member_id;
     sync->instance_id = member.instance_id;
@@ -70,10 +70,10 @@ void kafka_sync_group(struct request *r)
 {
     const struct kafka_sync_group_request *m = r->message;
     struct classic_sync_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
-    if (!take(r, m, &req->sync)) {
+    if (!decode(r, m, &req->sync)) {
         respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    r->end_wait = r->cancel; /* a rebalance can take minutes */
+    r->end_wait = r->cancel; /* A rebalance can take minutes. */
     group_classic_sync(request_session(r), req, on_synced);
 }

@@ -27,7 +27,7 @@ static bool answer(void *data, const char *path, struct http_answer *out)
 {
     struct fixture *f = data;
     f->asked++;
-    f->room = out->room;
+    f->room = out->max_body_bytes;
     if (strcmp(path, "/long") == 0 && f->asked < 3) {
         bytes_append(&out->body, "oh, ", 4);
         return false;
@@ -280,7 +280,7 @@ static void test_metrics_without_room(void **state)
     for (unsigned i = 0; i < MANY; i++)
         metrics_add_counter(&metrics, &metric[i], "many", "Many.", NULL, &value);
     for (size_t room = 0; room <= SIZE_MAX / 2; room += SIZE_MAX / 2) {
-        struct http_answer answer = {.status = 200, .room = room};
+        struct http_answer answer = {.status = 200, .max_body_bytes = room};
         unsigned steps = 1;
         while (!endpoints_answer(&endpoints, "/metrics", &answer))
             steps++;
