@@ -345,8 +345,8 @@ static void throttle_slow_sender(struct connection *c, size_t received)
         c->small_reads = 0;
     } else if (++c->small_reads >= SLOW_SENDER_READS && !c->paused) {
         pause_and_enqueue(c, &s->trickle_line);
-        if (!env_timer_running(&s->slow_sender_timer))
-            env_timer_start(s->env, &s->slow_sender_timer, NS_PER_MS, on_slow_sender_timer);
+        if (!env_timer_running(&s->trickle_timer))
+            env_timer_start(s->env, &s->trickle_timer, NS_PER_MS, on_slow_sender_timer);
     }
 }
 
@@ -415,7 +415,7 @@ static void on_input_timer(struct env_timer *timer)
 
 static void on_slow_sender_timer(struct env_timer *timer)
 {
-    struct server *s = container_of(timer, struct server, slow_sender_timer);
+    struct server *s = container_of(timer, struct server, trickle_timer);
     for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !queue_empty(&s->trickle_line); i++)
         resume_first(&s->trickle_line);
     if (!queue_empty(&s->trickle_line))

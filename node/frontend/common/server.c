@@ -123,7 +123,7 @@ void server_close(struct server *s)
 {
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     env_timer_stop(s->env, &s->input_timer);
-    env_timer_stop(s->env, &s->slow_sender_timer);
+    env_timer_stop(s->env, &s->trickle_timer);
     server_metrics_remove(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)

@@ -72,7 +72,7 @@ struct server {
     struct env_timer input_timer;
     /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
     struct queue trickle_line;
-    struct env_timer slow_sender_timer;
+    struct env_timer trickle_timer;
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;
