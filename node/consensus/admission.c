@@ -1,3 +1,5 @@
+/* The checks of a peer's message that depend on the replica's state. wire/message_check.c has the stateless
+ * ones. */
 #include "node/consensus/admission.h"
 #include "node/consensus/raft_group_internal.h"
 
@@ -42,9 +44,9 @@ static bool term_jumps(const struct raft_group *g, const struct message *message
            message->term > libraft_term(g->libraft) + MESSAGE_TERM_JUMP_MAX;
 }
 
-/* Moves the term towards that of a peer which really is far ahead. An empty AppendEntries is the only message
- * that raises libraft's term in every role without casting a vote, and it passes the guards like any other.
- */
+/* Raises the term towards that of a peer that is confirmed to be far ahead. An empty AppendEntries is the
+ * only message that raises libraft's term in every role without casting a vote, and it passes the guards like
+ * any other message. */
 static void raise_term(struct raft_group *g, uint32_t from)
 {
     struct message heartbeat = {.type = MESSAGE_APPEND_ENTRIES,
@@ -54,16 +56,17 @@ static void raise_term(struct raft_group *g, uint32_t from)
     raft_inbox_receive(g, &heartbeat);
 }
 
-/* ---- the leader ---- */
+/* ---- checks on the leader ---- */
 
 const char *admission_check_as_leader(struct raft_group *g, const struct message *message)
 {
     if (!raft_group_leads(g) || message->term != libraft_term(g->libraft))
         return NULL;
-    /* libraft would write its follower state over its leader state, which is the same union. */
+    /* libraft would overwrite its leader state with follower state, because the two share a union. */
     if (message->type == MESSAGE_APPEND_ENTRIES || message->type == MESSAGE_INSTALL_SNAPSHOT)
         return "second leader in this node's term";
-    /* libraft would count it as an acknowledgement of the whole log. Without G1, real followers send it. */
+    /* libraft would count this as an acknowledgement of the entire log. With guard G1 disabled, real
+     * followers send such responses. */
     if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && message->append_entries_result.rejected == 0 &&
         message->append_entries_result.last_log_index > libraft_last_index(g->libraft) &&
         (g->consensus->options.guards & GUARD_ACK_CAP))
@@ -71,7 +74,7 @@ const char *admission_check_as_leader(struct raft_group *g, const struct message
     return NULL;
 }
 
-/* ---- all messages ---- */
+/* ---- checks of every message ---- */
 
 static const char *check(const struct raft_group *g, const struct message *message)
 {

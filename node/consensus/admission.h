@@ -10,22 +10,22 @@
 
 struct raft_group;
 
-/* Consecutive messages that are evidence of the same condition. All zeros: none yet. */
+/* A run of consecutive messages that indicate the same condition. A zeroed struct is an empty run. */
 struct streak {
     unsigned count;
     uint64_t first_ms;
     uint64_t last_ms;
 };
 
-/* Takes over a decoded message from the network, and either rejects it or passes it to raft_inbox_receive. */
+/* Takes ownership of a decoded message, and either rejects it or passes it to raft_inbox_receive. */
 void admission_receive(struct raft_group *g, struct message *message);
 /* Returns the reason why this replica, if it leads, must reject the message; otherwise NULL. Call it just
  * before libraft gets the message: the role can change while a message is queued. */
 const char *admission_check_as_leader(struct raft_group *g, const struct message *message);
 /* Returns true if the encoded configuration has exactly the group's replicas, all of them voters. */
 bool admission_configuration_is_valid(const struct raft_group *g, struct slice encoded);
-/* Counts one message. Returns true, and starts over, once such messages have kept arriving for an election
- * timeout: a real peer repeats itself, a stray message does not. */
+/* Counts one message. Returns true, and resets the count, once such messages have kept arriving for an
+ * election timeout. A real peer repeats its messages, while a forged or corrupt one arrives only once. */
 bool streak_is_confirmed(const struct raft_group *g, struct streak *s);
 
 #endif

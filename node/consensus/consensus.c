@@ -1,3 +1,4 @@
+/* Creation, shutdown, metrics and the tick timer of the consensus layer. */
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
@@ -6,7 +7,7 @@
 
 enum { ARENA_LIMIT_BYTES = 64 << 20 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_tick(struct env_timer *timer)
 {
@@ -43,27 +44,30 @@ static void add_metrics(struct consensus *c)
     if (!m)
         return;
     metrics_add_counter(m, &c->metrics[0], "flotilla_raft_messages_sent_total",
-                        "Raft messages handed to peer links.", "", &c->counts.messages_sent);
+                        "Raft messages passed to peer links.", "", &c->counts.messages_sent);
     metrics_add_counter(m, &c->metrics[1], "flotilla_raft_messages_received_total",
                         "Raft messages received from peers.", "", &c->counts.messages_received);
-    metrics_add_counter(m, &c->metrics[2], "flotilla_raft_messages_dropped_total",
-                        "Raft messages dropped: link down or full, or group not here.", "",
-                        &c->counts.messages_dropped);
+    metrics_add_counter(
+        m, &c->metrics[2], "flotilla_raft_messages_dropped_total",
+        "Raft messages dropped because the link was down or full, or the Raft group was unknown.", "",
+        &c->counts.messages_dropped);
     metrics_add_counter(m, &c->metrics[3], "flotilla_raft_messages_corrupt_total",
                         "Peer messages rejected because they were malformed or out of range.", "",
                         &c->counts.messages_corrupt);
     metrics_add_counter(m, &c->metrics[4], "flotilla_raft_fast_elections_total",
-                        "Elections started because a leader's process was seen to be dead.", "",
+                        "Elections started early because the leader's process had exited.", "",
                         &c->counts.elections_early);
     metrics_add_counter(m, &c->metrics[5], "flotilla_raft_elections_total",
-                        "Times that a replica here became a candidate.", "", &c->counts.elections_begun);
+                        "Times that a replica on this node became a candidate.", "",
+                        &c->counts.elections_begun);
     metrics_add_counter(m, &c->metrics[6], "flotilla_raft_elections_won_total",
-                        "Times that a replica here became the leader.", "", &c->counts.elections_won);
+                        "Times that a replica on this node became the leader.", "", &c->counts.elections_won);
     metrics_add_counter(m, &c->metrics[7], "flotilla_raft_catchups_total",
-                        "Replicas here that were brought up by file ranges of a leader.", "",
+                        "Catch-ups that this node's replicas completed from a leader's segment files.", "",
                         &c->counts.catchups_done);
-    metrics_add_counter(m, &c->metrics[8], "flotilla_raft_catchup_bytes_total", "Bytes of such file ranges.",
-                        "", &c->counts.catchup_bytes);
+    metrics_add_counter(m, &c->metrics[8], "flotilla_raft_catchup_bytes_total",
+                        "Bytes that this node's replicas fetched from a leader's segment files.", "",
+                        &c->counts.catchup_bytes);
     metrics_add_gauge(m, &c->metrics[9], "flotilla_raft_entry_memory_bytes",
                       "Entries of all partitions kept in memory for followers.", "", read_entry_bytes, c);
 }
@@ -143,6 +147,7 @@ void consensus_journal_durable(struct consensus *c, uint64_t sequence)
     while (!queue_empty(&ready)) {
         struct raft_group *g = QUEUE_ENTRY(queue_first(&ready), struct raft_group, waiting);
         queue_remove(&g->waiting);
-        raft_group_journal_durable(g, sequence); /* goes back to c->waiting when it needs more */
+        /* The group adds itself to c->waiting again if it needs a later journal position. */
+        raft_group_journal_durable(g, sequence);
     }
 }

@@ -1,12 +1,16 @@
-/* Consensus: every partition replica is one libraft instance over our own raft_io, with the guards that make
- * libraft 0.15 safe and live (guards.c; Ongaro's thesis, "Consensus: Bridging Theory and Practice", chapters
- * 3, 4 and 9).
+/* The consensus layer replicates partitions with Raft. Each replica is one libraft instance on top of our own
+ * raft_io, protected by the guards that work around the safety and liveness defects of libraft 0.15
+ * (libraft/guards.c). See Ongaro's thesis, "Consensus: Bridging Theory and Practice", chapters 3, 4 and 9.
  *
- * This object owns what the Raft groups of a node share: ticks, the hold-until-durable rule for hard state,
- * fast election, catch-up, and the leaders of all Raft groups in the cluster. Its messages travel through the
- * RPC layer (rpc/rpc.h), where it registers its handlers.
+ * `struct consensus` owns the state that the Raft groups of a node share: the tick schedule, the groups that
+ * wait for the journal, early elections, the catch-up queue, and the table of all leaders in the cluster. It
+ * sends and receives through the RPC layer (rpc/rpc.h). It has no notion of topics or clients: a Raft group
+ * is a number, and an entry is a record batch.
  *
- * It does not know topics, clients or offsets' meaning: groups are numbers, entries are record batches. */
+ * Invariants:
+ * - A node has at most one replica of each Raft group.
+ * - No message leaves the node before the term and vote that it depends on are durable.
+ * - All functions and callbacks run on the event loop. */
 #ifndef CONSENSUS_CONSENSUS_H
 #define CONSENSUS_CONSENSUS_H
 
@@ -22,21 +26,21 @@ struct consensus;
 struct raft_group;
 struct throttle;
 
-/* Switches for the simulator only: each guard can be turned off to prove that the simulator catches what it
- * prevents. */
+/* One bit per guard; libraft/guards.c describes them. The simulator disables one guard at a time to prove
+ * that it detects the defect that the guard prevents. */
 enum consensus_guard {
-    GUARD_ACK_CAP = 1 << 0,         /* G1 */
-    GUARD_OWN_TERM_COMMIT = 1 << 1, /* G2 */
-    GUARD_TERM_HOLD = 1 << 2,       /* G3 */
-    GUARD_TICK_GATE = 1 << 3,       /* G4 */
-    GUARD_RELEASE_STEP = 1 << 4,    /* G5 */
-    GUARD_BACKOFF_HINT = 1 << 5,    /* G6 */
-    GUARD_ONE_VOTE = 1 << 6,        /* G7 */
-    GUARD_INSTALL = 1 << 7,         /* G8 */
-    GUARD_CONFIGURATION = 1 << 8,   /* G9 */
-    GUARD_PREVOTE_TERM = 1 << 9,    /* G11, first half */
-    GUARD_SINGLE_VOTER = 1 << 10,   /* G11, second half */
-    GUARD_RETRY_AT_ONCE = 1 << 11,  /* G12 */
+    GUARD_ACK_CAP = 1 << 0,          /* G1 */
+    GUARD_OWN_TERM_COMMIT = 1 << 1,  /* G2 */
+    GUARD_TERM_HOLD = 1 << 2,        /* G3 */
+    GUARD_TICK_GATE = 1 << 3,        /* G4 */
+    GUARD_RELEASE_STEP = 1 << 4,     /* G5 */
+    GUARD_BACKOFF_HINT = 1 << 5,     /* G6 */
+    GUARD_ONE_VOTE = 1 << 6,         /* G7 */
+    GUARD_INSTALL = 1 << 7,          /* G8 */
+    GUARD_CONFIGURATION = 1 << 8,    /* G9 */
+    GUARD_PREVOTE_TERM = 1 << 9,     /* G11, first part */
+    GUARD_SINGLE_VOTER = 1 << 10,    /* G11, second part */
+    GUARD_IMMEDIATE_RETRY = 1 << 11, /* G12 */
     GUARD_HOLD_UNTIL_DURABLE = 1 << 12,
     GUARD_LOG_START = 1 << 13, /* G13 */
     GUARD_ALL = (1 << 14) - 1
@@ -47,39 +51,47 @@ struct consensus_options {
     struct logger *logger;
     struct metrics *metrics;
     struct flusher *flusher;
-    struct throttle *throttle; /* limits catch-up, and is given the latency of appends */
-    struct journal *journal; /* opened by the owner, whose durable callback calls consensus_journal_durable */
-    struct rpc *rpc;         /* must stay open until consensus_close has been called */
+    struct throttle *throttle; /* Limits the catch-up rate, and receives the latency of appends. */
+    /* The caller opens it, and forwards its durable callback to consensus_journal_durable. */
+    struct journal *journal;
+    struct rpc *rpc; /* Must stay open until consensus_close has been called. */
     uint32_t node_id;
-    uint64_t heartbeat_ms;             /* default 100 */
-    uint64_t election_timeout_ms;      /* default 500: between 1 x and 2 x of it without a leader's word */
-    uint64_t entry_memory_bytes;       /* per group: entries that the core keeps in memory, default 8 MiB */
-    uint64_t entry_memory_total_bytes; /* likewise, of all groups; default 256 MiB */
-    uint64_t inflight_bytes;           /* per group: proposed and not yet committed, default 32 MiB */
-    uint32_t max_batch_bytes;          /* largest entry accepted from a peer */
-    unsigned guards;                   /* GUARD_ALL, except in the simulator */
-    /* Who leads a group changed, by own state or by a peer's word: node 0 means nobody. */
+    uint64_t heartbeat_ms; /* Default: 100. */
+    /* A follower campaigns after 1 to 2 times this long without a message from a leader. Default: 500. */
+    uint64_t election_timeout_ms;
+    /* Limit of the entries that libraft keeps in memory, per Raft group. Default: 8 MiB. */
+    uint64_t entry_memory_bytes;
+    /* Limit of the entries in memory, for all Raft groups together. Default: 256 MiB. */
+    uint64_t entry_memory_total_bytes;
+    uint64_t inflight_bytes;  /* Limit of the uncommitted proposals, per Raft group. Default: 32 MiB. */
+    uint32_t max_batch_bytes; /* Size of the largest entry that is accepted from a peer. */
+    unsigned guards;          /* Enabled guards: GUARD_ALL, except in the simulator. */
+    /* Called when the known leader of a Raft group changes, because of a local event or a peer's
+     * announcement. `node_id` is 0 if there is no leader. */
     void (*leader_changed)(void *data, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
     void *data;
 };
 
 struct consensus *consensus_create(const struct consensus_options *options);
-/* All groups must be closed. */
+/* Frees `c` in a later loop iteration, and then calls `closed`. All Raft groups must be closed first. */
 void consensus_close(struct consensus *c, void (*closed)(void *data), void *data);
 
-/* The owner of the journal passes its callback on. */
+/* Reports that the journal is durable up to `sequence`. The journal's owner must call this from the journal's
+ * durable callback. */
 void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
-/* Who leads `raft_group_id` as far as this node knows, its own groups or a peer's word; 0: nobody. */
+/* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
+ * that is NULL. This node need not have a replica of the group. */
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term);
 /* Returns true if the group's leader reports the node's replica as caught up (in_sync.c); false for all nodes
  * while no leader is known. Works on every node, with or without a replica of the group. */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
-/* Forgets who led the groups that were deleted, as `is_deleted` says. */
+/* Removes the Raft groups for which `is_deleted` returns true from the table of leaders. */
 void consensus_forget_deleted(struct consensus *c,
                               bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data);
 
-/* How often each guard fired. Index = bit number of enum consensus_guard. */
+/* consensus_guard_counts returns how often each guard has intervened, indexed by its bit number in enum
+ * consensus_guard. */
 enum { CONSENSUS_GUARDS = 14 };
 const uint64_t *consensus_guard_counts(const struct consensus *c);
 

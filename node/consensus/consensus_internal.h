@@ -14,51 +14,54 @@
 #include "node/storage/throttle.h"
 #include "proto/arena.h"
 
-enum { IN_SYNC_MAX = 7 }; /* no partition has more replicas */
+enum { IN_SYNC_MAX = 7 }; /* Maximum number of replicas of a partition. */
 
-/* Who leads a group, as far as this node knows (leaders.c). */
+/* The last known leader of one Raft group (leaders.c). */
 struct leadership {
     UT_hash_handle hh;
-    struct queue changed; /* in consensus.changed, when it is ours to announce */
+    struct queue changed; /* Link in consensus.changed while this node has yet to announce the change. */
     uint64_t raft_group_id;
     uint64_t term;
     uint32_t node_id;
     uint32_t in_sync_count;
-    uint32_t in_sync[IN_SYNC_MAX]; /* node ids, as last announced; kept during an election */
-    uint64_t confirmed_ms;         /* when this term was last announced */
+    /* Node ids of the last announced in-sync set, which is kept during an election. */
+    uint32_t in_sync[IN_SYNC_MAX];
+    uint64_t confirmed_ms; /* Time of the last announcement of this term. */
 };
 
 struct consensus {
     struct consensus_options options;
     struct rpc *rpc;
     struct rpc_observer observer;
-    struct log_limit refusals; /* rate-limits the log lines about rejected messages */
+    struct log_limit log_limit; /* Rate-limits the log lines about rejected messages. */
 
     struct queue groups;
     struct raft_group_map groups_by_id;
-    uint64_t entry_bytes;    /* of all groups: entry_memory.h */
-    uint64_t unstored_bytes; /* of all groups: handed to their logs, and not yet on this disk */
-    uint64_t ahead_bytes;    /* of that, committed already: quorum.c */
-    struct queue waiting;    /* groups whose messages wait for the journal */
+    uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
+    /* Total size of the appended entries that are not durable on this node yet. */
+    uint64_t unstored_bytes;
+    uint64_t ahead_bytes; /* The part of unstored_bytes that is already committed (libraft/quorum.c). */
+    struct queue waiting; /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
-    struct queue early_elections; /* groups with a pending fast election */
+    struct queue early_elections; /* Raft groups with a scheduled early election. */
     struct env_timer early_election_timer;
 
     struct leadership *leaders;
     struct queue changed;
     struct env_task announce;
-    uint64_t announced_all_ms; /* when this node last repeated its announcements */
+    uint64_t announced_all_ms; /* Time at which this node last repeated its announcements. */
     struct env_task close_task;
 
-    struct queue catchups;         /* struct catchup with a request in flight */
-    struct queue catchups_waiting; /* for their next chunk, the most endangered first */
+    struct queue catchups; /* Catch-ups with a request in flight. */
+    /* Catch-ups that wait to fetch their next chunk, fewest spare replicas first. */
+    struct queue catchups_waiting;
     struct env_timer catchup_timer;
-    struct catchup *catchup_active; /* fetches and stores a chunk; or NULL */
+    struct catchup *catchup_active; /* The catch-up that is fetching or storing a chunk, or NULL. */
     uint64_t next_correlation;
 
     struct message_encoder encoder;
-    struct arena arena; /* of the frame being handled */
+    struct arena arena; /* Holds the unpacked header of the frame that is being handled. */
     uint64_t guard_counts[CONSENSUS_GUARDS];
     struct {
         uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
@@ -77,7 +80,7 @@ bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id);
 
 /* ---- dispatch.c ---- */
 
-/* Adds and removes the handlers and the observer in the RPC layer. */
+/* These functions add and remove the message handlers and the observer in the RPC layer. */
 void dispatch_register(struct consensus *c);
 void dispatch_unregister(struct consensus *c);
 /* Counts a peer's message that failed a check and logs it, rate-limited. `raft_group_name` may be NULL. */
@@ -86,26 +89,28 @@ void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group
 /* ---- leaders.c ---- */
 
 void leaders_set(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
-/* This node is the ready leader, with these in-sync replicas. Both functions also notify the peers. */
+/* Records that this node is the ready leader, with these in-sync replicas. Both this function and
+ * leaders_resign notify the peers. */
 void leaders_announce(struct consensus *c, uint64_t raft_group_id, uint64_t term, const uint32_t *in_sync,
                       size_t in_sync_count);
 void leaders_resign(struct consensus *c, uint64_t raft_group_id, uint64_t term);
 /* Returns true if the most recent announcement, by any leader, lists the node as in sync. */
 bool leaders_lists_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
-/* Repeats this node's announcements when that is due. */
+/* Repeats this node's announcements periodically. */
 void leaders_tick(struct consensus *c);
 /* Announces all of this node's leaderships to one peer. */
 void leaders_send_all(struct consensus *c, uint32_t node_id);
-/* Peers may know of groups that this node has not heard of yet. More than LEADERS_MAX do not exist. */
+/* Maximum size of the table of leaders. Peers may announce Raft groups that this node does not know yet, so
+ * the table needs a limit. No real cluster has this many groups. */
 enum { LEADERS_MAX = 1 << 18 };
 void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLeaders *leaders);
-/* A dead node leads nothing. */
-void leaders_forget_node(struct consensus *c, uint32_t node_id);
+/* Marks every Raft group that the dead node led as leaderless. */
+void leaders_clear_node(struct consensus *c, uint32_t node_id);
 void leaders_close(struct consensus *c);
 
 /* ---- election.c ---- */
 
-/* Schedules the fast election of all groups that the dead node led. */
+/* Schedules an early election in every Raft group that the dead node led. */
 void election_leader_died(struct consensus *c, uint32_t node_id);
 void election_stop(struct consensus *c);
 

@@ -1,4 +1,4 @@
-/* Passes the RPC layer's messages and peer events to the Raft groups that they concern. */
+/* Passes the RPC layer's messages and peer events to the affected Raft groups. */
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/wire/heartbeat.h"
@@ -11,7 +11,7 @@ void consensus_reject(struct consensus *c, uint32_t from, const char *raft_group
     char peer[16];
     snprintf(peer, sizeof peer, "%u", from);
     c->counts.messages_corrupt++;
-    LOG_LIMITED(&c->refusals, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
+    LOG_LIMITED(&c->log_limit, env_now_ms(c->options.env), peer, c->options.logger, LOG_ERROR,
                 "rejected an invalid peer message", "peer=%u group=%s cause=\"%s\"", from,
                 raft_group_name ? raft_group_name : "?", reason);
 }
@@ -38,7 +38,7 @@ static void receive_raft(void *data, uint32_t from, const struct frame *frame)
     consensus_reject(c, from, g ? g->name : NULL, reason);
 }
 
-static void receive_beats(void *data, uint32_t from, const struct frame *frame)
+static void receive_heartbeats(void *data, uint32_t from, const struct frame *frame)
 {
     struct consensus *c = data;
     struct reader r;
@@ -46,7 +46,7 @@ static void receive_beats(void *data, uint32_t from, const struct frame *frame)
     reader_init(&r, frame->header, frame->head.header_length);
     while (reader_left(&r) > 0) {
         c->counts.messages_received++;
-        if (beat_decode(&r, from, &message) != 0) {
+        if (heartbeat_decode(&r, from, &message) != 0) {
             consensus_reject(c, from, NULL, "malformed heartbeat");
             break;
         }
@@ -75,7 +75,7 @@ static void receive_catchup(void *data, uint32_t from, const struct frame *frame
     struct consensus *c = data;
     arena_reset(&c->arena);
     if (frame->head.flags & FRAME_RESPONSE)
-        catchup_receive_answer(c, from, frame);
+        catchup_receive_response(c, from, frame);
     else
         catchup_receive_request(c, from, frame);
 }
@@ -85,7 +85,7 @@ static const struct {
     rpc_message_handler receive;
 } handlers[] = {
     {FRAME_PEER_RAFT, receive_raft},
-    {FRAME_PEER_BEATS, receive_beats},
+    {FRAME_PEER_BEATS, receive_heartbeats},
     {FRAME_PEER_LEADERS, receive_leaders},
     {FRAME_PEER_CATCHUP, receive_catchup},
 };
@@ -112,7 +112,7 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 
 static void on_peer_dead(void *data, uint32_t node_id)
 {
-    leaders_forget_node(data, node_id);
+    leaders_clear_node(data, node_id);
     election_leader_died(data, node_id);
 }
 

@@ -1,26 +1,29 @@
-/* Elections that don't wait for a time-out.
+/* Elections that start before the election timeout expires.
  *
- * A follower refuses votes as long as it believes in a leader, so that one that campaigns early is refused,
- * and two at once split the vote. When the leader's process is known to be dead (its link broke and a
- * reconnect was refused), the first live voter in replica order hands its own core a TimeoutNow as if from
- * the leader: it campaigns at once, with the flag that makes the others vote. The next one follows 30 ms
- * later if nobody has asked for its vote, and later still when hundreds of groups elect at once: two that get
- * into each other's way split the vote. Where a disk was slower than that, each stands again after a time of
- * its own, twice as long each time, and not after a whole time-out. A false alarm costs an election, never
- * safety. */
+ * A follower rejects vote requests while it knows a leader, so a replica that simply campaigns early gets no
+ * votes, and two that campaign concurrently split the vote. Therefore, when the leader's process is known to
+ * be dead (its link broke and the reconnect was refused), the first live voter in replica order passes its
+ * own libraft a TimeoutNow that appears to come from the leader. It then campaigns immediately, with the flag
+ * that makes the other replicas vote even though they know a leader.
+ *
+ * The next voter does the same 30 ms later, unless it has already voted for a live candidate. The delay is
+ * longer when hundreds of Raft groups hold elections concurrently. If a slow disk still causes a split vote,
+ * each candidate retries after a short timeout that depends on its rank and doubles with each attempt. A
+ * false alarm costs an election, but never affects safety. */
 #include "node/consensus/election.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/util/units.h"
 
 enum {
     STAGGER_MS = 30,
-    ELECTIONS_PER_MS = 2, /* what a busy machine gets done: the more there are, the later the next in line */
-    ELECTIONS_PER_ITERATION =
-        64,                 /* a dead node may have led a thousand groups: other work goes on in between */
-    IMPATIENT_MS = 20,      /* election time-out of a voter that knows no leader */
-    CAMPAIGN_FOR_MS = 5000, /* how long a new group's preferred leader insists */
-    RETRY_MS = 60,          /* of a candidate whose leader is dead: the first in line */
-    RETRY_STAGGER_MS = 120, /* ... and each one after it */
+    /* Throughput of a busy machine. The delay between voters grows with the number of elections. */
+    ELECTIONS_PER_MS = 2,
+    /* A dead node may have led a thousand Raft groups, and their elections must not starve other work. */
+    ELECTIONS_PER_ITERATION = 64,
+    LEADERLESS_TIMEOUT_MS = 20, /* Election timeout of a voter that knows no leader. */
+    CAMPAIGN_FOR_MS = 5000,     /* How long the preferred leader of a new Raft group keeps campaigning. */
+    RETRY_MS = 60,              /* Initial timeout of the first-ranked candidate in an early election. */
+    RETRY_STAGGER_MS = 120,     /* Additional timeout for each later rank. */
     RETRY_DOUBLINGS = 4,
 };
 
@@ -37,7 +40,7 @@ void election_close(struct election *election)
     queue_remove(&election->node);
 }
 
-/* How many live voters stand before this node in replica order. */
+/* Returns the number of live voters that precede this node in replica order. */
 static unsigned rank(const struct raft_group *g, uint32_t dead)
 {
     unsigned n = 0;
@@ -59,8 +62,8 @@ static void inject_timeout_now(struct raft_group *g, uint32_t leader)
     raft_inbox_receive(g, &message);
 }
 
-/* A candidate that asked for this node's vote and got it is about to lead. (The core may still name the dead
- * leader: a follower keeps it when the term grows.) */
+/* Returns true if this node has voted for another live node, which is then about to lead. libraft may still
+ * report the dead leader, because a follower keeps it when the term increases. */
 static bool has_voted_for_live_candidate(const struct raft_group *g)
 {
     uint32_t candidate = libraft_voted_for(g->libraft);
@@ -78,13 +81,14 @@ static void start_early_election(struct raft_group *g)
         g->election.retries = 0;
         g->election.retry_term = libraft_term(g->libraft) + 1;
         inject_timeout_now(g, g->election.dead_leader);
-    } else if (leader == 0 && libraft_election_timeout_ms(g->libraft) > IMPATIENT_MS) {
-        libraft_set_election_timeout(g->libraft, IMPATIENT_MS + 10 * rank(g, g->election.dead_leader));
+    } else if (leader == 0 && libraft_election_timeout_ms(g->libraft) > LEADERLESS_TIMEOUT_MS) {
+        libraft_set_election_timeout(g->libraft,
+                                     LEADERLESS_TIMEOUT_MS + 10 * rank(g, g->election.dead_leader));
     }
-    ticks_soon(&g->consensus->ticks, g);
+    ticks_expedite(&g->consensus->ticks, g);
 }
 
-/* A candidate of a term that this node's haste has begun, or that of somebody in the same haste. */
+/* Shortens a candidate's timeout in the terms of an early election, whichever node started them. */
 static void retry_soon(struct raft_group *g)
 {
     if (rpc_peer_is_up(g->consensus->rpc, g->election.dead_leader)) {
@@ -171,8 +175,9 @@ void election_stop(struct consensus *c)
     env_timer_stop(c->options.env, &c->early_election_timer);
 }
 
-/* A new group's preferred leader campaigns at once, and again while the others are still opening theirs. Only
- * pre-votes are repeated that fast: they don't raise the term. */
+/* Retries early elections. Also makes the preferred leader of a new Raft group campaign repeatedly while the
+ * other replicas are still opening. That campaign repeats only pre-votes at this rate, because they do not
+ * raise the term. */
 void election_tick(struct raft_group *g)
 {
     if (g->election.retry_term != 0 && libraft_state(g->libraft) == LIBRAFT_CANDIDATE)
@@ -186,7 +191,7 @@ void election_tick(struct raft_group *g)
     if (libraft_state(g->libraft) == LIBRAFT_FOLLOWER)
         libraft_set_election_timeout(g->libraft, 1);
     else if (libraft_is_pre_voting(g->libraft))
-        libraft_set_election_timeout(g->libraft, IMPATIENT_MS);
+        libraft_set_election_timeout(g->libraft, LEADERLESS_TIMEOUT_MS);
 }
 
 void election_campaign_if_preferred(struct raft_group *g)
@@ -194,6 +199,6 @@ void election_campaign_if_preferred(struct raft_group *g)
     if (!g->election.is_preferred)
         return;
     g->election.campaign_until_ms = env_now_ms(raft_group_env(g)) + CAMPAIGN_FOR_MS;
-    ticks_soon(&g->consensus->ticks, g);
+    ticks_expedite(&g->consensus->ticks, g);
     election_tick(g);
 }

@@ -13,14 +13,15 @@
 struct raft_group;
 
 struct election {
-    bool is_preferred;          /* this node is to be the first leader of a new Raft group */
-    uint64_t campaign_until_ms; /* how long it keeps trying; 0: it does not */
+    bool is_preferred; /* True if this node should be the first leader of a new Raft group. */
+    /* Time until which the preferred leader campaigns; 0 if it is not campaigning. */
+    uint64_t campaign_until_ms;
 
-    struct queue node; /* in consensus.early_elections while one is scheduled */
+    struct queue node; /* Link in consensus.early_elections while an early election is scheduled. */
     uint64_t due_ms;
     uint32_t dead_leader;
-    uint64_t retry_term; /* the latest term of the early election; 0: none has started */
-    unsigned retries;    /* each one doubles the candidate's timeout */
+    uint64_t retry_term; /* Latest term of the early election; 0 if none has started. */
+    unsigned retries;    /* Number of retries so far. Each one doubles the candidate's timeout. */
 };
 
 void election_init(struct election *election, bool is_preferred);

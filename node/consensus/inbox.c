@@ -1,3 +1,4 @@
+/* Runs received messages through the guards, and queues the ones that must be delayed. */
 #include "node/consensus/inbox.h"
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
@@ -20,7 +21,7 @@ static void enqueue(struct queue *queue, struct message *message)
     queue_push(queue, &copy->node);
 }
 
-/* The caller frees the result. */
+/* Removes and returns the oldest message. The caller frees it. */
 static struct message *dequeue(struct queue *queue)
 {
     struct message *message = QUEUE_ENTRY(queue_first(queue), struct message, node);
@@ -50,7 +51,8 @@ static bool is_large(const struct message *message)
            (message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries > 0);
 }
 
-/* Keeps at most one message with entries or a snapshot, because the leader resends those anyway. */
+/* Delays a message, or drops it if the queue is full. The queue keeps at most one message with entries or a
+ * snapshot, because the leader resends those anyway. */
 static void hold(struct raft_inbox *inbox, struct message *message)
 {
     bool has_large = false;
@@ -74,7 +76,8 @@ static void deliver_result(struct raft_group *g, struct message *message)
     in_sync_note_response(g, f);
 }
 
-/* Runs the checks that follow G3. The caller clears the message, which is a no-op if it was moved. */
+/* Runs the checks that follow guard G3, and passes the message to libraft. The caller clears the message,
+ * which is a no-op if it was moved. */
 static void deliver(struct raft_group *g, struct message *message)
 {
     struct libraft *lr = g->libraft;

@@ -9,17 +9,18 @@
 #include "node/consensus/admission.h"
 
 struct raft_inbox {
-    struct queue held; /* struct message: waiting for pending writes (G3) or for a reload (G9) */
+    struct queue held; /* Messages that wait for pending writes (guard G3) or for a reload (G9). */
     unsigned held_count;
-    struct queue held_results; /* struct message: waiting until a new leader has stored its barrier (G2) */
-    uint64_t leader_commit;    /* the commit index that a ready leader last sent */
-    struct streak term_jumps;  /* for admission.c */
+    /* Responses that wait until a new leader has stored its barrier (guard G2). */
+    struct queue held_results;
+    uint64_t leader_commit;   /* The commit index that a ready leader last sent. */
+    struct streak term_jumps; /* Messages whose term was too far ahead (admission.c). */
 };
 
 void raft_inbox_init(struct raft_inbox *inbox);
 /* Drops all delayed messages. */
 void raft_inbox_clear(struct raft_inbox *inbox);
-/* Takes over the message, processes it and calls raft_group_advance. */
+/* Takes ownership of the message, processes it and calls raft_group_advance. */
 void raft_inbox_receive(struct raft_group *g, struct message *message);
 /* Delivers the oldest delayed message that need not wait any longer. Returns false if there is none. */
 bool raft_inbox_deliver_held(struct raft_group *g);

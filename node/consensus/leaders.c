@@ -1,6 +1,8 @@
-/* The leader and the in-sync replicas of every Raft group in the cluster. A ready leader announces both to
- * every peer, on connect and on change. An announcement does not replace one of a newer term until that has
- * expired. Leaders repeat theirs before then, so only a false one, which no leader repeats, is replaced. */
+/* The table of the leader and the in-sync replicas of every Raft group in the cluster. A ready leader
+ * announces both to every peer, when the link comes up and when they change.
+ *
+ * An announcement replaces one with a newer term only after that one has expired. Leaders repeat their
+ * announcements before they expire, so only a false announcement is ever replaced in this way. */
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -68,7 +70,7 @@ bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32
     return leader != 0 && (node_id == leader || leaders_lists_in_sync(c, raft_group_id, node_id));
 }
 
-/* Records an announcement. Returns NULL if it is outdated. */
+/* Records an announcement. Returns its table entry, or NULL if the announcement is outdated. */
 static struct leadership *record(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term,
                                  const uint32_t *in_sync, size_t count)
 {
@@ -132,7 +134,8 @@ static void on_announce(struct env_task *task)
     while (!queue_empty(&c->changed)) {
         struct leadership *l = QUEUE_ENTRY(queue_first(&c->changed), struct leadership, changed);
         queue_remove(&l->changed);
-        if (l->node_id == 0 || l->node_id == c->options.node_id) /* a successor announces itself */
+        /* a new leader on another node announces itself */
+        if (l->node_id == 0 || l->node_id == c->options.node_id)
             frame_add(c, f, l, ALL_PEERS);
     }
     if (f->message.n_leaders > 0)
@@ -215,7 +218,7 @@ void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLea
     }
 }
 
-void leaders_forget_node(struct consensus *c, uint32_t node_id)
+void leaders_clear_node(struct consensus *c, uint32_t node_id)
 {
     struct leadership *l, *next;
     HASH_ITER (hh, c->leaders, l, next) {

@@ -1,3 +1,4 @@
+/* Encodes and sends a Raft group's messages, or queues them until the journal is durable. */
 #include "node/consensus/outbox.h"
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
@@ -52,10 +53,11 @@ static int count_dropped(struct consensus *c, int status)
     return status;
 }
 
-static int send_beat(struct consensus *c, uint32_t to, const struct message *message)
+static int send_heartbeat(struct consensus *c, uint32_t to, const struct message *message)
 {
-    unsigned char beat[BEAT_MAX_SIZE];
-    return count_dropped(c, rpc_send_batched(c->rpc, to, FRAME_PEER_BEATS, beat, beat_encode(message, beat)));
+    unsigned char heartbeat[HEARTBEAT_MAX_SIZE];
+    return count_dropped(
+        c, rpc_send_batched(c->rpc, to, FRAME_PEER_BEATS, heartbeat, heartbeat_encode(message, heartbeat)));
 }
 
 static int send_frame(struct consensus *c, uint32_t to, struct rpc_body body)
@@ -86,8 +88,8 @@ int raft_outbox_send(struct raft_group *g, struct message *message)
     }
     g->consensus->counts.messages_sent++;
     annotate(g, message);
-    if (!hold && beat_is(message))
-        return send_beat(g->consensus, to, message);
+    if (!hold && heartbeat_can_encode(message))
+        return send_heartbeat(g->consensus, to, message);
     message_encode(e, message);
     if (hold)
         return hold_frame(g, to, e);

@@ -11,15 +11,16 @@
 struct raft_group;
 
 struct raft_outbox {
-    struct queue frames; /* struct held_frame */
+    struct queue frames; /* Queue of struct held_frame. */
     unsigned count;
 };
 
 void raft_outbox_init(struct raft_outbox *outbox);
 /* Drops all waiting messages. */
 void raft_outbox_clear(struct raft_outbox *outbox);
-/* Fills in the Raft group id and our extensions, except `prev_digest`, and sends or queues the message. Its
- * entries or snapshot are needed only during the call. Returns an error if the message was dropped. */
+/* Fills in the Raft group id and our extension fields, except `prev_digest`, and sends or queues the message.
+ * Its entries or snapshot are needed only during the call. Returns 0, or an error if the message was
+ * dropped. */
 int raft_outbox_send(struct raft_group *g, struct message *message);
 /* Sends the waiting messages if the journal is durable. */
 void raft_outbox_flush(struct raft_group *g);

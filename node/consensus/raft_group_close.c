@@ -1,4 +1,4 @@
-/* How a group ends: by a failure, or because it is closed. */
+/* Stopping a replica, because it has failed or is being closed. */
 #include "node/consensus/raft_group_internal.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@ void raft_group_stop(struct raft_group *g)
 {
     if (!g->running)
         return;
-    g->running = false; /* first, so that no callback below can re-enter libraft */
+    g->running = false; /* Cleared first, so that no callback below can re-enter libraft. */
     transfer_cancel(g, ERR_CANCELED);
     proposals_fail(g);
     read_index_fail(g);
@@ -104,5 +104,5 @@ void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *dat
     if (g->drive.is_active)
         g->life.close_deferred = true;
     else if (!g->life.opening)
-        raft_group_close_now(g); /* else once it is open */
+        raft_group_close_now(g); /* otherwise finish_open closes it */
 }

@@ -1,3 +1,4 @@
+/* raft_group_advance, and the tick and journal events that lead to it. */
 #include "node/consensus/raft_group_drive.h"
 #include "node/consensus/raft_group_internal.h"
 
@@ -27,7 +28,7 @@ static void report_role(struct raft_group *g)
         return;
     if (role == RAFT_GROUP_CANDIDATE && d->reported.role != RAFT_GROUP_CANDIDATE)
         g->consensus->counts.elections_begun++;
-    ticks_soon(&g->consensus->ticks, g);
+    ticks_expedite(&g->consensus->ticks, g);
     bool became_ready = is_ready && !(d->reported.is_ready && term == d->reported.term);
     d->reported.role = role;
     d->reported.term = term;
@@ -50,10 +51,10 @@ static bool reload_when_idle(struct raft_group *g)
     if (g->reload.from_index == 0 || libraft_is_writing(g->libraft))
         return false;
     if (g->reload.discards_all && journal_durable(g->consensus->options.journal) < g->repair.sequence)
-        return false; /* the corrupt flag must be durable before acknowledged entries are discarded */
+        return false; /* The corrupt flag must be durable before acknowledged entries are discarded. */
     uint64_t from = g->reload.from_index;
     g->reload.from_index = 0;
-    LOG(g->consensus->options.logger, LOG_WARN, "loading the core again", "group=%s from=%llu", g->name,
+    LOG(g->consensus->options.logger, LOG_WARN, "reloading the replica", "group=%s from=%llu", g->name,
         (unsigned long long)from);
     raft_group_stop(g);
     if (g->reload.discards_all)
@@ -67,8 +68,8 @@ static bool reload_when_idle(struct raft_group *g)
     return true;
 }
 
-/* Runs libraft at most once, and returns true if it did. Each run may change the role, so the caller starts
- * again at the top: G2 needs a new leader's barrier before any append completes or any message arrives. */
+/* Runs libraft at most once, and returns true if it did. Each run may change the role, so the caller then
+ * starts over: guard G2 needs a new leader's barrier before any append completes or any message arrives. */
 static bool step(struct raft_group *g)
 {
     struct libraft *lr = g->libraft;
@@ -76,7 +77,8 @@ static bool step(struct raft_group *g)
         return false;
     if (libraft_state(lr) == LIBRAFT_UNAVAILABLE) {
         const char *reason = libraft_error(lr);
-        raft_group_fail(g, ERR_UNKNOWN, reason[0] ? reason : "a leader contradicts what is committed here");
+        raft_group_fail(g, ERR_UNKNOWN,
+                        reason[0] ? reason : "a leader contradicts this replica's committed entries");
         return false;
     }
     return libraft_complete_sends(lr) || libraft_complete_snapshot(lr) || leader_advance(g) ||

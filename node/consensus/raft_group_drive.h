@@ -10,9 +10,9 @@
 #include "node/consensus/raft_group.h"
 
 struct drive {
-    bool is_active;  /* raft_group_advance is on the stack */
-    bool needs_pass; /* something changed during the current pass */
-    struct {         /* the state that was last reported */
+    bool is_active;  /* True while raft_group_advance is on the stack. */
+    bool needs_pass; /* True if something changed during the current pass. */
+    struct {         /* The state that was last reported. */
         enum raft_group_role role;
         uint64_t term;
         uint32_t leader;
@@ -20,7 +20,8 @@ struct drive {
     } reported;
 };
 
-/* Must follow every operation that runs libraft. It may carry out a deferred close. */
+/* Lets all modules react to libraft's state. It must follow every operation that runs libraft, and it may
+ * carry out a deferred close. */
 void raft_group_advance(struct raft_group *g);
 void raft_group_tick(struct raft_group *g);
 /* Requests one call of raft_group_journal_durable when the journal's durable position advances. */

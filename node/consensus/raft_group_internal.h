@@ -34,17 +34,17 @@ enum { FIRST_INDEX = 1, BOOTSTRAP_TERM = 1 };
 
 struct raft_group {
     struct consensus *consensus;
-    struct queue node;    /* in consensus.groups */
-    struct queue waiting; /* in consensus.waiting */
+    struct queue node;    /* Link in consensus.groups. */
+    struct queue waiting; /* Link in consensus.waiting. */
     uint64_t id;
     char *name;
     const struct raft_group_callbacks *callbacks;
     void *data;
-    uint64_t entry_memory_bytes; /* see struct raft_group_options; never 0 */
-    bool abstains_when_new;      /* likewise */
-    bool running;                /* libraft is started */
+    uint64_t entry_memory_bytes; /* See struct raft_group_options. Never 0. */
+    bool abstains_when_new;      /* See struct raft_group_options. */
+    bool running;                /* True while libraft is started. */
     struct libraft *libraft;
-    struct log *log; /* NULL until it is open */
+    struct log *log; /* NULL until the log is open. */
     /* The journal position of the newest term, vote or other hard state. Messages and log entries must not
      * become visible before the journal is durable up to here. */
     uint64_t hard_sequence;
@@ -66,13 +66,14 @@ struct raft_group {
     struct survey survey;
     struct contradiction contradiction;
     struct fetched_suffix fetched;
-    struct catchup *catchup; /* NULL: none is running */
+    struct catchup *catchup; /* NULL unless a catch-up is running. */
 
     struct reload reload;
     struct lifecycle life;
 
     unsigned replica_count;
-    uint32_t replicas[CONFIGURATION_MAX_SERVERS]; /* node ids, this node's included; the first is preferred */
+    /* Node ids of all replicas, including this one, with the preferred leader first. */
+    uint32_t replicas[CONFIGURATION_MAX_SERVERS];
 };
 
 static inline struct env *raft_group_env(const struct raft_group *g)

@@ -1,3 +1,4 @@
+/* The open-addressing hash table of Raft groups. */
 #include "node/consensus/raft_group_map.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -11,8 +12,8 @@ void raft_group_map_close(struct raft_group_map *t)
     *t = (struct raft_group_map){.slots = NULL};
 }
 
-/* Fibonacci hashing: ids are handed out one after the other. */
-static size_t home(const struct raft_group_map *t, uint64_t id)
+/* Returns the first slot to probe. Fibonacci hashing spreads the ids, which are consecutive. */
+static size_t home_slot(const struct raft_group_map *t, uint64_t id)
 {
     return (size_t)(id * 0x9E3779B97F4A7C15u >> 32) & (t->capacity - 1);
 }
@@ -22,10 +23,10 @@ static size_t next(const struct raft_group_map *t, size_t at)
     return (at + 1) & (t->capacity - 1);
 }
 
-/* Where the id is, or would go. */
+/* Returns the slot that contains `id`, or the free slot where it belongs. */
 static size_t position(const struct raft_group_map *t, uint64_t id)
 {
-    size_t at = home(t, id);
+    size_t at = home_slot(t, id);
     while (t->slots[at].group && t->slots[at].id != id)
         at = next(t, at);
     return at;
@@ -52,14 +53,14 @@ void raft_group_map_add(struct raft_group_map *t, uint64_t id, struct raft_group
     t->count++;
 }
 
-/* Those behind it that would be searched for across the hole move up. */
+/* Uses backward-shift deletion: later entries whose probe sequence crosses the freed slot move into it. */
 void raft_group_map_remove(struct raft_group_map *t, uint64_t id)
 {
     ASSERT(t->count > 0);
     size_t hole = position(t, id);
     ASSERT(t->slots[hole].group);
     for (size_t at = next(t, hole); t->slots[at].group; at = next(t, at)) {
-        size_t distance = (at - home(t, t->slots[at].id)) & (t->capacity - 1);
+        size_t distance = (at - home_slot(t, t->slots[at].id)) & (t->capacity - 1);
         if (distance < ((at - hole) & (t->capacity - 1)))
             continue;
         t->slots[hole] = t->slots[at];

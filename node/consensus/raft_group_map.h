@@ -1,5 +1,8 @@
-/* Group id -> group, for every message that comes in: one array with open addressing, so that looking one up
- * touches no group but the one that is found. */
+/* A hash table from Raft group id to Raft group, which every received message is looked up in. It is one
+ * array with linear probing, so a lookup reads no `struct raft_group`.
+ *
+ * Invariants: the array is at most half full, and there are no tombstones. A zeroed struct is an empty
+ * map. */
 #ifndef CONSENSUS_RAFT_GROUP_MAP_H
 #define CONSENSUS_RAFT_GROUP_MAP_H
 
@@ -10,20 +13,21 @@ struct raft_group;
 
 struct raft_group_map_slot {
     uint64_t id;
-    struct raft_group *group; /* NULL: free */
+    struct raft_group *group; /* NULL if the slot is free. */
 };
 
 struct raft_group_map {
     struct raft_group_map_slot *slots; /* private */
-    size_t capacity;                   /* 0, or a power of two */
+    size_t capacity;                   /* Either 0 or a power of two. */
     size_t count;
 };
 
 void raft_group_map_close(struct raft_group_map *t);
-/* The id must not be there. */
+/* Adds a group. The map must not contain `id` yet. */
 void raft_group_map_add(struct raft_group_map *t, uint64_t id, struct raft_group *group);
-/* The id must be there. */
+/* Removes a group. The map must contain `id`. */
 void raft_group_map_remove(struct raft_group_map *t, uint64_t id);
-struct raft_group *raft_group_map_find(const struct raft_group_map *t, uint64_t id); /* or NULL */
+/* Returns NULL for an unknown id. */
+struct raft_group *raft_group_map_find(const struct raft_group_map *t, uint64_t id);
 
 #endif

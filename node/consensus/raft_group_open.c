@@ -1,4 +1,4 @@
-/* Opening a group: its log is recovered, a new one gets its first entry, and the core starts. */
+/* Opening a replica: recovers its log, writes the first entry if it is new, and starts libraft. */
 #include "node/consensus/raft_group_internal.h"
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +11,7 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
     if (libraft_loads_nothing(g->libraft) || state.snapshot.size == 0)
         g->callbacks->restore(g->data, NULL, 0, 0);
     g->running = true;
-    ticks_soon(&g->consensus->ticks, g);
+    ticks_expedite(&g->consensus->ticks, g);
     int rv = libraft_start(g->libraft);
     g->reload.discards_all = false;
     if (rv == 0) {
@@ -34,7 +34,8 @@ static void finish_open(struct raft_group *g, int status, const char *message)
 {
     g->life.opening = false;
     if (status != 0) {
-        env_task_cancel(raft_group_env(g), &g->life.fail_task); /* the opener is told here */
+        /* The open callback reports the failure instead. */
+        env_task_cancel(raft_group_env(g), &g->life.fail_task);
         g->life.failed_status = status;
         snprintf(g->life.failed_message, sizeof g->life.failed_message, "%s", message);
     }
@@ -57,9 +58,10 @@ static void on_closed_for_reopen(void *data)
         finish_open(g, rv, "can't open the replica's log again");
 }
 
-/* Recovery believes sealed segments until they are read. Now one has been, and is damaged: the log has put
- * that into the journal, and distrusts everything when it is opened again. */
-static void reopen_damaged(struct raft_group *g)
+/* Reopens a log in which loading has found corruption. Recovery normally trusts sealed segments without
+ * reading them. The log has now recorded the corruption in the journal, so the next recovery verifies every
+ * segment. */
+static void reopen_corrupt_log(struct raft_group *g)
 {
     g->life.reopened = true;
     raft_group_stop(g);
@@ -76,15 +78,16 @@ static bool has_replicas(const struct raft_group *g, const uint64_t *ids, unsign
     return same;
 }
 
-/* A group keeps the replicas that it began with. New ones, told to be its replicas too, would agree among
- * themselves on a log without anything that is in this one. */
+/* Returns ERR_CLUSTER_MISMATCH if the configured replicas differ from those in the log. A Raft group keeps
+ * its initial replicas, because a majority of new ones could agree on a log without any of the existing
+ * entries. */
 static int check_replicas(struct raft_group *g, char *message, size_t message_size)
 {
     uint64_t found[CONFIGURATION_MAX_SERVERS];
     unsigned count = libraft_members(g->libraft, found, CONFIGURATION_MAX_SERVERS);
     char ids[256] = "";
     size_t size = 0;
-    if (count == 0 || has_replicas(g, found, count)) /* 0: a leader is to repair it */
+    if (count == 0 || has_replicas(g, found, count)) /* a corrupt replica may have no configuration */
         return 0;
     for (unsigned i = 0; i < count && size < sizeof ids; i++)
         size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%llu", i > 0 ? ", " : "",
@@ -103,7 +106,7 @@ static void start_replica(struct raft_group *g)
     }
     int rv = raft_group_start(g, message, sizeof message);
     if (rv == ERR_CORRUPT && !g->life.reopened) {
-        reopen_damaged(g);
+        reopen_corrupt_log(g);
         return;
     }
     if (rv == 0)
@@ -123,8 +126,8 @@ static void on_bootstrapped(struct log_append_req *req, int status)
     finish_open(g, status, "can't write the replica's first entry");
 }
 
-/* The election need not wait for the first entry: who loses that with the power makes it again, and what
- * follows it in the log, mostly in the same round, is not durable before it. */
+/* Starts libraft without waiting for the first entry to be durable. If a power failure loses that entry, the
+ * replica recreates it, and no later entry can become durable before it. */
 static void start_new_replica(struct raft_group *g)
 {
     char message[256] = "";
@@ -135,8 +138,8 @@ static void start_new_replica(struct raft_group *g)
         election_campaign_if_preferred(g);
 }
 
-/* Entry 1 is the configuration, in term 1, the same bytes on every initial replica. Nobody votes in that
- * term, so that it may be on record as late as the first vote. */
+/* Writes entry 1: the configuration in term 1, which is identical on all initial replicas. No votes are cast
+ * in that term, so the journal need not store it until the first vote. */
 static void bootstrap(struct raft_group *g, uint64_t term)
 {
     if (term == 0)
@@ -150,9 +153,9 @@ static void bootstrap(struct raft_group *g, uint64_t term)
     start_new_replica(g);
 }
 
-/* A term is in the journal before its first entry is in the log, but for the term that a group is created
- * with: somebody has cut the journal, or put an old one in its place, or the disk has lost a write. What this
- * node has voted since is not known. */
+/* Marks the replica as corrupt if its log has a newer term than the journal. Every term except the bootstrap
+ * term is in the journal before its first entry is in the log. So the journal was truncated, was restored
+ * from an old copy or has lost a write, and this node's recent votes are unknown. */
 static void check_journal(struct raft_group *g, const struct journal_group *state)
 {
     uint64_t term = log_last_term(g->log);
@@ -162,7 +165,7 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
         term <= state->term)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR,
-        "the journal is older than the replica's log: treated as damaged, because votes may be lost",
+        "the journal is older than the replica's log: treated as corrupt, because votes may be lost",
         "group=%s journal_term=%llu log_term=%llu", g->name, (unsigned long long)state->term,
         (unsigned long long)term);
     g->repair.is_corrupt = true;
@@ -180,7 +183,7 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
     g->repair.known_end_index = state->damaged ? state->known_end_index : 0;
     if (!recovery->damaged)
         return;
-    LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is damaged",
+    LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is corrupt",
         "group=%s index=%llu reason=%s", g->name, (unsigned long long)recovery->damaged_index,
         logger_quote(quoted, sizeof quoted, recovery->message));
     if (!state->damaged)
@@ -216,7 +219,7 @@ static void on_log_failed(void *data, int status)
 {
     raft_group_fail(data, status,
                     status == ERR_CORRUPT
-                        ? "a read found damage in the replica's log"
+                        ? "a read found corruption in the replica's log"
                         : "the disk failed: a read, write or sync of the replica's log returned an error");
 }
 
@@ -239,7 +242,7 @@ static int open_log(struct raft_group *g)
         .failed = on_log_failed,
         .data = g,
     };
-    g->life.is_blank = false; /* should it be opened again */
+    g->life.is_blank = false; /* The log is no longer blank if it is reopened. */
     return log_open(&options, &g->life.open_req, on_log_open);
 }
 

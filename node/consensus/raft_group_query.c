@@ -1,4 +1,4 @@
-/* What others ask of a group: the rooms above, and the files of this one. */
+/* Accessors of a Raft group, and the trimming of its log. */
 #include "node/consensus/raft_group_internal.h"
 
 bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
@@ -78,7 +78,7 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
     if (!f)
         return node_id == g->consensus->options.node_id;
     if (!consensus_peer_can_store(g->consensus, node_id))
-        return false; /* its last answer is young still, its process is gone; or it stores nothing more */
+        return false; /* Its last response may be recent, but its link is down or its disk is full. */
     uint64_t match = libraft_match_index(g->libraft, node_id);
     uint64_t age_ms = env_now_ms(raft_group_env(g)) - f->last_response_ms;
     return match > 0 && match >= libraft_compacted_index(g->libraft) &&
@@ -111,7 +111,7 @@ bool raft_group_caught_up(const struct raft_group *g)
         return false;
     if (libraft_state(g->libraft) == LIBRAFT_LEADER)
         return g->leader.is_ready;
-    /* What a leader says before an entry of its own term is committed may be less than what is. */
+    /* A leader's commit index may be too low until it has committed an entry of its own term. */
     return raft_group_leader(g) != 0 && !g->catchup &&
            libraft_applied_index(g->libraft) >= g->inbox.leader_commit &&
            libraft_term_at(g->libraft, libraft_applied_index(g->libraft)) == libraft_term(g->libraft);
@@ -140,7 +140,7 @@ int raft_group_failure(const struct raft_group *g, const char **message)
     return g->life.failed_status;
 }
 
-/* Entries that the core might need again after a restart stay: those after the snapshot that is durable. */
+/* Keeps the entries after the newest durable snapshot, because libraft needs them after a restart. */
 int64_t raft_group_trim(struct raft_group *g, int64_t offset)
 {
     uint64_t snapshot_index = libraft_durable_snapshot_index(g->libraft);

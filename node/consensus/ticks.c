@@ -1,3 +1,4 @@
+/* Computes when each Raft group needs its next tick, and runs the ticks that are due. */
 #include "node/consensus/ticks.h"
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
@@ -24,12 +25,12 @@ void ticks_remove(struct ticks *t, struct raft_group *g)
     last->group->tick.position = g->tick.position;
 }
 
-void ticks_soon(struct ticks *t, const struct raft_group *g)
+void ticks_expedite(struct ticks *t, const struct raft_group *g)
 {
     t->ticks[g->tick.position].due_ms = 0;
 }
 
-/* ---- when a group has something to do ---- */
+/* ---- due times ---- */
 
 /* Doubles the interval for a Raft group without recent appends, provided that two heartbeats still fit into
  * an election timeout. */
@@ -60,7 +61,7 @@ static uint64_t follower_due_ms(const struct raft_group *g)
     return libraft_election_deadline_ms(g->libraft);
 }
 
-/* Returns when the Raft group needs its next tick; 0 if it needs every one. */
+/* Returns the time of the Raft group's next tick, or 0 if it needs a tick in every run. */
 static uint64_t due(struct raft_group *g, uint64_t now_ms)
 {
     if (!g->running || g->life.failed_status != 0 || libraft_is_writing(g->libraft) ||
@@ -76,7 +77,7 @@ static uint64_t due(struct raft_group *g, uint64_t now_ms)
     }
 }
 
-/* From the end: what takes a removed group's place has had its turn. */
+/* Iterates backwards, so the element that replaces a removed group has already been visited. */
 void ticks_run(struct ticks *t, uint64_t now_ms)
 {
     for (size_t i = t->count; i > 0; i--) {

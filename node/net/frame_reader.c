@@ -1,3 +1,4 @@
+/* Buffer management and frame extraction for pooled and dedicated readers. */
 #include "node/net/frame_reader.h"
 #include "node/base/assert.h"
 #include "proto/error.h"

@@ -1,20 +1,20 @@
 /* The frame reader splits a byte stream into frames, for clients and peers alike. The socket reads directly
- * into reference-counted buffers, so a payload can go on to the log and to other sockets as a slice. The
+ * into reference-counted buffers, so a payload can be passed to the log and to other sockets as a slice. The
  * protocol supplies the function that finds a frame's end, by a length prefix or by a delimiter.
  *
  * A reader is a window of unparsed bytes in one buffer. It gets its buffers in one of two ways:
  *
  *   pooled      For many untrusted, mostly idle connections. All readers of a pool read into one shared
- *               chunk, so an idle reader holds no memory. The start of an incomplete frame moves to a buffer
- *               of the reader's own, which grows with the bytes received and not with the size announced.
- *   dedicated   For a few busy connections. The reader keeps a buffer of its own and allocates a large
- *               frame's buffer in one step. It never copies a payload out of the buffer.
+ *               chunk, so an idle reader holds no memory. The start of an incomplete frame moves to a private
+ *               buffer, which grows with the bytes received and not with the size announced.
+ *   dedicated   For a few busy connections. The reader keeps a private buffer and allocates a large frame's
+ *               buffer in one step. It never copies a payload out of the buffer.
  *
  * Invariants: a frame is contiguous in memory; no buffer is allocated for a frame beyond `max_frame_size`;
  * bytes that a slice references are never overwritten; the work is linear in the length of the stream.
  *
  * For each read from the socket, call frame_reader_space, frame_reader_filled, frame_reader_next any number
- * of times, and frame_reader_settle. Event loop only. */
+ * of times, and frame_reader_settle. All functions run on the event loop. */
 #ifndef NET_FRAME_READER_H
 #define NET_FRAME_READER_H
 
@@ -23,7 +23,7 @@
 #include <sys/types.h>
 
 enum {
-    /* The most that a pooled reader allocates because of an announced size alone. */
+    /* The largest buffer that a pooled reader allocates on the basis of an announced size alone. */
     READ_FIRST_GROWTH = 1024 * 1024,
     /* The number of bytes at the start of a stream that identify its protocol. */
     FRAME_SNIFF_SIZE = 8,
@@ -31,7 +31,7 @@ enum {
 
 struct read_pool {
     struct buf *chunk; /* private */
-    size_t held_bytes; /* read-only: the sum of frame_reader_held over the pool's readers */
+    size_t held_bytes; /* Read-only: the sum of frame_reader_held over the pool's readers. */
 };
 void read_pool_init(struct read_pool *pool);
 void read_pool_close(struct read_pool *pool);
@@ -46,19 +46,19 @@ typedef ssize_t (*frame_end_fn)(const struct frame_reader *reader, const unsigne
                                 size_t available, size_t scanned);
 
 struct frame_reader {
-    /* The owner may change these between frames, for example after a handshake. */
+    /* The owner may change the following three fields between frames, for example after a handshake. */
     frame_end_fn find_end;
-    size_t max_frame_size;  /* including any length prefix or delimiter */
-    size_t max_header_size; /* for `find_end` to enforce, if its frames have a header */
+    size_t max_frame_size;  /* Includes any length prefix or delimiter. */
+    size_t max_header_size; /* Enforced by `find_end`, if its frames have a header. */
 
-    /* Private. */
+    /* The remaining fields are private. */
     struct read_pool *pool;
-    struct buf *own;         /* NULL if the reader holds no memory */
-    struct buf *source;      /* the buffer that contains the window: `own` or the pool's chunk */
-    unsigned char *at, *end; /* the window */
-    size_t next_size;        /* of the frame at `at`; 0 while unknown */
-    size_t scanned;          /* see frame_end_fn */
-    size_t last_size;        /* of the previous frame; 0 before the first */
+    struct buf *own;         /* The reader's private buffer; NULL if it holds no memory. */
+    struct buf *source;      /* The buffer that contains the window: `own` or the pool's chunk. */
+    unsigned char *at, *end; /* The window of unparsed bytes. */
+    size_t next_size;        /* Size of the frame at `at`; 0 while it is unknown. */
+    size_t scanned;          /* See frame_end_fn. */
+    size_t last_size;        /* Size of the previous frame; 0 before the first. */
 };
 
 /* `pool` must outlive the reader. With NULL, the reader is dedicated. */
@@ -77,8 +77,8 @@ int frame_reader_next(struct frame_reader *r, unsigned char **frame, size_t *siz
 /* Returns a part of the last frame as a slice that the caller owns. A pooled reader copies a part that is
  * much smaller than its buffer, because a log's tail cache would otherwise keep the whole buffer alive. */
 struct slice frame_reader_take(struct frame_reader *r, unsigned char *data, size_t size);
-/* Secures the unparsed bytes, which may include complete frames, and makes space for more. Must be called
- * before this or any other reader of the pool is asked for space again. */
+/* Moves the unparsed bytes, which may include complete frames, out of the shared chunk, and makes space for
+ * more. Must be called before the next frame_reader_space on any reader of the pool. */
 void frame_reader_settle(struct frame_reader *r);
 
 /* Returns the stream's first FRAME_SNIFF_SIZE bytes; NULL before they arrive and after the first frame. */

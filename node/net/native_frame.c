@@ -1,3 +1,4 @@
+/* Finds and decodes native frames in a frame reader. */
 #include "node/net/native_frame.h"
 #include "node/base/assert.h"
 #include "proto/error.h"
@@ -23,7 +24,7 @@ int native_frame_next(struct frame_reader *reader, struct frame *frame)
     if (rv != 1)
         return rv;
     rv = frame_head_decode(data, size, &frame->head);
-    ASSERT(rv == 0); /* native_frame_end has accepted it */
+    ASSERT(rv == 0); /* native_frame_end has accepted this head. */
     unsigned char *header = data + FRAME_HEAD_SIZE;
     frame->header = header;
     frame->payload =

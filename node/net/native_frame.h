@@ -7,7 +7,8 @@
 
 struct frame {
     struct frame_head head;
-    const unsigned char *header; /* head.header_length bytes, valid until the reader is settled or closed */
+    /* Has head.header_length bytes, and is valid until the reader is settled or closed. */
+    const unsigned char *header;
     struct slice payload;
 };
 

@@ -14,9 +14,9 @@ enum {
 };
 
 struct inbound {
-    struct queue node; /* in rpc.inbounds */
+    struct queue node; /* Link in rpc.inbounds. */
     struct rpc *rpc;
-    struct rpc_peer *peer; /* NULL before the handshake */
+    struct rpc_peer *peer; /* NULL before the handshake. */
     uint64_t session;
     uint32_t max_feature_level;
     struct env_timer handshake_timer;
@@ -41,7 +41,7 @@ struct response {
 static void on_response_written(struct env_write *req, int status)
 {
     struct response *r = container_of(req, struct response, req);
-    (void)status; /* the read callback handles a broken stream */
+    (void)status; /* The read callback handles a broken stream. */
     r->inbound->unwritten_responses--;
     free(r);
 }
@@ -88,8 +88,8 @@ static void inbound_close(struct inbound *in)
     env_stream_close(in->stream, on_stream_closed, in);
 }
 
-/* Returns the oldest connection of `p`, or with NULL the oldest one before its handshake; NULL if there is
- * none. */
+/* Returns the oldest connection of `p` or, if `p` is NULL, the oldest one without a handshake. Returns NULL
+ * if there is none. */
 static struct inbound *inbound_find(const struct rpc *rpc, const struct rpc_peer *p)
 {
     QUEUE_FOREACH (node, &rpc->inbounds) {
@@ -127,7 +127,7 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
 {
     if (hello->min_version > FRAME_PROTOCOL_MAX || hello->max_version < FRAME_PROTOCOL_MIN) {
         snprintf(
-            message, size, "node %u speaks peer protocol %u to %u, this node %d to %d: upgrade one of them",
+            message, size, "node %u supports peer protocol %u to %u, this node %d to %d: upgrade one of them",
             hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
         return ERR_UNSUPPORTED_VERSION;
     }
@@ -138,7 +138,7 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
         return ERR_CLUSTER_MISMATCH;
     }
     if (hello->to_node_id != rpc->options.node_id) {
-        snprintf(message, size, "node %u looks for node %u at this address, but this is node %u",
+        snprintf(message, size, "node %u expects node %u at this address, but this is node %u",
                  hello->node_id, hello->to_node_id, rpc->options.node_id);
         return ERR_NODE_MISMATCH;
     }
@@ -162,7 +162,7 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                                     message, size);
 }
 
-/* A peer has one inbound connection. It opens a new one only after it has given up the previous one. */
+/* A peer has one inbound connection. It opens a new one only after it has abandoned the previous one. */
 static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t session)
 {
     struct inbound *previous = inbound_find(in->rpc, p);
@@ -195,9 +195,9 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     if (response.error != 0) {
         char quoted[300];
         LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
-                    rpc->options.logger, LOG_ERROR, "refused a peer", "from=%s reason=%s",
+                    rpc->options.logger, LOG_ERROR, "rejected a peer", "from=%s reason=%s",
                     env_stream_peer(in->stream), logger_quote(quoted, sizeof quoted, message));
-        return 0; /* the other node closes the connection after it has read the reason */
+        return 0; /* The other node closes the connection after it has read the reason. */
     }
     in->max_feature_level = feature_level_decode(hello->max_feature_level);
     attach_to_peer(in, peer_find(rpc, hello->node_id), hello->session);
@@ -293,7 +293,8 @@ static void on_handshake_timeout(struct env_timer *timer)
 
 void inbound_accept(struct rpc *rpc, struct env_stream *stream)
 {
-    /* A real peer sends its HELLO immediately, so the oldest connection is the least likely to be one. */
+    /* A real peer sends its HELLO immediately, so the oldest waiting connection is the least likely to be a
+     * peer. */
     if (rpc->handshakes >= rpc->options.handshakes_max)
         inbound_close(inbound_find(rpc, NULL));
     struct inbound *in = memory_zalloc(sizeof *in);

@@ -32,68 +32,72 @@ struct send_queue {
     struct slice *slices;
     unsigned count;
     unsigned capacity;
-    struct buf *heads; /* frame heads and headers are packed here */
+    struct buf *heads; /* Buffer into which frame heads and headers are packed. */
     size_t heads_used;
     uint16_t batch_type;
-    size_t batch_size;      /* header size of the last frame if it accepts more items; otherwise 0 */
-    size_t unflushed_bytes; /* in `slices` */
-    size_t queued_bytes;    /* in `slices` and in writes that have not completed */
+    size_t batch_size;      /* Header size of the last frame if it accepts more items; otherwise 0. */
+    size_t unflushed_bytes; /* Total size of `slices`. */
+    size_t queued_bytes;    /* Total size of `slices` and of the writes that have not completed. */
 };
 
 /* The requests in flight in one direction between this node and one peer. */
 struct request_window {
-    struct queue requests; /* oldest first */
+    struct queue requests; /* Ordered from oldest to newest. */
     unsigned count;
     size_t bytes;
 };
 
 struct rpc_peer {
-    struct queue node; /* in rpc.peers */
+    struct queue node; /* Link in rpc.peers. */
     struct rpc *rpc;
     uint32_t id;
     char *host;
     uint16_t port;
     enum peer_state state;
-    uint64_t session;           /* of the process that completed the last handshake */
-    uint32_t max_feature_level; /* while the link is up, or fails only because of the levels; otherwise 0 */
+    uint64_t session; /* Identifies the process that completed the last handshake. */
+    /* Valid while the link is up or fails only because of feature levels; otherwise 0. */
+    uint32_t max_feature_level;
     struct rpc_node_status status;
-    bool blocked; /* by rpc_block_peers */
-    bool suspect; /* a connection broke, so a refused reconnect means that the process has exited */
+    bool blocked; /* Set by rpc_block_peers. */
+    /* True after a connection broke. A refused reconnect then means that the process has exited. */
+    bool suspect;
     struct env_stream *stream;
-    struct frame_reader reader; /* for the responses to HELLO and PING */
-    struct env_timer timer;     /* by state: reconnect, handshake deadline or next ping */
+    struct frame_reader reader; /* Reads the responses to HELLO and PING. */
+    /* Fires for the reconnect, the handshake deadline or the next ping, depending on the state. */
+    struct env_timer timer;
     uint64_t backoff_ms;
-    uint64_t immediate_reconnect_ms; /* from this time on, a broken link reconnects without a delay */
+    uint64_t immediate_reconnect_ms; /* From this time on, a broken link reconnects without a delay. */
     uint64_t last_response_ms;
-    uint64_t last_ping_ms;       /* when the last HELLO or periodic ping was sent */
-    uint64_t down_since_ms;      /* the first failure since the link was last up */
-    uint64_t unreachable_log_ms; /* when to log next that it is still down; 0: no failure since it was up */
-    uint64_t probe_round;        /* the liveness probe that awaits this peer's response; 0: none */
+    uint64_t last_ping_ms;  /* Time at which the last HELLO or periodic ping was sent. */
+    uint64_t down_since_ms; /* Time of the first failure since the link was last up. */
+    /* Time at which to log next that the link is down; 0 if it has not failed since it was up. */
+    uint64_t unreachable_log_ms;
+    uint64_t probe_round; /* The liveness round that awaits this peer's response, or 0. */
     struct send_queue output;
-    struct request_window sent;     /* struct rpc_request */
-    struct request_window received; /* struct rpc_call */
+    struct request_window sent;     /* Contains struct rpc_request. */
+    struct request_window received; /* Contains struct rpc_call. */
 };
 
 struct liveness {
-    struct queue current; /* struct rpc_probe that the running round completes */
-    struct queue next;    /* struct rpc_probe that wait for the next round */
+    struct queue current; /* Probes that the running round completes. */
+    struct queue next;    /* Probes that wait for the next round. */
     bool is_running;
-    uint64_t round;         /* the correlation id of the round's pings */
-    unsigned awaited_peers; /* that have not responded yet */
+    uint64_t round;         /* The correlation id of the round's pings. */
+    unsigned awaited_peers; /* Number of peers that have not responded yet. */
     struct env_task start;
     struct env_task finish;
     struct env_timer timeout;
 };
 
 struct rpc {
-    struct rpc_options options; /* with the defaults filled in */
+    struct rpc_options options; /* The caller's options, with the defaults filled in. */
     char *cluster_id;
     uint64_t session;
     struct feature_range feature_levels;
     struct env_listener *listener;
-    struct queue peers;    /* struct rpc_peer; they exist until the last stream has closed */
-    struct queue inbounds; /* accepted connections, oldest first */
-    unsigned handshakes;   /* accepted connections that have not passed the handshake */
+    struct queue peers;    /* Queue of struct rpc_peer. Peers exist until the last stream has closed. */
+    struct queue inbounds; /* Accepted connections, oldest first. */
+    unsigned handshakes;   /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
     struct liveness liveness;
     uint64_t last_correlation;
@@ -110,7 +114,7 @@ struct rpc {
     struct rpc_node_status (*status_source)(void *data);
     void *status_data;
 
-    struct arena arena; /* holds the header that was unpacked last */
+    struct arena arena; /* Holds the header that was unpacked last. */
     struct log_limit log_limit;
     struct {
         uint64_t invalid_messages, outbound_rejections, inbound_rejections;
@@ -123,7 +127,7 @@ struct rpc {
     void *closed_data;
 };
 
-/* Calls `event` of every observer that has it. */
+/* Calls the callback named `event` of every observer that has one. */
 #define NOTIFY_OBSERVERS(rpc, event, ...)                                                                    \
     do {                                                                                                     \
         QUEUE_FOREACH (node_, &(rpc)->observers) {                                                           \
@@ -160,12 +164,12 @@ void peer_fail(struct rpc_peer *p, int status, const char *stage);
 void peer_suspect(struct rpc_peer *p);
 /* Closes the link without a reconnect. */
 void peer_disconnect(struct rpc_peer *p);
-/* The peer's streams must have closed. */
+/* Frees the peer. Its streams must have closed. */
 void peer_destroy(struct rpc_peer *p);
 
 /* ---- send.c ---- */
 
-/* Like rpc_send. `p` may be NULL. */
+/* Works like rpc_send. `p` may be NULL. */
 int peer_send(struct rpc_peer *p, const struct rpc_message *message);
 /* Drops the frames that have not been passed to the socket. */
 void peer_drop_unflushed(struct rpc_peer *p);
@@ -177,8 +181,8 @@ void body_release(const struct rpc_body *body);
 /* ---- inbound.c ---- */
 
 void inbound_accept(struct rpc *rpc, struct env_stream *stream);
-/* Closes the connections that claim the peer's id but come from another process than the one at its address:
- * from its previous process, or from a host that is configured with the wrong id. */
+/* Closes the connection that uses the peer's id if it does not come from the process at the peer's address.
+ * It may come from the peer's previous process, or from a host that is configured with the wrong id. */
 void inbound_close_other_session(const struct rpc_peer *p);
 /* Closes the peer's connection if its process does not support feature level `level`. */
 void inbound_close_below_level(const struct rpc_peer *p, uint32_t level);

@@ -107,7 +107,7 @@ void liveness_close(struct rpc *rpc)
 {
     struct liveness *l = &rpc->liveness;
     ASSERT(queue_empty(&l->next) && queue_empty(&l->current));
-    l->awaited_peers = 0; /* closing the links must not finish a round */
+    l->awaited_peers = 0; /* Closing the links must not finish a round. */
     env_timer_stop(rpc->options.env, &l->timeout);
     env_task_cancel(rpc->options.env, &l->start);
     env_task_cancel(rpc->options.env, &l->finish);

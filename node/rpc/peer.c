@@ -10,13 +10,13 @@
 enum {
     BACKOFF_MIN_MS = 10,
     BACKOFF_MAX_MS = 500,
-    CONNECT_TIMEOUT_MS = 2000, /* for each address; name resolution does not count */
-    /* Long enough to stay silent while the nodes of a cluster start one after the other. */
+    CONNECT_TIMEOUT_MS = 2000, /* Applies to each address, and excludes name resolution. */
+    /* This delay avoids warnings while the nodes of a cluster start one after the other. */
     UNREACHABLE_LOG_DELAY_MS = 5000,
     UNREACHABLE_LOG_INTERVAL_MS = 30000,
     HANDSHAKE_TIMEOUT_MS = 2000,
     PING_INTERVAL_MS = 500,
-    PING_TIMEOUT_MS = 3000, /* detects a half-open connection */
+    PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
 };
 
 static void peer_connect(struct rpc_peer *p);
@@ -202,7 +202,8 @@ static void report_clock(const struct rpc_peer *p, int64_t wall_ms)
         NOTIFY_OBSERVERS(p->rpc, clock_sample, p->id, wall_ms);
 }
 
-/* A binary of level 1 accepts every HELLO, so this end must check too. Fails the link if it returns false. */
+/* Returns true if the peer's feature levels overlap ours; otherwise fails the link. A binary of level 1
+ * accepts every HELLO, so the connecting side must check too. */
 static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     struct rpc *rpc = p->rpc;
@@ -212,7 +213,7 @@ static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloR
     if (status == 0)
         return true;
     LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
-                LOG_ERROR, "refused a peer", "from=%s reason=%s", env_stream_peer(p->stream),
+                LOG_ERROR, "rejected a peer", "from=%s reason=%s", env_stream_peer(p->stream),
                 logger_quote(quoted, sizeof quoted, message));
     p->backoff_ms = BACKOFF_MAX_MS;
     peer_fail(p, status, "hello");
@@ -232,7 +233,7 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         char quoted[256];
         LOG_LIMITED(
             &rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
-            LOG_ERROR, "peer refused the connection", "peer=%u host=%s port=%u reason=%s", p->id, p->host,
+            LOG_ERROR, "peer rejected the connection", "peer=%u host=%s port=%u reason=%s", p->id, p->host,
             p->port,
             logger_quote(quoted, sizeof quoted, r->error ? r->message : "responded with another node id"));
         p->backoff_ms = BACKOFF_MAX_MS;
@@ -323,7 +324,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
 {
     struct rpc_peer *p = data;
     if (stream != p->stream)
-        return; /* closed meanwhile */
+        return; /* The stream was closed during the connect. */
     if (status == 0) {
         p->state = PEER_HANDSHAKING;
         timer_start(p, HANDSHAKE_TIMEOUT_MS);

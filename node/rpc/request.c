@@ -13,9 +13,9 @@
 enum { ENVELOPE_SIZE_MAX = 32 };
 
 struct rpc_call {
-    struct queue node;     /* in rpc_peer.received */
-    struct rpc_peer *peer; /* NULL after the RPC layer was freed */
-    uint64_t session;      /* of the process that sent the request */
+    struct queue node;     /* Link in rpc_peer.received. */
+    struct rpc_peer *peer; /* NULL after the RPC layer was freed. */
+    uint64_t session;      /* Identifies the process that sent the request. */
     uint64_t correlation;
     size_t size;
 };
@@ -41,7 +41,7 @@ static void window_remove(struct request_window *w, struct queue *node, size_t s
     w->bytes -= size;
 }
 
-/* Rate-limits log lines per peer. Returns the key for LOG_LIMITED. */
+/* Returns the key with which LOG_LIMITED rate-limits log lines per peer. */
 static const char *log_key(const struct rpc_peer *p, char key[static 16])
 {
     snprintf(key, 16, "%u", p->id);
@@ -146,7 +146,7 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
                                 .size = body_header_size(body) + body_payload_size(body)};
     rv = send_in_envelope(p, 0, req->correlation, &envelope.base, &envelope.header, body);
     if (rv != 0) {
-        rpc->counts.outbound_rejections++; /* the send queue is full */
+        rpc->counts.outbound_rejections++; /* The send queue is full. */
         return rv;
     }
     window_add(&p->sent, &req->node, req->size);
@@ -175,7 +175,7 @@ static void receive_response(struct rpc_peer *p, const struct frame *frame)
 
 void request_fail_sent(struct rpc_peer *p, int status)
 {
-    ASSERT(p->state == PEER_DOWN); /* so a callback cannot add a request */
+    ASSERT(p->state == PEER_DOWN); /* A callback therefore cannot add a request. */
     while (!queue_empty(&p->sent.requests))
         complete(QUEUE_ENTRY(queue_first(&p->sent.requests), struct rpc_request, node), status,
                  &(struct rpc_received){0});

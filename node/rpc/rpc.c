@@ -1,3 +1,4 @@
+/* Creation and shutdown of the RPC layer, its observers, dispatch by frame type, and feature level checks. */
 #include "node/rpc/internal.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,7 +7,7 @@ enum {
     DEFAULT_HANDSHAKES_MAX = 64,
     DEFAULT_QUEUE_BYTES_MAX = 64 << 20,
     DEFAULT_REQUESTS_MAX = 4096,
-    /* Half of the queue, so that requests leave space for messages. */
+    /* This is half of the send queue, so that requests leave space for messages. */
     DEFAULT_REQUEST_BYTES_MAX = DEFAULT_QUEUE_BYTES_MAX / 2,
     ARENA_LIMIT_BYTES = 64 << 20,
 };

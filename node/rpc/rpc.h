@@ -32,13 +32,17 @@ struct rpc;
 struct rpc_options {
     struct env *env;
     struct logger *logger;
-    struct metrics *metrics; /* may be NULL */
-    const char *cluster_id;  /* copied */
+    struct metrics *metrics; /* May be NULL. */
+    const char *cluster_id;  /* Copied. */
     uint32_t node_id;
-    unsigned handshakes_max;  /* inbound connections before their handshake; one more closes the oldest; 64 */
-    size_t queue_bytes_max;   /* per peer: frames that wait for the socket; 64 MiB */
-    unsigned requests_max;    /* per peer and direction: requests without a response yet; 4096 */
-    size_t request_bytes_max; /* per peer and direction: headers and payloads of those requests; 32 MiB */
+    /* Limit of inbound connections before their handshake. One more closes the oldest. Default: 64. */
+    unsigned handshakes_max;
+    /* Limit of the frames that wait for the socket, per peer. Default: 64 MiB. */
+    size_t queue_bytes_max;
+    /* Limit of the requests that await a response, per peer and direction. Default: 4096. */
+    unsigned requests_max;
+    /* Limit of the total size of those requests, per peer and direction. Default: 32 MiB. */
+    size_t request_bytes_max;
 };
 
 struct rpc *rpc_create(const struct rpc_options *options);
@@ -72,14 +76,15 @@ void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count);
  * or remove an observer from a callback. Each callback may be NULL. */
 struct rpc_observer {
     void *data;
-    /* The link reached a different process than before, or its first one. Precedes peer_changed. */
+    /* Called when the link reaches the peer for the first time, or reaches a new process. Precedes
+     * peer_changed. */
     void (*peer_restarted)(void *data, uint32_t node_id);
-    /* The link came up or went down. */
+    /* Called when the link comes up or goes down. */
     void (*peer_changed)(void *data, uint32_t node_id, bool up);
-    /* A connection to the peer broke and the reconnect was refused: its process has exited. */
+    /* Called when a connection to the peer broke and the reconnect was refused: its process has exited. */
     void (*peer_dead)(void *data, uint32_t node_id);
-    /* The peer reported its wall clock, at most 3 s ago: when the link comes up, then every 500 ms. The value
-     * is not validated. */
+    /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
+     * 3 s old, and is not validated. */
     void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
     struct queue node; /* private */
 };
@@ -113,7 +118,7 @@ void rpc_probe_cancel(struct rpc_probe *probe);
 /* The content of an outgoing frame. The sending function copies the header, and takes over the references of
  * the payload's slices even if it fails. */
 struct rpc_body {
-    const ProtobufCMessage *header; /* NULL: use `packed_header` */
+    const ProtobufCMessage *header; /* If NULL, `packed_header` is sent instead. */
     const void *packed_header;
     size_t packed_header_size;
     const struct slice *payload;
@@ -121,7 +126,7 @@ struct rpc_body {
 };
 
 struct rpc_message {
-    uint16_t type; /* enum frame_type */
+    uint16_t type; /* A value of enum frame_type. */
     uint16_t flags;
     uint64_t correlation;
     /* Queues the message even if the queue is full. For small messages that are not repeated. A queue that
@@ -146,11 +151,12 @@ void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler
 
 /* ---- requests ---- */
 
-/* These numbers are part of the wire format. The comments name the headers (proto/). */
+/* These numbers are part of the wire format. The comments name the protobuf types of the request and response
+ * headers (proto/). */
 enum rpc_request_type {
     RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerAnswer */
     RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
-    RPC_REQUEST_PREPARE_LEVEL = 3, /* any level: PrepareLevelRequest, none */
+    RPC_REQUEST_PREPARE_LEVEL = 3, /* any level: PrepareLevelRequest, no response header */
     RPC_REQUEST_TYPE_END
 };
 
@@ -174,7 +180,7 @@ typedef void (*rpc_response_cb)(struct rpc_request *req, int status, const struc
 /* The caller owns the request and keeps it in place until the callback. */
 struct rpc_request {
     void *data;
-    rpc_response_cb cb; /* private from here */
+    rpc_response_cb cb; /* This field and the following ones are private. */
     struct queue node;
     struct rpc_peer *peer;
     uint64_t correlation;

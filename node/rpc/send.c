@@ -35,7 +35,7 @@ void body_release(const struct rpc_body *body)
 /* ---- flushing ---- */
 
 struct link_write {
-    struct env_write req; /* `data` is the stream */
+    struct env_write req; /* Its `data` is the stream. */
     struct rpc_peer *peer;
     size_t size;
     struct slice slices[];
@@ -185,7 +185,8 @@ void rpc_broadcast(struct rpc *rpc, const struct rpc_message *message)
 
 /* ---- batching ---- */
 
-/* Only the last frame can grow; otherwise an item would overtake the frames behind its batch. */
+/* Returns true if the item can be added to the last frame. Only that frame can grow, because an item must not
+ * overtake later frames. */
 static bool fits_last_frame(const struct send_queue *q, uint16_t type, size_t size)
 {
     return q->batch_size > 0 && q->batch_type == type && q->batch_size + size <= BATCH_SIZE_MAX &&

@@ -1,3 +1,4 @@
+/* Building and searching the array of followers. */
 #include "node/consensus/leader/followers.h"
 #include "node/base/memory.h"
 #include <stdlib.h>

@@ -11,38 +11,40 @@
 
 /* The entries that the leader keeps sending while it searches for the end of a follower's log. */
 struct follower_probe {
-    uint64_t first_index; /* 0: none were sent yet */
+    uint64_t first_index; /* The first entry of the probe; 0 if none was sent yet. */
     uint64_t first_sent_ms;
     uint64_t last_sent_ms;
 };
 
-/* How well a follower keeps up: in_sync.h. */
+/* How well a follower keeps up with the leader (in_sync.h). */
 struct follower_lag {
-    uint64_t target_index; /* that it must reach next */
-    uint64_t target_ms;    /* when the target was set */
+    uint64_t target_index; /* The index that the follower must reach next. */
+    uint64_t target_ms;    /* Time at which the target was set. */
     bool is_in_sync;
-    bool is_inherited; /* in sync under the previous leader, and not yet confirmed by this one */
+    /* True if it was in sync under the previous leader, and this one has not confirmed that yet. */
+    bool is_inherited;
 };
 
 struct follower {
     uint32_t node_id;
 
-    /* Reset when this node becomes the leader. */
-    uint64_t last_response_ms; /* to an AppendEntries; 0: none yet */
+    /* The following fields are reset when this node becomes the leader. */
+    uint64_t last_response_ms; /* Time of its last AppendEntries response; 0 if there was none. */
     struct follower_probe probe;
     struct follower_lag lag;
-    bool has_acknowledged; /* more than the first entry; this and the next two: recovery/uninitialized.h */
-    uint64_t incarnation;  /* nonzero while it reports a wiped disk */
-    uint64_t proof_index;  /* an entry appended after that report; 0: none yet */
+    /* True once it has acknowledged more than the first entry (recovery/uninitialized.h). */
+    bool has_acknowledged;
+    uint64_t incarnation; /* Its RPC session while it reports a wiped disk; otherwise 0. */
+    uint64_t proof_index; /* Index of an entry appended after that report; 0 if there is none yet. */
 
-    /* Kept across terms. */
-    uint64_t pushed_commit;       /* the commit index last sent by leader_push_commit */
-    uint64_t read_round;          /* the last ReadIndex round that it confirmed */
-    struct replica_report report; /* its last response to a survey: recovery/survey.h */
+    /* The following fields are kept across terms. */
+    uint64_t pushed_commit;       /* The commit index that leader_push_commit last sent. */
+    uint64_t read_round;          /* The last ReadIndex round that it confirmed. */
+    struct replica_report report; /* Its last response to a survey (recovery/survey.h). */
     uint64_t report_expires_ms;
 };
 
-/* All zeros is an empty set. */
+/* A zeroed struct is an empty set. */
 struct followers {
     struct follower *array;
     unsigned count;
@@ -55,7 +57,7 @@ struct followers {
  * one starts with zeros. */
 void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count, uint32_t self);
 void followers_close(struct followers *followers);
-/* Returns NULL for this node and for a node without a replica. */
+/* Returns the follower, or NULL for this node and for a node without a replica. */
 struct follower *followers_find(const struct followers *followers, uint32_t node_id);
 
 #endif

@@ -1,16 +1,18 @@
+/* Computes and announces the leader's set of in-sync replicas. */
 #include "node/consensus/leader/in_sync.h"
 #include "node/consensus/raft_group_internal.h"
 
 enum {
-    LAG_MAX_MS = 5000, /* to reach a target; Kafka's replica.lag.time.max.ms */
-    /* A new leader keeps its predecessor's members for this long while it waits for their first response. */
+    LAG_MAX_MS = 5000, /* Time allowed to reach a target, like Kafka's replica.lag.time.max.ms. */
+    /* A new leader keeps the previous leader's in-sync replicas for this long while it waits for their first
+     * response. */
     FIRST_RESPONSE_MS = 2000,
 };
 
 void in_sync_reset(struct raft_group *g)
 {
     FOLLOWERS_FOREACH (f, &g->followers) {
-        /* All replicas of a new partition are empty, and so in sync. */
+        /* All replicas of a new partition are empty, and therefore in sync. */
         bool is_in_sync = g->leader.bootstraps || leaders_lists_in_sync(g->consensus, g->id, f->node_id);
         f->lag = (struct follower_lag){.is_in_sync = is_in_sync,
                                        .is_inherited = is_in_sync,
@@ -37,7 +39,7 @@ static void update_follower(struct raft_group *g, struct follower *f, uint64_t n
             .is_in_sync = has_reached, .target_index = libraft_commit_index(g->libraft), .target_ms = now_ms};
 }
 
-/* Returns true if the set changed. */
+/* Updates every follower's membership. Returns true if the in-sync set changed. */
 static bool update(struct raft_group *g)
 {
     uint64_t now_ms = env_now_ms(raft_group_env(g));
@@ -56,7 +58,7 @@ void in_sync_announce(struct raft_group *g)
     size_t count = 0;
     for (unsigned i = 0; i < g->replica_count; i++) {
         const struct follower *f = followers_find(&g->followers, g->replicas[i]);
-        if (!f || f->lag.is_in_sync) /* NULL is the leader itself */
+        if (!f || f->lag.is_in_sync) /* f is NULL for the leader itself */
             members[count++] = g->replicas[i];
     }
     leaders_announce(g->consensus, g->id, g->leader.term, members, count);

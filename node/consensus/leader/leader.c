@@ -1,3 +1,4 @@
+/* The start and the end of a term of leadership. */
 #include "node/consensus/leader/leader.h"
 #include "node/consensus/raft_group_internal.h"
 
@@ -48,7 +49,7 @@ static void clear_term(struct leader *leader)
 static void step_down(struct raft_group *g)
 {
     struct leader former = g->leader;
-    clear_term(&g->leader); /* first, because the callbacks below may check it */
+    clear_term(&g->leader); /* Cleared first, because the callbacks below may check it. */
     proposals_fail(g);
     read_index_fail(g);
     if (former.is_ready)
@@ -108,5 +109,5 @@ void leader_reset_follower(struct raft_group *g, uint32_t node_id)
     if (f != NULL)
         f->probe = (struct follower_probe){0};
     if (libraft_reset_progress(g->libraft, node_id))
-        ticks_soon(&g->consensus->ticks, g);
+        ticks_expedite(&g->consensus->ticks, g);
 }

@@ -15,22 +15,23 @@
 struct raft_group;
 
 struct leader {
-    uint64_t term; /* 0: this node does not lead */
+    uint64_t term; /* 0 unless this node leads. */
     uint64_t since_ms;
-    uint64_t barrier_index; /* 0: libraft has not accepted the barrier yet */
+    uint64_t barrier_index; /* 0 until libraft has accepted the barrier. */
     bool is_ready;
-    bool bootstraps;     /* its log had no more than the first entry when it was elected */
-    bool pushes_commits; /* raft_group_options.tells_commits */
+    bool bootstraps;     /* True if the log had at most the first entry when this node was elected. */
+    bool pushes_commits; /* See struct raft_group_options. */
 };
 
 /* Begins or ends a term of leadership to match libraft's state. Returns true if it changed anything. */
 bool leader_advance(struct raft_group *g);
 /* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */
 void leader_resign(struct raft_group *g);
-/* With `pushes_commits`: sends a heartbeat to each follower that could commit more entries. */
+/* Sends a heartbeat to each follower that could commit more entries. Has no effect without
+ * `pushes_commits`. */
 void leader_push_commit(struct raft_group *g);
-/* Discards what the follower has acknowledged, because it may have lost entries. Has no effect unless this
- * node leads. */
+/* Resets the follower's replication progress, because it may have lost acknowledged entries. Has no effect
+ * unless this node leads. */
 void leader_reset_follower(struct raft_group *g, uint32_t node_id);
 
 #endif

@@ -1,3 +1,4 @@
+/* Admission, batching and completion of a leader's proposals. */
 #include "node/consensus/leader/proposals.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -23,7 +24,8 @@ static void finish(struct raft_group *g, struct proposal *p, int status)
     p->cb(p, status);
 }
 
-/* Paused while a newer term waits for the disk (G3), and while leadership is transferred. */
+/* Returns true if the leader may append. Appends pause during a leadership transfer, and while a message with
+ * a newer term waits for the disk (guard G3). */
 static bool may_append(const struct raft_group *g)
 {
     return raft_group_leads(g) && g->leader.is_ready && !libraft_is_transferring(g->libraft) &&
@@ -57,7 +59,7 @@ static void append_batched(struct raft_group *g)
     unsigned count = g->proposals.batched_count;
     ASSERT(first_of(&g->proposals.batched)->index == libraft_last_index(g->libraft) + 1);
     libraft_append(g->libraft, count < MAX_PER_APPEND ? count : MAX_PER_APPEND, take_batched);
-    ticks_soon(&g->consensus->ticks, g);
+    ticks_expedite(&g->consensus->ticks, g);
 }
 
 static void on_iteration_end(struct env_task *task)
@@ -96,7 +98,7 @@ static void assign_position(struct raft_group *g, struct proposal *p,
     p->base_offset = g->proposals.next_offset;
 }
 
-/* Takes over the reference in `batch`, which is stamped with its offset and epoch. */
+/* Queues the proposal and takes ownership of `batch`, which already contains its offset and epoch. */
 static void add_to_batch(struct raft_group *g, struct proposal *p, struct slice batch, int32_t offsets)
 {
     p->size = batch.size;
@@ -157,7 +159,7 @@ static void settle_committed(struct raft_group *g)
     while (!queue_empty(&g->proposals.stored) &&
            first_of(&g->proposals.stored)->index <= libraft_applied_index(g->libraft))
         finish(g, first_of(&g->proposals.stored), 0);
-    /* A majority has stored these, but this node has not yet. */
+    /* A majority has stored these proposals, but this node has not yet. */
     while (!queue_empty(&g->proposals.unstored) &&
            first_of(&g->proposals.unstored)->index <= libraft_applied_index(g->libraft))
         finish(g, first_of(&g->proposals.unstored), 0);

@@ -13,17 +13,17 @@
 #include "node/consensus/raft_group.h"
 
 struct proposals {
-    struct queue batched;  /* struct proposal: not yet passed to libraft */
-    struct queue unstored; /* appended, and not yet durable here */
-    struct queue stored;   /* durable here, and not yet applied */
+    struct queue batched;  /* Proposals that have not been passed to libraft yet. */
+    struct queue unstored; /* Proposals that are appended but not yet durable on this node. */
+    struct queue stored;   /* Proposals that are durable on this node but not yet applied. */
     unsigned batched_count;
-    int64_t next_offset;   /* of the next proposal; valid while batched_count > 0 */
-    size_t inflight_bytes; /* of all three queues */
+    int64_t next_offset;   /* Base offset of the next proposal; valid while batched_count > 0. */
+    size_t inflight_bytes; /* Total size of the proposals in all three queues. */
     struct env_task append_task;
 };
 
 void proposals_init(struct proposals *proposals);
-/* Calls back the proposals that have become durable or applied. */
+/* Runs the callbacks of the proposals that have become durable or have been applied. */
 void proposals_settle(struct raft_group *g);
 /* Completes all proposals after leadership was lost. Those that were applied before still succeed. */
 void proposals_fail(struct raft_group *g);

@@ -1,3 +1,4 @@
+/* The leader's and the follower's side of ReadIndex rounds. */
 #include "node/consensus/leader/read_index.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -42,7 +43,7 @@ static bool has_majority(const struct raft_group *g)
 {
     if (env_sabotaged(raft_group_env(g), SABOTAGE_STALE_LEADER_READS))
         return true;
-    unsigned confirmed = 1; /* this node */
+    unsigned confirmed = 1; /* the leader itself */
     FOLLOWERS_FOREACH (f, &g->followers)
         confirmed += f->read_round == g->reads.round;
     return 2 * confirmed > g->replica_count;
@@ -56,7 +57,7 @@ static void start_round(struct raft_group *g)
         send_round(g, f->node_id, MESSAGE_READ_INDEX, g->leader.term, g->reads.round);
 }
 
-/* Completes rounds while they have a majority. A single replica is one by itself. */
+/* Completes rounds for as long as they have a majority. A single replica has one immediately. */
 static void advance(struct raft_group *g)
 {
     while (!queue_empty(&g->reads.current) && has_majority(g)) {
@@ -105,7 +106,8 @@ void read_index_receive(struct raft_group *g, const struct message *message)
 {
     uint32_t from = message->peer;
     if (message->type == MESSAGE_READ_INDEX) {
-        /* A message held by G3 has a newer term, which this replica has already received. */
+        /* If guard G3 holds a message, this replica has already received a newer term and must not
+         * confirm. */
         if (message->term == libraft_term(g->libraft) && !raft_inbox_is_holding(&g->inbox))
             send_round(g, from, MESSAGE_READ_INDEX_RESULT, message->term, message->read_round);
         return;

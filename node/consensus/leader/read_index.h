@@ -10,9 +10,10 @@
 #include "node/consensus/wire/message.h"
 
 struct reads {
-    struct queue current; /* struct read_index_req: waiting for the running round */
-    struct queue next;    /* arrived after that round started */
-    uint64_t round;       /* a follower has confirmed it if its read_round is equal */
+    struct queue current; /* Reads that wait for the running round. */
+    struct queue next;    /* Reads that arrived after the running round started. */
+    /* Number of the running round. A follower has confirmed it if its read_round is equal. */
+    uint64_t round;
     struct env_task start_task;
 };
 

@@ -1,3 +1,4 @@
+/* The state machine of a leadership transfer. */
 #include "node/consensus/leader/transfer.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/util/units.h"
@@ -28,7 +29,7 @@ static void on_timeout(struct env_timer *timer)
 {
     struct raft_group *g = container_of(timer, struct raft_group, transfer.timer);
     finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
-    raft_group_advance(g); /* proposals go on */
+    raft_group_advance(g); /* Resume the paused proposals. */
 }
 
 static void on_ended(struct raft_group *g)
@@ -43,8 +44,9 @@ static void start_timer(struct raft_group *g)
                     g->consensus->options.election_timeout_ms * NS_PER_MS, on_timeout);
 }
 
-/* libraft does not check this, and a TimeoutNow to a follower that lacks entries wastes an election. A leader
- * with a full disk may be unable to commit its last entries, so it leaves them to its successor. */
+/* Returns true if the target has every entry and every entry is applied. libraft does not check this, and a
+ * TimeoutNow to a follower that lacks entries wastes an election. A leader with a full disk may be unable to
+ * commit its last entries, so it leaves them to its successor. */
 static bool target_is_ready(const struct raft_group *g)
 {
     uint64_t last = libraft_last_index(g->libraft);

@@ -10,9 +10,9 @@
 
 enum transfer_state {
     TRANSFER_NONE,
-    TRANSFER_DRAINING, /* waiting for the target to catch up */
-    TRANSFER_SENT,     /* libraft is sending TimeoutNow and waiting for the new leader */
-    TRANSFER_ENDED,    /* libraft has finished; the callback is due */
+    TRANSFER_DRAINING, /* The leader waits for the target to catch up. */
+    TRANSFER_SENT,     /* libraft sends TimeoutNow and waits for the new leader. */
+    TRANSFER_ENDED,    /* libraft has finished, and the callback has yet to run. */
 };
 
 struct transfer {

@@ -1,3 +1,4 @@
+/* Encoding and strict decoding of libraft's configurations. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/base/assert.h"
 #include "node/consensus/libraft/instance.h"
@@ -108,7 +109,7 @@ bool configuration_has_voters(struct slice encoded, const uint32_t *node_ids, un
     struct raft_configuration configuration;
     if (configuration_decode(encoded.data, encoded.size, &configuration) != 0)
         return false;
-    bool same = configuration.n == count; /* decoding has rejected duplicate ids */
+    bool same = configuration.n == count; /* The decoder has rejected duplicate ids. */
     for (unsigned i = 0; i < configuration.n && same; i++)
         same = configuration.servers[i].role == RAFT_VOTER &&
                is_listed(configuration.servers[i].id, node_ids, count);

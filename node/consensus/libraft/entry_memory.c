@@ -1,15 +1,16 @@
+/* Computes a Raft group's memory budget, and decides when it needs a snapshot. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 
 enum {
     MIN_SHARE_BYTES = 64 << 10,
-    /* Packing and storing a snapshot costs its group no more than a quarter of what it appends. */
+    /* A snapshot should cost at most a quarter of the bytes that were appended since the previous one. */
     APPENDED_PER_SNAPSHOT = 4,
-    /* And its entries take no more than so many budgets for that. */
+    /* Postponing a snapshot for that reason may use at most this multiple of the budget. */
     BUDGETS_MAX = 4,
 };
 
-static bool is_plenty(const struct consensus *c)
+static bool has_spare_memory(const struct consensus *c)
 {
     return c->entry_bytes <= c->options.entry_memory_total_bytes / 2;
 }
@@ -18,7 +19,7 @@ uint64_t entry_memory_budget(const struct libraft *lr)
 {
     const struct consensus *c = lr->consensus;
     uint64_t own = lr->group->entry_memory_bytes, half = c->options.entry_memory_total_bytes / 2;
-    if (is_plenty(c))
+    if (has_spare_memory(c))
         return own;
     uint64_t share = half / (c->groups_by_id.count > 0 ? c->groups_by_id.count : 1);
     if (share < MIN_SHARE_BYTES)
@@ -29,10 +30,11 @@ uint64_t entry_memory_budget(const struct libraft *lr)
 bool entry_memory_needs_snapshot(const struct libraft *lr)
 {
     uint64_t budget = entry_memory_budget(lr);
-    uint64_t worth = APPENDED_PER_SNAPSHOT * lr->snapshot_bytes;
+    uint64_t amortized_bytes = APPENDED_PER_SNAPSHOT * lr->snapshot_bytes;
     if (lr->applied_bytes <= budget / 2)
         return false;
-    return lr->applied_bytes > worth || lr->applied_bytes > BUDGETS_MAX * budget || !is_plenty(lr->consensus);
+    return lr->applied_bytes > amortized_bytes || lr->applied_bytes > BUDGETS_MAX * budget ||
+           !has_spare_memory(lr->consensus);
 }
 
 void entry_memory_add(struct libraft *lr, size_t size)

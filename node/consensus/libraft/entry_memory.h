@@ -1,6 +1,9 @@
-/* The memory of entries that the core keeps for followers. Each group may hold entry_memory_bytes; once the
- * groups of the node together hold half of entry_memory_total_bytes, the others share the other half
- * equally. What a group holds is given back by its snapshots, which this makes more frequent. */
+/* Accounting for the applied entries that libraft keeps in memory for followers. Each instance counts its
+ * bytes in `libraft.entry_bytes`, and `consensus.entry_bytes` is always their sum.
+ *
+ * Each Raft group may use entry_memory_bytes. Once all groups together use more than half of
+ * entry_memory_total_bytes, each is limited to an equal share of the other half. Only a snapshot frees
+ * entries, so a smaller budget causes more frequent snapshots. */
 #ifndef CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 #define CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 
@@ -10,16 +13,16 @@
 
 struct libraft;
 
-/* What the group may hold now. */
+/* Returns the number of bytes that the Raft group may currently keep in memory. */
 uint64_t entry_memory_budget(const struct libraft *lr);
-/* Half of that has been applied since the last snapshot; more when that was a large one, as long as the node
- * has plenty. */
+/* Returns true if more than half of the budget has been applied since the last snapshot. The threshold is
+ * higher after a large snapshot, as long as the node has spare memory. */
 bool entry_memory_needs_snapshot(const struct libraft *lr);
-/* An entry of `size` bytes was applied, and stays until a snapshot. */
+/* Counts an applied entry of `size` bytes, which stays in memory until a snapshot. */
 void entry_memory_add(struct libraft *lr, size_t size);
-/* That much is left of it. */
+/* Sets the number of bytes that the instance keeps in memory. */
 void entry_memory_set(struct libraft *lr, uint64_t bytes);
-/* The core has started with the newest applied entries in memory. */
+/* Counts the applied entries that libraft has loaded at its start. */
 void entry_memory_note_started(struct libraft *lr);
 
 #endif

@@ -1,19 +1,20 @@
-/* The core's state machine: hands committed batches up, and keeps the core's memory within its budget, which
- * it counts in entries and we in bytes. */
+/* libraft's state machine (raft_fsm). It passes committed batches to the Raft group's callbacks. It also
+ * triggers snapshots by bytes, because libraft's own threshold counts entries. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
-/* The snapshot that this makes possible keeps up to half of the budget as the in-memory tail. */
-static void bound_memory(struct libraft *lr, size_t size)
+/* Counts an applied entry, and requests a snapshot if too much memory is in use. The snapshot keeps up to
+ * half of the budget as the in-memory tail. */
+static void limit_memory(struct libraft *lr, size_t size)
 {
     lr->applied_bytes += size;
     entry_memory_add(lr, size);
     if (entry_memory_needs_snapshot(lr))
-        raft_set_snapshot_threshold(&lr->raft,
-                                    1); /* checked at the end of the loop that applies this entry */
+        /* libraft checks the threshold after it has applied the current run of entries. */
+        raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
 /* A command frees nothing on disk until a snapshot covers it, and an idle Raft group would never take one. */
@@ -24,7 +25,7 @@ static void apply_command(struct libraft *lr, const struct slice *bytes)
     ASSERT(rv == 0);
     if (lr->group->callbacks->command)
         lr->group->callbacks->command(lr->group->data, control.type, control.offset);
-    raft_set_snapshot_threshold(&lr->raft, 1); /* as in bound_memory */
+    raft_set_snapshot_threshold(&lr->raft, 1); /* Requests a snapshot. */
 }
 
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
@@ -35,9 +36,9 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     struct batch_header header;
     *result = NULL;
     int rv = batch_header_decode(bytes->data, bytes->size, bytes->size, &header);
-    ASSERT(rv == 0); /* checked when it was proposed, received or loaded */
-    bound_memory(lr, bytes->size);
-    if (index <= lr->apply_floor)
+    ASSERT(rv == 0); /* The batch was checked when it was proposed, received or loaded. */
+    limit_memory(lr, bytes->size);
+    if (index <= lr->restored_index)
         return 0;
     if (batch_is_control(&header))
         apply_command(lr, bytes);
@@ -46,8 +47,8 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     return 0;
 }
 
-/* How many applied entries, from the newest back, fit into half of the budget: at least one, because 0 means
- * an install. */
+/* Returns how many of the newest applied entries fit into half of the budget, and stores their size in
+ * `kept`. The result is at least 1, because a trailing count of 0 means a snapshot install. */
 static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
 {
     const uint64_t budget = entry_memory_budget(lr);
@@ -87,7 +88,7 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
 {
     struct libraft *lr = fsm->data;
     if (raft_group_failure(lr->group, NULL) != 0 || guard_configuration_snapshot(lr) ||
-        lr->raft.last_applied < lr->apply_floor)
+        lr->raft.last_applied < lr->restored_index)
         return RAFT_BUSY;
     struct bytes state;
     bytes_init(&state);
@@ -122,7 +123,8 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     int rv = lr->group->callbacks->restore(lr->group->data, record->state.data, record->state.len,
                                            record->next_offset);
     if (lr->raft.state != RAFT_UNAVAILABLE)
-        lr->apply_floor = 0; /* installed, not loaded: the state is as of the snapshot, and no further */
+        /* This is an install and not the initial load, so the state is exactly that of the snapshot. */
+        lr->restored_index = 0;
     lr->applied_offset = record->next_offset;
     lr->snapshot_bytes = buf->len;
     lr->applied_bytes = 0;

@@ -1,5 +1,6 @@
-/* libraft 0.15.0 is not safe or live without these. One function per guard, each with the defect of the core
- * that it makes up for; each can be switched off to prove that the simulator catches the defect. */
+/* Guards: workarounds for the defects of libraft 0.15.0, which is neither safe nor live without them. Each
+ * section describes one defect. A guard can be disabled (enum consensus_guard) to prove that the simulator
+ * detects its defect. */
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/libraft/instance.h"
 
@@ -15,13 +16,14 @@ static void count(struct libraft *lr, enum consensus_guard guard)
 
 /* ---- G1: acknowledgement cap ----
  *
- * Defect: a follower's success reply carries the last index it has stored, so that a stale suffix of an older
- * term counts as a match: committed entries diverge. `match` is what has been verified in this term: prev + n
- * of accepted AppendEntries.
+ * Defect: a follower's success response carries the last index that it has stored. A stale suffix from an
+ * older term thus counts as a match, and committed entries diverge. The guard caps the response at `match`,
+ * the highest prev_log_index + n_entries of the AppendEntries accepted in this term.
  *
- * And one more: the refusal of a message from an older term looks like a success when that message began at
- * the log's very beginning, where `rejected` is 0. It must get out as what it is, or an old leader never
- * hears of the newer term, and goes on without the replica that is ahead of it. */
+ * Second defect: if a message from an older term starts at the beginning of the log, its rejection has
+ * `rejected` = 0 and is indistinguishable from a success. The guard marks it as a rejection. Otherwise the
+ * cap would drop it, and the old leader would never learn the newer term and would continue without this
+ * replica. */
 
 static void guard_match_reset(struct libraft *lr)
 {
@@ -51,7 +53,7 @@ void guard_match_truncate(struct libraft *lr, uint64_t index)
         lr->match = index - 1;
 }
 
-/* False: the reply must not be sent at all. */
+/* Caps the acknowledged index in `result`. Returns false if the response must not be sent. */
 bool guard_ack_cap(struct libraft *lr, struct raft_append_entries_result *result)
 {
     if (!guard_on(lr, GUARD_ACK_CAP) || result->rejected != 0)
@@ -74,9 +76,10 @@ bool guard_ack_cap(struct libraft *lr, struct raft_append_entries_result *result
 
 /* ---- G2: own-term commit ----
  *
- * Defect: a leader commits entries of older terms by counting replicas (figure 8 of the Raft paper). The
- * leader appends a barrier at once, and answers count only when it is stored. As a sign of life they count at
- * once, for a while, or a leader whose disk is busy would take itself for cut off. */
+ * Defect: a leader commits entries of older terms by counting replicas (figure 8 of the Raft paper). A new
+ * leader therefore appends a barrier immediately, and the guard delays all responses until the barrier is
+ * stored. For a limited time, a delayed response still counts as contact with the follower; otherwise a
+ * leader with a busy disk would step down. */
 
 static bool barrier_is_stored(const struct libraft *lr)
 {
@@ -89,7 +92,7 @@ bool guard_releases_results(const struct libraft *lr)
     return lr->raft.state != RAFT_LEADER || barrier_is_stored(lr);
 }
 
-static void note_sign_of_life(struct libraft *lr, const struct message *message)
+static void record_contact(struct libraft *lr, const struct message *message)
 {
     enum { TIMEOUTS = 8 };
     struct raft_progress *progress = instance_progress(lr, message->peer);
@@ -98,23 +101,22 @@ static void note_sign_of_life(struct libraft *lr, const struct message *message)
         progress->recent_recv = true;
 }
 
-/* True: hold the message back. */
 bool guard_own_term_commit(struct libraft *lr, const struct message *message)
 {
     if (!guard_on(lr, GUARD_OWN_TERM_COMMIT) || message->type != MESSAGE_APPEND_ENTRIES_RESULT)
         return false;
     if (lr->raft.state != RAFT_LEADER || message->term != lr->raft.current_term || barrier_is_stored(lr))
         return false;
-    note_sign_of_life(lr, message);
+    record_contact(lr, message);
     count(lr, GUARD_OWN_TERM_COMMIT);
     return true;
 }
 
 /* ---- G3: term hold ----
  *
- * Defect: an append that is still in flight when the term changes is acknowledged to the newer leader, and
- * votes are cast on a log that is not on disk. What brings a newer term waits until the disk is quiet. True:
- * hold the message back. */
+ * Defect: libraft acknowledges an append that is in flight during a term change to the new leader, and it
+ * votes on the basis of entries that are not durable. The guard delays messages with a newer term until all
+ * pending writes are complete. */
 bool guard_term_hold(struct libraft *lr, const struct message *message)
 {
     if (!guard_on(lr, GUARD_TERM_HOLD))
@@ -134,8 +136,8 @@ bool guard_term_hold(struct libraft *lr, const struct message *message)
 
 /* ---- G4: tick gate ----
  *
- * Defect: a follower that campaigns while its own appends are in flight claims entries that it may not have.
- * True: no tick. */
+ * Defect: a follower that campaigns while its appends are in flight claims entries that a crash could lose.
+ * Returns true if the tick must be skipped. */
 bool guard_tick_gate(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_TICK_GATE) || lr->raft.state == RAFT_LEADER)
@@ -148,9 +150,9 @@ bool guard_tick_gate(struct libraft *lr)
 
 /* ---- G5: release step ----
  *
- * Defect: the core tests only its own last stored index for a quorum, so that under steady load, where that
- * index is always ahead of the followers, nothing commits until the load pauses. Appends are therefore
- * completed to the core only as far as a majority has them. True: hold the completion back. */
+ * Defect: libraft tests only its own last stored index for a quorum. Under steady load that index is always
+ * ahead of the followers, so nothing commits until the load pauses. The guard reports an append as complete
+ * only once a majority has it. Returns true if the completion must be delayed. */
 
 bool guard_release_step(struct libraft *lr, const struct append_op *op)
 {
@@ -169,8 +171,8 @@ bool guard_release_step(struct libraft *lr, const struct append_op *op)
 
 /* ---- G6: back-off hint ----
  *
- * Defect: on a conflict the leader steps back one index per heartbeat. A follower's commit index is a match
- * for sure. */
+ * Defect: after a log conflict, the leader backs off by only one index per heartbeat. The guard makes the
+ * follower report its commit index, where the logs are certain to match. */
 void guard_backoff_hint(struct libraft *lr, struct raft_append_entries_result *result)
 {
     if (!guard_on(lr, GUARD_BACKOFF_HINT) || result->rejected == 0 || lr->raft.state != RAFT_FOLLOWER)
@@ -185,7 +187,8 @@ void guard_backoff_hint(struct libraft *lr, struct raft_append_entries_result *r
 
 /* ---- G7: one vote per term ----
  *
- * Defect: during a leadership transfer the core forgets for whom it has voted. True: drop the message. */
+ * Defect: during a leadership transfer, libraft can grant a second vote in the same term. The guard drops the
+ * second candidate's request. */
 bool guard_one_vote(struct libraft *lr, const struct message *message)
 {
     const struct request_vote *vote = &message->request_vote;
@@ -200,8 +203,9 @@ bool guard_one_vote(struct libraft *lr, const struct message *message)
 
 /* ---- G8: install ----
  *
- * Defect: to the core an installed snapshot is all that it covers, and it says so to the leader at once. Ours
- * is metadata: what it covers is in the leader's files. True: fetch that before the core hears of it. */
+ * Defect: libraft assumes that a snapshot contains all the data that it covers, and acknowledges that data as
+ * soon as the snapshot is installed. Our snapshots are only metadata; the records are in the leader's segment
+ * files. They must be fetched before libraft receives the snapshot. */
 bool guard_install(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_INSTALL))
@@ -210,8 +214,7 @@ bool guard_install(struct libraft *lr)
     return true;
 }
 
-/* A snapshot that arrives while one is being installed, or a TimeoutNow meanwhile, would find the core with
- * an empty log. True: drop the message. */
+/* libraft's log is empty during an install, so it must not receive another snapshot or a TimeoutNow then. */
 bool guard_during_install(const struct libraft *lr, const struct message *message)
 {
     return (message->type == MESSAGE_TIMEOUT_NOW && (lr->group->catchup || lr->put.req)) ||
@@ -220,10 +223,10 @@ bool guard_during_install(const struct libraft *lr, const struct message *messag
 
 /* ---- G9: configuration ----
  *
- * Defect: rolling back a configuration after it has been compacted crashes the core, or makes it lose track.
- */
+ * Defect: if libraft rolls back a configuration entry after compaction, it crashes or uses the wrong
+ * configuration. */
 
-/* True: no snapshot now. */
+/* Returns true if the snapshot must be postponed, because a configuration is uncommitted or unapplied. */
 bool guard_configuration_snapshot(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_CONFIGURATION))
@@ -241,8 +244,6 @@ void guard_configuration_installed(struct libraft *lr, uint64_t index)
         lr->raft.configuration_uncommitted_index = 0;
 }
 
-/* The index at which the message would truncate a configuration away: the core must be closed, truncated on
- * disk and loaded again before it gets the message. 0: it would not. */
 uint64_t guard_configuration_rollback(struct libraft *lr, const struct message *message)
 {
     const struct append_entries *a = &message->append_entries;
@@ -258,7 +259,7 @@ uint64_t guard_configuration_rollback(struct libraft *lr, const struct message *
             continue;
         if (lr->raft.configuration_uncommitted_index < index && lr->raft.configuration_index < index)
             return 0;
-        /* Never below what is committed: that would be the core's own shut-down case. */
+        /* Never truncate committed entries. libraft shuts itself down on such a conflict. */
         if (index <= lr->raft.commit_index)
             return 0;
         count(lr, GUARD_CONFIGURATION);
@@ -267,10 +268,10 @@ uint64_t guard_configuration_rollback(struct libraft *lr, const struct message *
     return 0;
 }
 
-/* ---- G11: small ones ---- */
+/* ---- G11: term fixes ---- */
 
-/* Defect: the reject of a pre-vote may carry a term older than our own, and the candidate never catches up.
- */
+/* Defect: the rejection of a pre-vote may carry a term older than this replica's, so the candidate never
+ * learns the current term. The guard puts the current term into the response. */
 void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *result)
 {
     if (!guard_on(lr, GUARD_PREVOTE_TERM) || result->pre_vote != raft_tribool_true || result->vote_granted)
@@ -281,8 +282,8 @@ void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *res
     result->term = lr->raft.current_term;
 }
 
-/* Defect: the only voter elects itself without a new term, and could then write another entry at an index of
- * the same term. True: load with the next term. */
+/* Defect: the only voter elects itself without starting a new term, so it could write a different entry with
+ * the same index and term. Returns true if the term must be incremented at load. */
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration)
 {
     unsigned voters = 0;
@@ -299,32 +300,33 @@ bool guard_single_voter(struct libraft *lr, const struct raft_configuration *con
     return true;
 }
 
-/* ---- G12: retry at once ----
+/* ---- G12: immediate retry ----
  *
- * Defect: while probing, a leader sends one message per heartbeat, so that a follower that lacks a few
- * entries costs it two heartbeats before the first commit. */
-void guard_retry_at_once(struct libraft *lr, const struct message *message)
+ * Defect: while probing, a leader sends only one message per heartbeat. A follower that lacks a few entries
+ * thus delays the first commit by two heartbeats. The guard lets the leader resend right after a
+ * rejection. */
+void guard_immediate_retry(struct libraft *lr, const struct message *message)
 {
-    if (!guard_on(lr, GUARD_RETRY_AT_ONCE) || message->type != MESSAGE_APPEND_ENTRIES_RESULT ||
+    if (!guard_on(lr, GUARD_IMMEDIATE_RETRY) || message->type != MESSAGE_APPEND_ENTRIES_RESULT ||
         message->append_entries_result.rejected == 0 || lr->raft.state != RAFT_LEADER)
         return;
     struct raft_progress *progress = instance_progress(lr, message->peer);
     if (!progress)
         return;
-    count(lr, GUARD_RETRY_AT_ONCE);
+    count(lr, GUARD_IMMEDIATE_RETRY);
     progress->last_send = 0;
 }
 
-/* ---- G13: the log's start ----
+/* ---- G13: log start ----
  *
- * Defect: the core takes entries that it has compacted for missing ones. A message that begins at the very
- * first entry, where nothing is compared, is appended behind its last entry under wrong indices, and the core
- * dies of it and frees its memory twice; one that begins a little later is refused, and the leader steps back
- * until it begins at the first.
+ * Defect: libraft treats compacted entries as missing. If an AppendEntries starts at index 1, there is no
+ * previous entry to compare, so libraft appends the entries after its last one under wrong indexes, and then
+ * crashes with a double free. If the message starts slightly later, libraft rejects it, and the leader backs
+ * off until it reaches index 1.
  *
- * What the own snapshot covers is committed, so that a leader of this term has the same: it is cut off. An
- * entry of a newer term than the snapshot's down there shows that this leader has something else; the core
- * then sees the contradiction with what is committed, and stops. */
+ * The entries that this replica's snapshot covers are committed, so a current leader has the same ones, and
+ * the guard removes them from the message. If one of them has a newer term than the snapshot, the leader's
+ * log differs. libraft then detects the conflict with committed entries, and stops. */
 
 static bool begins_below_memory(const struct libraft *lr, const struct append_entries *a)
 {
@@ -332,7 +334,7 @@ static bool begins_below_memory(const struct libraft *lr, const struct append_en
     return offset > 0 && a->prev_log_index <= offset && a->prev_log_index < lr->raft.log.snapshot.last_index;
 }
 
-/* Nobody may commit what the message does not prove. */
+/* Caps the commit index at the message's last entry, because only that much of the log is verified. */
 static void cap_commit(struct append_entries *a)
 {
     if (a->leader_commit > a->prev_log_index + a->n_entries)
@@ -350,20 +352,24 @@ void guard_log_start(struct libraft *lr, struct message *message)
     unsigned n = a->n_entries < covered ? a->n_entries : (unsigned)covered;
     uint64_t term = n > 0 ? a->entries[n - 1].term : a->prev_log_term;
     if (n < covered && term <= lr->raft.log.snapshot.last_term)
-        term = lr->raft.log.snapshot.last_term; /* it ends before the snapshot: no more to compare */
+        /* The message ends before the snapshot does, so there is nothing left to compare. */
+        term = lr->raft.log.snapshot.last_term;
     message_drop_entries(message, n);
     a->prev_log_index = lr->raft.log.snapshot.last_index;
     a->prev_log_term = term;
     cap_commit(a);
 }
 
-/* ---- no window ----
+/* ---- receive window ----
  *
- * Defect: a leader sends what there is, whether the last is answered or not, and a follower takes all of it:
- * while its disk stands still or is full, its memory fills. Beyond a bound, a group that waits for the disk
- * takes a message for a heartbeat. The leader notices when it sends the next one, and tries again, or sends
- * files, until there is room. Groups whose files have space left go on: one may bring the news of what to
- * delete. Beyond twice the bound they take only what is small, for there may be thousands of them. */
+ * Defect: libraft has no flow control. A leader sends without waiting for responses and a follower accepts
+ * everything, so a follower with a stalled or full disk runs out of memory.
+ *
+ * Once the node's unwritten entries exceed half of entry_memory_total_bytes, a Raft group with pending writes
+ * discards the entries of an AppendEntries and treats it as a heartbeat. The leader detects the gap with its
+ * next message, and retries or starts a catch-up. Groups without pending writes continue, because one of them
+ * may deliver the command that frees disk space. Above entry_memory_total_bytes they accept only small
+ * messages, since there may be thousands of groups. */
 
 static bool is_small(const struct append_entries *a)
 {
@@ -374,17 +380,17 @@ static bool is_small(const struct append_entries *a)
     return bytes <= SMALL_BYTES;
 }
 
-static bool has_room(const struct libraft *lr, const struct append_entries *a)
+static bool window_accepts(const struct libraft *lr, const struct append_entries *a)
 {
     const uint64_t unstored = lr->consensus->unstored_bytes;
-    const uint64_t most = lr->consensus->options.entry_memory_total_bytes;
-    return unstored <= most / 2 || (lr->inflight == 0 && (unstored <= most || is_small(a)));
+    const uint64_t limit_bytes = lr->consensus->options.entry_memory_total_bytes;
+    return unstored <= limit_bytes / 2 || (lr->inflight == 0 && (unstored <= limit_bytes || is_small(a)));
 }
 
 void guard_window(const struct libraft *lr, struct message *message)
 {
     struct append_entries *a = &message->append_entries;
-    if (message->type != MESSAGE_APPEND_ENTRIES || a->n_entries == 0 || has_room(lr, a))
+    if (message->type != MESSAGE_APPEND_ENTRIES || a->n_entries == 0 || window_accepts(lr, a))
         return;
     message_drop_entries(message, a->n_entries);
     cap_commit(a);
@@ -392,8 +398,8 @@ void guard_window(const struct libraft *lr, struct message *message)
 
 /* ---- hold until durable ----
  *
- * set_term and set_vote return at once; nothing that was said on their ground may be heard before they are on
- * disk. True: hold outgoing messages back. */
+ * set_term and set_vote return before the journal is durable. Messages that depend on the new term or vote
+ * must not leave the node until it is. */
 bool guard_hold_until_durable(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_HOLD_UNTIL_DURABLE) ||

@@ -1,3 +1,4 @@
+/* libraft's allocation hooks, and the blocks that hold references to record batches. */
 #include "node/consensus/libraft/heap.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -8,14 +9,15 @@
 
 enum heap_kind { HEAP_PLAIN = 0x504c4149, HEAP_ENTRY = 0x454e5452, HEAP_BATCH = 0x42415443, HEAP_FREED = 0 };
 
-/* 16 bytes, so that what follows keeps malloc's alignment. */
+/* The prefix is 16 bytes long, so the block after it keeps malloc's alignment. */
 struct heap_prefix {
     uint32_t kind;
-    uint32_t count; /* of entries in a HEAP_BATCH */
+    uint32_t count; /* Number of entries in a HEAP_BATCH. */
     size_t size;
 };
 
-/* Process-wide because libraft's hooks are. Several loops may allocate at once, so the counter is atomic. */
+/* This counter is process-wide, like libraft's hooks. It is atomic, because several event loops may allocate
+ * concurrently. */
 static size_t live_blocks;
 
 static struct heap_prefix *prefix_of(const void *block)
@@ -35,8 +37,8 @@ static void *block_create(enum heap_kind kind, uint32_t count, size_t size)
     return prefix + 1;
 }
 
-/* The payload of the core's barrier entries is eight bytes that the core never writes: they go to disks and
- * peers, which must not see what was in our memory before. */
+/* libraft never initializes the 8-byte payload of a barrier entry. hook_malloc zeroes it, so that old heap
+ * contents do not leak to disks and peers. */
 enum { BARRIER_BYTES = 8 };
 
 static void *hook_malloc(void *data, size_t size)

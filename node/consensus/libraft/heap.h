@@ -11,7 +11,8 @@
 /* Installs the hooks. Must precede the process's first call into libraft, and may be repeated. */
 void heap_install(void);
 
-/* Returns the payload for a data entry and takes over the reference in `bytes`. raft_free drops it. */
+/* Returns the payload for a data entry and takes ownership of the reference in `bytes`. raft_free drops
+ * it. */
 struct slice *heap_entry_create(struct slice bytes);
 /* Makes libraft's bytewise copy of a payload own a reference. The original must still be alive. Has no effect
  * on a payload that owns one already. */

@@ -37,7 +37,7 @@ void libraft_init(struct libraft *lr)
     raft_set_heartbeat_timeout(&lr->raft, (unsigned)o->heartbeat_ms);
     raft_set_election_timeout(&lr->raft, (unsigned)o->election_timeout_ms);
     raft_set_install_snapshot_timeout(&lr->raft, 1000);
-    raft_set_snapshot_threshold(&lr->raft, UINT_MAX); /* fsm.c counts bytes instead of entries */
+    raft_set_snapshot_threshold(&lr->raft, UINT_MAX); /* fsm.c counts bytes instead of entries. */
     raft_set_snapshot_trailing(&lr->raft, 1);
     raft_set_pre_vote(&lr->raft, true);
     lr->applied_bytes = 0;
@@ -70,7 +70,7 @@ static void on_closed(struct raft *raft)
 void libraft_close(struct libraft *lr)
 {
     entry_memory_set(lr, 0);
-    raft_close(&lr->raft, on_closed); /* synchronous, because raft_io.close is */
+    raft_close(&lr->raft, on_closed); /* This is synchronous, because our raft_io.close is. */
 }
 
 const char *libraft_error(const struct libraft *lr)
@@ -167,9 +167,9 @@ uint64_t libraft_stored_index(const struct libraft *lr)
     return lr->stored_index;
 }
 
-uint64_t libraft_apply_floor(const struct libraft *lr)
+uint64_t libraft_restored_index(const struct libraft *lr)
 {
-    return lr->apply_floor;
+    return lr->restored_index;
 }
 
 const struct raft_entry *instance_entry(const struct libraft *lr, uint64_t index)
@@ -209,7 +209,7 @@ unsigned libraft_election_timeout_ms(const struct libraft *lr)
 {
     if (lr->raft.state == RAFT_CANDIDATE)
         return lr->raft.candidate_state.randomized_election_timeout;
-    ASSERT(lr->raft.state == RAFT_FOLLOWER); /* the states share a union */
+    ASSERT(lr->raft.state == RAFT_FOLLOWER); /* The per-role states share a union. */
     return lr->raft.follower_state.randomized_election_timeout;
 }
 
@@ -342,7 +342,8 @@ uint64_t libraft_idle_leader_deadline_ms(const struct libraft *lr, uint64_t inte
 {
     const struct raft *r = &lr->raft;
     uint64_t last = libraft_last_index(lr);
-    uint64_t deadline_ms = r->election_timer_start + r->election_timeout; /* the next quorum check */
+    /* Time of the next quorum check. */
+    uint64_t deadline_ms = r->election_timer_start + r->election_timeout;
     if (r->transfer || r->leader_state.change || r->leader_state.promotee_id != 0)
         return 0;
     for (unsigned i = 0; i < r->configuration.n; i++) {

@@ -23,16 +23,17 @@
 /* One raft_io.append. It is reported to libraft as complete, in order, once it is durable here, or earlier if
  * a majority has stored it (quorum.c). */
 struct append_op {
-    struct queue node; /* in libraft.appends, then in libraft.ahead if it completes before it is durable */
-    struct libraft *libraft; /* NULL after the instance was closed */
+    /* Link in libraft.appends, or in libraft.ahead if it is complete but not durable. */
+    struct queue node;
+    struct libraft *libraft; /* NULL after the instance was closed. */
     struct log_append_req req;
-    struct raft_io_append *core; /* NULL once it is reported as complete */
+    struct raft_io_append *raft_req; /* libraft's request; NULL once it is reported as complete. */
     raft_io_append_cb cb;
     uint64_t first;
     uint64_t last;
-    uint64_t began_ns; /* when it was submitted */
+    uint64_t began_ns; /* Time at which the append was submitted to the log. */
     size_t bytes;
-    bool submitted; /* the log has it and will call back */
+    bool submitted; /* True if the log has accepted the append and will call back. */
     bool durable;
 };
 
@@ -58,7 +59,8 @@ struct libraft {
     void (*transfer_ended)(struct raft_group *g);
 
     /* ---- receive.c ---- */
-    const struct message *current; /* that libraft is processing, or NULL; its entries have been moved out */
+    /* The message that libraft is processing, or NULL. Its entries have been moved out. */
+    const struct message *current;
 
     /* ---- send.c ---- */
     struct send_done *sends;
@@ -66,40 +68,41 @@ struct libraft {
     unsigned send_capacity;
 
     /* ---- raft_io.c ---- */
-    uint64_t next_index;   /* of the next append; raft_io.append has no index argument */
-    uint64_t stored_index; /* the last durable one */
-    uint64_t hard_term;    /* the last term written to the journal */
-    unsigned inflight;     /* appends that are not both durable and complete, plus a snapshot put */
-    struct queue appends;  /* struct append_op that are not complete, in index order */
-    struct queue ahead;    /* struct append_op that are complete but not durable */
+    uint64_t next_index;   /* Index of the next append. raft_io.append has no index argument. */
+    uint64_t stored_index; /* The last index that is durable on this node. */
+    uint64_t hard_term;    /* The last term written to the journal. */
+    /* Number of appends that are not both durable and complete, plus any pending snapshot write. */
+    unsigned inflight;
+    struct queue appends; /* Appends that are not reported as complete yet, in index order. */
+    struct queue ahead;   /* Appends that are reported as complete but not durable yet. */
 
     /* ---- snapshot.c ---- */
     struct {
-        struct raft_io_snapshot_put *req; /* NULL: none is pending */
+        struct raft_io_snapshot_put *req; /* NULL unless a snapshot write is pending. */
         raft_io_snapshot_put_cb cb;
         bool install;
         uint64_t index;
-        uint64_t sequence;   /* journal position to wait for, or 0 */
-        struct slice record; /* kept here until the log is durable up to `index` */
+        uint64_t sequence;   /* The journal position to wait for, or 0. */
+        struct slice record; /* The packed snapshot, kept here until the log is durable up to `index`. */
     } put;
     struct {
         struct raft_io_snapshot_get *req;
         raft_io_snapshot_get_cb cb;
     } * gets;
     unsigned n_gets;
-    uint64_t snapshot_index;    /* of the newest snapshot in the journal */
-    uint64_t snapshot_sequence; /* its journal position */
+    uint64_t snapshot_index;    /* Index of the newest snapshot in the journal. */
+    uint64_t snapshot_sequence; /* Journal position of the newest snapshot. */
     uint64_t snapshot_durable_index;
 
     /* ---- fsm.c, entry_memory.c ---- */
-    uint64_t apply_floor;    /* see libraft_apply_floor */
-    uint64_t applied_bytes;  /* since the last snapshot */
-    uint64_t snapshot_bytes; /* the size of that snapshot */
-    int64_t applied_offset;  /* the offset after that snapshot */
-    uint64_t entry_bytes;    /* of applied entries that are still in memory */
+    uint64_t restored_index; /* See libraft_restored_index. */
+    uint64_t applied_bytes;  /* Bytes applied since the last snapshot. */
+    uint64_t snapshot_bytes; /* Size of the last snapshot. */
+    int64_t applied_offset;  /* The first offset after the last snapshot. */
+    uint64_t entry_bytes;    /* Size of the applied entries that are still in memory. */
 
     /* ---- guards.c ---- */
-    uint64_t match; /* G1: the last index that the leader of `match_term` has verified */
+    uint64_t match; /* The last index that the leader of `match_term` has verified (guard G1). */
     uint64_t match_term;
 };
 
@@ -110,7 +113,7 @@ enum { PROGRESS_PROBE = 0, PROGRESS_PIPELINE = 1, PROGRESS_SNAPSHOT = 2 };
 
 /* Returns the entry, or NULL if it is not in memory. */
 const struct raft_entry *instance_entry(const struct libraft *lr, uint64_t index);
-/* Returns the node's replication progress, or NULL if this node does not lead it. */
+/* Returns the node's replication progress, or NULL if this node does not lead or the node is no member. */
 struct raft_progress *instance_progress(const struct libraft *lr, uint64_t node_id);
 
 /* Returns the entry's bytes, borrowed. Only the slice of a RAFT_COMMAND has an owner. */
@@ -165,9 +168,9 @@ void snapshot_cancel(struct libraft *lr);
 /* Returns the last index that a majority of the voters has, counting this node's log up to `self`. */
 uint64_t quorum_match(const struct libraft *lr, uint64_t self);
 /* Returns true if the append may complete before it is durable on this leader. */
-bool quorum_is_elsewhere(const struct libraft *lr, const struct append_op *op);
+bool quorum_reached_without_leader(const struct libraft *lr, const struct append_op *op);
 
-/* ---- guards.c: those that act inside libraft's calls; see also guards.h ---- */
+/* ---- guards.c: guards that run inside libraft's calls (see also guards.h) ---- */
 
 void guard_match_accept(struct libraft *lr);
 void guard_match_truncate(struct libraft *lr, uint64_t index);
@@ -179,6 +182,6 @@ bool guard_configuration_snapshot(struct libraft *lr);
 void guard_configuration_installed(struct libraft *lr, uint64_t index);
 void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *result);
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration);
-void guard_retry_at_once(struct libraft *lr, const struct message *message);
+void guard_immediate_retry(struct libraft *lr, const struct message *message);
 
 #endif

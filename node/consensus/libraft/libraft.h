@@ -34,7 +34,7 @@ const char *libraft_error(const struct libraft *lr);
 /* ---- Raft state ---- */
 
 enum libraft_state {
-    LIBRAFT_UNAVAILABLE, /* not started, closed, or stopped by libraft after an error */
+    LIBRAFT_UNAVAILABLE, /* Not started, closed, or stopped by libraft after an error. */
     LIBRAFT_FOLLOWER,
     LIBRAFT_CANDIDATE,
     LIBRAFT_LEADER,
@@ -44,7 +44,7 @@ enum libraft_state libraft_state(const struct libraft *lr);
 /* Returns true for a candidate that has not yet won its pre-vote (thesis 9.6). */
 bool libraft_is_pre_voting(const struct libraft *lr);
 uint64_t libraft_term(const struct libraft *lr);
-/* These two return a node id, or 0 for none. */
+/* These two functions return a node id, or 0 if there is none. */
 uint32_t libraft_voted_for(const struct libraft *lr);
 uint32_t libraft_leader(const struct libraft *lr);
 /* Writes the ids in the current configuration to `ids`, at most `capacity`, and returns how many it wrote. */
@@ -67,9 +67,9 @@ uint64_t libraft_last_index(const struct libraft *lr);
 uint64_t libraft_stored_index(const struct libraft *lr);
 /* Returns the index of the newest snapshot that is durable in the journal, or 0. */
 uint64_t libraft_durable_snapshot_index(struct libraft *lr);
-/* Returns the index of the restored state if the log ended before it at the start, otherwise 0. Entries up to
- * that index are replicated again but not applied. */
-uint64_t libraft_apply_floor(const struct libraft *lr);
+/* Returns the index of the restored snapshot if the log ended before it at startup, otherwise 0. Entries up
+ * to that index are replicated again but not applied again. */
+uint64_t libraft_restored_index(const struct libraft *lr);
 /* Returns the term of an entry in memory or of the snapshot's last entry, otherwise 0. */
 uint64_t libraft_term_at(const struct libraft *lr, uint64_t index);
 /* Returns false if the entry is not in memory. `entry->bytes` is borrowed until libraft runs again. */
@@ -101,8 +101,8 @@ bool libraft_awaits_journal(const struct libraft *lr, uint64_t sequence);
 
 /* Returns when a follower's or candidate's election timeout expires. */
 uint64_t libraft_election_deadline_ms(const struct libraft *lr);
-/* Get and set the randomized timeout of a follower or candidate. libraft draws a new one when it changes its
- * role or starts an election. */
+/* These functions get and set the randomized timeout of a follower or candidate. libraft picks a new one when
+ * it changes its role or starts an election. */
 unsigned libraft_election_timeout_ms(const struct libraft *lr);
 void libraft_set_election_timeout(struct libraft *lr, unsigned timeout_ms);
 void libraft_restart_election_timer(struct libraft *lr);
@@ -127,7 +127,7 @@ bool libraft_is_transferring(const struct libraft *lr);
 uint64_t libraft_match_index(const struct libraft *lr, uint32_t node_id);
 /* Makes the next tick or append send to the node, even if the heartbeat interval has not elapsed. */
 void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id);
-/* Discards the node's match index and probes its log again. Returns false if this node does not lead it. */
+/* Discards the node's match index and probes its log again. Returns false if this node does not lead. */
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id);
 /* Returns when a leader whose followers are all up to date needs its next tick, if it sends a heartbeat every
  * `interval_ms`. Returns 0 if the leader has other work and needs every tick. */

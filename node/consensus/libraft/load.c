@@ -1,14 +1,14 @@
-/* What the core gets to know at start: hard state and snapshot from the journal, entries from the log.
+/* raft_io.load: gives libraft the hard state and the snapshot from the journal, and the entries from the log.
  *
- * Ordinarily the log begins at or before the snapshot's next entry and ends at or after the snapshot. Damage
- * can break that, and then the simplest safe thing is done (docs/decisions/0013):
+ * Normally the log starts at or before the entry after the snapshot, and ends at or after the snapshot. If
+ * corruption has broken that, loading takes the simplest safe option (decision 13):
  *
- *  - The log ends before the snapshot: the core starts as of the log's end. Entries up to the snapshot are
- *    fetched from a leader again, but not applied twice (apply_floor).
- *  - There is a gap, or nothing to start from: the log is emptied, and everything comes from a leader.
+ * - If the log ends before the snapshot, libraft starts at the end of the log. The entries up to the snapshot
+ *   are fetched from a leader again, but not applied twice (restored_index).
+ * - If there is a gap, or no starting point, the log is cleared and everything is fetched from a leader.
  *
- * In both cases the replica is marked damaged first, so that it neither votes nor campaigns until it is whole
- * again. */
+ * In both cases the replica is first marked as corrupt, which restricts its voting and stops it from
+ * campaigning until it is repaired (recovery/repair.h). */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
@@ -23,7 +23,7 @@ struct loader {
     size_t capacity;
 };
 
-static struct raft_buffer core_copy(struct slice bytes)
+static struct raft_buffer copy_to_raft_buffer(struct slice bytes)
 {
     struct raft_buffer buffer = {raft_malloc(bytes.size + 1), bytes.size};
     if (bytes.size > 0)
@@ -31,7 +31,7 @@ static struct raft_buffer core_copy(struct slice bytes)
     return buffer;
 }
 
-/* One allocation per entry and no batch: the core compacts a shared batch in quadratic time. */
+/* Allocates each entry separately, because libraft needs quadratic time to compact a shared batch. */
 static int load_entry(void *data, const struct log_entry *entry)
 {
     struct loader *loader = data;
@@ -47,7 +47,7 @@ static int load_entry(void *data, const struct log_entry *entry)
     if (entry->kind == LOG_DATA) {
         into->buf = (struct raft_buffer){heap_entry_create(bytes), sizeof(struct slice)};
     } else {
-        into->buf = core_copy(bytes);
+        into->buf = copy_to_raft_buffer(bytes);
         slice_unref(&bytes);
     }
     return 0;
@@ -60,17 +60,17 @@ static void loader_drop(struct loader *loader)
     raft_free(loader->entries);
 }
 
-/* ---- the plan ---- */
+/* ---- choosing the entries to load ---- */
 
 struct load_plan {
-    struct raft_snapshot *snapshot; /* or NULL */
-    uint64_t start;                 /* first entry to load */
-    uint64_t last;                  /* start - 1: none */
+    struct raft_snapshot *snapshot; /* NULL if there is no snapshot. */
+    uint64_t start;                 /* The first entry to load. */
+    uint64_t last;                  /* The last entry to load; start - 1 if there are none. */
 };
 
-static void mark_damaged(struct libraft *lr, const char *why)
+static void mark_corrupt(struct libraft *lr, const char *why)
 {
-    LOG(lr->consensus->options.logger, LOG_ERROR, "replica is damaged and will be repaired from a leader",
+    LOG(lr->consensus->options.logger, LOG_ERROR, "replica is corrupt and will be repaired from a leader",
         "group=%s cause=\"%s\"", lr->group->name, why);
     lr->group->repair.is_corrupt = true;
     journal_put_damaged(lr->consensus->options.journal, lr->group->id, true);
@@ -80,9 +80,9 @@ static void plan_empty(struct libraft *lr, struct load_plan *plan)
 {
     snapshot_destroy(plan->snapshot);
     *plan = (struct load_plan){.snapshot = NULL, .start = 1, .last = 0};
-    lr->apply_floor = 0;
+    lr->restored_index = 0;
     if (libraft_loads_nothing(lr) && !lr->group->reload.discards_all)
-        return; /* what has been fetched stays */
+        return; /* Keep the entries that a catch-up has fetched. */
     if (log_first_index(lr->group->log) == 1 && log_last_index(lr->group->log) == 0)
         return;
     if (!lr->group->reload.discards_all && lr->group->repair.known_end_index != 0)
@@ -90,10 +90,10 @@ static void plan_empty(struct libraft *lr, struct load_plan *plan)
     log_reset(lr->group->log, 1, 0, 0);
 }
 
-/* ---- what a catch-up has fetched ----
+/* ---- entries fetched by a catch-up ----
  *
- * It may be gigabytes, and has never been acknowledged: it is left where it is, and the next catch-up goes on
- * behind it. */
+ * These entries were never acknowledged and may amount to gigabytes, so they are not loaded. They stay in the
+ * log, and the next catch-up resumes after them. */
 
 static bool ends_with_fetched(const struct libraft *lr)
 {
@@ -117,18 +117,18 @@ bool libraft_loads_nothing(const struct libraft *lr)
            (ends_with_fetched(lr) && lr->group->fetched.from_index <= log_first_index(lr->group->log));
 }
 
-/* The core as of the log's end, with the state of the later snapshot. */
+/* Moves libraft's snapshot position back to the end of the log. The state machine keeps the later state. */
 static void plan_before_snapshot(struct libraft *lr, struct load_plan *plan)
 {
-    lr->apply_floor = plan->snapshot->index;
+    lr->restored_index = plan->snapshot->index;
     plan->snapshot->index = own_last_index(lr);
     plan->snapshot->term = own_last_term(lr);
     if (plan->snapshot->configuration_index > plan->snapshot->index)
         plan->snapshot->configuration_index = plan->snapshot->index;
 }
 
-/* A tail before the snapshot, so that followers which lag a little get entries: about a quarter of the
- * budget. */
+/* Returns the first index to load. About a quarter of the memory budget goes to entries before the snapshot,
+ * so that a follower that lags slightly needs no catch-up. */
 static uint64_t tail_start(const struct libraft *lr, uint64_t snapshot_index)
 {
     uint64_t first = log_first_index(lr->group->log);
@@ -148,17 +148,17 @@ static void plan_load(struct libraft *lr, struct load_plan *plan)
     bool empty = last < first;
     bool nothing = libraft_loads_nothing(lr);
     plan->snapshot = nothing ? NULL : snapshot_from_journal(lr);
-    lr->apply_floor = 0;
+    lr->restored_index = 0;
     if (nothing || (!plan->snapshot && (empty || first != 1)) ||
         (plan->snapshot && ((empty && last < plan->snapshot->index) || first > plan->snapshot->index + 1))) {
         if (!lr->group->repair.is_corrupt)
-            mark_damaged(lr, "the log does not reach back to the snapshot");
+            mark_corrupt(lr, "entries between the snapshot and the log are missing");
         plan_empty(lr, plan);
         return;
     }
     if (plan->snapshot && last < plan->snapshot->index) {
         if (!lr->group->repair.is_corrupt)
-            mark_damaged(lr, "the log ends before the snapshot");
+            mark_corrupt(lr, "the log ends before the snapshot");
         plan_before_snapshot(lr, plan);
     }
     plan->start = plan->snapshot ? tail_start(lr, plan->snapshot->index) : 1;
@@ -177,21 +177,21 @@ static void load_term(struct libraft *lr, const struct load_plan *plan, raft_ter
     *term = state.term;
     *voted_for = env_sabotaged(lr->env, SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
     if (seen > state.term) {
-        /* Entries can be durable before the journal is; a vote of that term was never heard by anybody then.
-         */
+        /* The entries became durable before the journal did, so no vote of that term has left this node. */
         *term = seen;
         *voted_for = 0;
     }
 }
 
-/* A new replica's need not be waited for: see bootstrap. */
+/* Writes the term and vote to the journal. A new replica's bootstrap term needs no synchronous write; see
+ * bootstrap in raft_group_open.c. */
 static void put_hard_state(struct libraft *lr, uint64_t term, uint64_t vote)
 {
     struct journal *journal = lr->consensus->options.journal;
-    struct journal_group on_record;
-    journal_get(journal, lr->group->id, &on_record);
+    struct journal_group recorded;
+    journal_get(journal, lr->group->id, &recorded);
     lr->hard_term = term;
-    if (term != BOOTSTRAP_TERM || vote != 0 || on_record.term != BOOTSTRAP_TERM)
+    if (term != BOOTSTRAP_TERM || vote != 0 || recorded.term != BOOTSTRAP_TERM)
         lr->group->hard_sequence = journal_put_hard_state(journal, lr->group->id, term, vote);
 }
 
@@ -219,7 +219,8 @@ static bool contents_fit(const struct load_plan *plan, const struct loader *load
     return loader->entries[plan->snapshot->index - plan->start].term == plan->snapshot->term;
 }
 
-/* What the core loads it takes for stored. The first entry may be on its way: see bootstrap. */
+/* libraft assumes that the loaded entries are durable. Only a new replica's first entry may still be in
+ * flight; see start_new_replica in raft_group_open.c. */
 static int load_entries(struct libraft *lr, const struct load_plan *plan, struct loader *loader)
 {
     if (plan->last < plan->start)

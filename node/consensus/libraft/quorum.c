@@ -1,9 +1,9 @@
-/* Who has an entry on disk. A leader's own disk is one of several: what a majority has without it is
- * committed (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1), so that a leader whose disk is slow
- * for a moment delays nobody. docs/decisions/0024 tells what had to be looked at for that. */
+/* Commits that do not wait for the leader's disk. An entry is committed once a majority has stored it, even
+ * if that majority excludes the leader (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1). A short
+ * stall of the leader's disk therefore does not delay producers. Decision 24 explains the consequences. */
 #include "node/consensus/libraft/instance.h"
 
-/* Committed, and not yet on this node's disk: so much memory of all groups together. */
+/* Limit, for all Raft groups together, of the entries that are committed but not yet durable on this node. */
 enum { AHEAD_MAX_BYTES = 16 << 20 };
 
 uint64_t quorum_match(const struct libraft *lr, uint64_t self)
@@ -24,7 +24,7 @@ uint64_t quorum_match(const struct libraft *lr, uint64_t self)
     return n > 0 ? matches[n / 2] : 0;
 }
 
-bool quorum_is_elsewhere(const struct libraft *lr, const struct append_op *op)
+bool quorum_reached_without_leader(const struct libraft *lr, const struct append_op *op)
 {
     if (lr->raft.state != RAFT_LEADER || !lr->group->leader.is_ready || op->last > quorum_match(lr, 0))
         return false;

@@ -1,27 +1,29 @@
-/* The core's disk: the partition log for entries, the node's journal for hard state and snapshots.
+/* libraft's storage interface (raft_io). Entries go to the partition log; hard state and snapshots go to the
+ * node's journal.
  *
- * The contract of libraft's raft_io: appends never fail, complete in order and never from inside; set_term
- * and set_vote never fail; a snapshot_put with trailing 0 is an install, which replaces everything. */
+ * libraft requires that appends never fail, complete in order, and never complete inside the submitting call,
+ * and that set_term and set_vote never fail. A snapshot_put with a trailing count of 0 is an install, which
+ * replaces everything. */
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
 
 /* ---- appends ---- */
 
-/* Complete, and on its way to the disk. */
-static void go_ahead(struct libraft *lr, struct append_op *op)
+/* Tracks an append that is reported as complete but is not durable yet. */
+static void ahead_add(struct libraft *lr, struct append_op *op)
 {
     queue_push(&lr->ahead, &op->node);
     lr->consensus->ahead_bytes += op->bytes;
 }
 
-static void leave_ahead(struct libraft *lr, struct append_op *op)
+static void ahead_remove(struct libraft *lr, struct append_op *op)
 {
     queue_remove(&op->node);
     lr->consensus->ahead_bytes -= op->bytes;
 }
 
-/* Complete and durable. */
+/* Frees an append that is both complete and durable. */
 static void end_append(struct libraft *lr, struct append_op *op)
 {
     lr->inflight--;
@@ -38,22 +40,23 @@ static void on_durable(struct log_append_req *req, int status)
     }
     lr->consensus->unstored_bytes -= op->bytes;
     if (status != 0) {
-        /* Final: the log's `failed` callback stops this replica; the core must never see a failed append. */
+        /* libraft must never see a failed append. The log's `failed` callback stops this replica instead. */
         op->submitted = false;
         return;
     }
     op->durable = true;
     throttle_record_append(lr->consensus->options.throttle, env_clock_ns(lr->env) - op->began_ns);
     lr->stored_index = op->last;
-    if (!op->core) {
-        leave_ahead(lr, op);
+    if (!op->raft_req) {
+        ahead_remove(lr, op);
         end_append(lr, op);
     }
     raft_group_advance(lr->group);
 }
 
-/* Simulator only: with this sabotage on, one call in ONE_OF breaks the promise. */
-static bool is_failed(const struct libraft *lr, enum sabotage sabotage)
+/* Returns true if this call must violate libraft's contract on purpose. In the simulator, an enabled sabotage
+ * affects one in ONE_OF calls. */
+static bool should_sabotage(const struct libraft *lr, enum sabotage sabotage)
 {
     enum { ONE_OF = 16 };
     return env_sabotaged(lr->env, sabotage) && env_random(lr->env) % ONE_OF == 0;
@@ -61,16 +64,16 @@ static bool is_failed(const struct libraft *lr, enum sabotage sabotage)
 
 static void complete_append(struct libraft *lr, struct append_op *op)
 {
-    struct raft_io_append *core = op->core;
+    struct raft_io_append *raft_req = op->raft_req;
     raft_io_append_cb cb = op->cb;
-    ASSERT(&op->node == queue_first(&lr->appends)); /* the core takes the last one for the newest */
+    ASSERT(&op->node == queue_first(&lr->appends)); /* libraft requires completions in order. */
     queue_remove(&op->node);
-    op->core = NULL;
+    op->raft_req = NULL;
     if (op->durable)
         end_append(lr, op);
     else
-        go_ahead(lr, op);
-    cb(core, is_failed(lr, SABOTAGE_APPEND_FAILS) ? RAFT_IOERR : 0);
+        ahead_add(lr, op);
+    cb(raft_req, should_sabotage(lr, SABOTAGE_APPEND_FAILS) ? RAFT_IOERR : 0);
 }
 
 bool libraft_complete_append(struct libraft *lr)
@@ -80,7 +83,7 @@ bool libraft_complete_append(struct libraft *lr)
     bool newest = env_sabotaged(lr->env, SABOTAGE_COMPLETED_OUT_OF_ORDER);
     struct append_op *op =
         QUEUE_ENTRY(newest ? lr->appends.prev : queue_first(&lr->appends), struct append_op, node);
-    if (op->durable ? guard_release_step(lr, op) : !quorum_is_elsewhere(lr, op))
+    if (op->durable ? guard_release_step(lr, op) : !quorum_reached_without_leader(lr, op))
         return false;
     complete_append(lr, op);
     return true;
@@ -96,7 +99,7 @@ bool libraft_awaits_append(const struct libraft *lr)
     return !queue_empty(&lr->appends);
 }
 
-/* The core holds copies of what it received; each must own its reference. */
+/* libraft makes bytewise copies of received entries. This gives each copy its own reference to the batch. */
 static void adopt_entries(const struct raft_entry entries[], unsigned n)
 {
     for (unsigned i = 0; i < n; i++)
@@ -104,7 +107,8 @@ static void adopt_entries(const struct raft_entry entries[], unsigned n)
             heap_entry_adopt(entries[i].buf.base);
 }
 
-/* What a peer sent must continue this log; inside one message that has been checked already. */
+/* Returns true if the entries continue the log, and logs an error otherwise. The decoder has only checked the
+ * continuity within one message. */
 static bool entries_continue(const struct libraft *lr, const struct log_entry *entries, unsigned n)
 {
     unsigned fitting = log_continues(lr->group->log, entries, n);
@@ -119,8 +123,8 @@ static bool entries_continue(const struct libraft *lr, const struct log_entry *e
     return false;
 }
 
-/* Entries beyond the core's last one are fetched ranges of an abandoned catch-up: never acknowledged, so they
- * may go. */
+/* Removes the entries that an aborted catch-up has left at or after `first`, which is safe because they were
+ * never acknowledged. Returns true if `first` is then the log's next index. */
 static bool drop_abandoned_suffix(struct libraft *lr, uint64_t first)
 {
     if (first == log_last_index(lr->group->log) + 1)
@@ -160,7 +164,7 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
         op->began_ns = env_clock_ns(lr->env);
         for (unsigned i = 0; i < n; i++)
             op->bytes += converted[i].bytes.size;
-        /* A term is in the journal before its entries are in the log. */
+        /* A term must be durable in the journal before its entries are written to the log. */
         op->req.journal_sequence = lr->group->hard_sequence;
         op->req.drop_behind = lr->raft.state != RAFT_LEADER;
         lr->consensus->unstored_bytes += op->bytes;
@@ -173,8 +177,8 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
     free(converted);
 }
 
-/* The log still calls back for what it has not finished, and that frees it. */
-static void forget_append(struct append_op *op)
+/* Detaches an append from its instance. If the log has yet to call back, on_durable frees the append. */
+static void detach_append(struct append_op *op)
 {
     bool is_finished = op->durable || !op->submitted;
     if (!is_finished)
@@ -184,14 +188,14 @@ static void forget_append(struct append_op *op)
         free(op);
 }
 
-static void complete_at_once(struct libraft *lr, struct append_op *op)
+static void complete_synchronously(struct libraft *lr, struct append_op *op)
 {
-    struct raft_io_append *core = op->core;
+    struct raft_io_append *raft_req = op->raft_req;
     raft_io_append_cb cb = op->cb;
     queue_remove(&op->node);
-    forget_append(op);
+    detach_append(op);
     lr->inflight--;
-    cb(core, 0);
+    cb(raft_req, 0);
 }
 
 static int io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
@@ -202,7 +206,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
     struct append_op *op = memory_zalloc(sizeof *op);
     catchup_adopt_suffix(lr->group);
     op->libraft = lr;
-    op->core = req;
+    op->raft_req = req;
     op->cb = cb;
     op->first = lr->next_index;
     op->last = lr->next_index + n - 1;
@@ -212,8 +216,8 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
     guard_match_accept(lr);
     if (lr->group->life.failed_status == 0)
         append_to_log(lr, op, entries, n);
-    if (is_failed(lr, SABOTAGE_COMPLETED_AT_ONCE))
-        complete_at_once(lr, op);
+    if (should_sabotage(lr, SABOTAGE_COMPLETED_AT_ONCE))
+        complete_synchronously(lr, op);
     return 0;
 }
 
@@ -231,7 +235,8 @@ static int io_truncate(struct raft_io *io, raft_index index)
 
 /* ---- hard state ---- */
 
-/* The core updates its own copy of the term only after both calls, so that ours is kept here. */
+/* Writes the term and vote to the journal. libraft updates its own term only after set_term and set_vote have
+ * both returned, so `hard_term` keeps a copy for set_vote. */
 static void put_hard_state(struct libraft *lr, uint64_t term, uint64_t vote)
 {
     lr->hard_term = term;
@@ -243,7 +248,7 @@ static void put_hard_state(struct libraft *lr, uint64_t term, uint64_t vote)
 static int io_set_term(struct raft_io *io, raft_term term)
 {
     put_hard_state(io->impl, term, 0);
-    return is_failed(io->impl, SABOTAGE_TERM_FAILS) ? RAFT_IOERR : 0;
+    return should_sabotage(io->impl, SABOTAGE_TERM_FAILS) ? RAFT_IOERR : 0;
 }
 
 static int io_set_vote(struct raft_io *io, raft_id server_id)
@@ -253,7 +258,7 @@ static int io_set_vote(struct raft_io *io, raft_id server_id)
     return 0;
 }
 
-/* ---- the rest ---- */
+/* ---- lifecycle, time and randomness ---- */
 
 static int io_init(struct raft_io *io, raft_id id, const char *address)
 {
@@ -267,20 +272,20 @@ static void close_appends(struct libraft *lr)
 {
     while (!queue_empty(&lr->ahead)) {
         struct append_op *op = QUEUE_ENTRY(queue_first(&lr->ahead), struct append_op, node);
-        leave_ahead(lr, op);
-        forget_append(op);
+        ahead_remove(lr, op);
+        detach_append(op);
     }
     while (!queue_empty(&lr->appends)) {
         struct append_op *op = QUEUE_ENTRY(queue_first(&lr->appends), struct append_op, node);
-        struct raft_io_append *core = op->core;
+        struct raft_io_append *raft_req = op->raft_req;
         raft_io_append_cb cb = op->cb;
         queue_remove(&op->node);
-        forget_append(op);
-        cb(core, 0);
+        detach_append(op);
+        cb(raft_req, 0);
     }
 }
 
-/* Everything outstanding completes, appends with status 0 as the core wants it, then the core is gone. */
+/* Completes all pending requests and then calls `cb`. libraft requires status 0 for the appends. */
 static void io_close(struct raft_io *io, raft_io_close_cb cb)
 {
     struct libraft *lr = io->impl;
@@ -303,8 +308,9 @@ static int io_start(struct raft_io *io, unsigned heartbeat_ms, raft_io_tick_cb t
     return 0;
 }
 
-/* Groups are bootstrapped before the core starts, and never recovered by force. */
-static int io_refuse(struct raft_io *io, const struct raft_configuration *configuration)
+/* Implements raft_io.bootstrap and raft_io.recover, which are unused: raft_group_open.c writes the first
+ * entry before libraft starts. */
+static int io_unsupported(struct raft_io *io, const struct raft_configuration *configuration)
 {
     (void)io;
     (void)configuration;
@@ -336,8 +342,8 @@ void raft_io_init(struct libraft *lr)
         .close = io_close,
         .load = raft_io_load,
         .start = io_start,
-        .bootstrap = io_refuse,
-        .recover = io_refuse,
+        .bootstrap = io_unsupported,
+        .recover = io_unsupported,
         .set_term = io_set_term,
         .set_vote = io_set_vote,
         .send = raft_io_send,

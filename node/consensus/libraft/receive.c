@@ -40,12 +40,12 @@ static struct raft_install_snapshot convert_install(const struct message *messag
                                               .conf_index = s->configuration_index,
                                               .data = {raft_malloc(s->data.size), s->data.size}};
     int rv = configuration_decode(s->configuration.data, s->configuration.size, &converted.conf);
-    ASSERT(rv == 0); /* message_decode has checked it */
+    ASSERT(rv == 0); /* message_decode has checked the configuration. */
     memcpy(converted.data.base, s->data.data, s->data.size);
     return converted;
 }
 
-/* libraft owns everything that `m` points to afterwards. */
+/* Converts the message. libraft takes ownership of everything that `m` points to. */
 static void convert(struct message *message, struct raft_message *m)
 {
     switch (message->type) {
@@ -95,7 +95,7 @@ static void convert(struct message *message, struct raft_message *m)
     }
 }
 
-/* The two conversions cast between these enumerations. */
+/* The conversions here and in send.c cast between these enumerations. */
 _Static_assert((int)LOG_DATA == RAFT_COMMAND && (int)LOG_BARRIER == RAFT_BARRIER &&
                    (int)LOG_CHANGE == RAFT_CHANGE,
                "entry kinds must match libraft's");
@@ -109,7 +109,7 @@ void libraft_receive(struct libraft *lr, struct message *message)
     char address[ADDRESS_SIZE];
     struct raft_message m = {.server_id = message->peer,
                              .server_address = format_address(message->peer, address)};
-    guard_retry_at_once(lr, message);
+    guard_immediate_retry(lr, message);
     convert(message, &m);
     message_clear(message);
     lr->current = message;

@@ -10,8 +10,8 @@
 /* libraft does not limit the size of an AppendEntries, so it is split into chunks. */
 enum {
     CHUNK_BYTES = 1 << 20,
-    PROBE_BYTES = 64 << 10,      /* of a chunk that may have to be sent repeatedly */
-    SMALL_CHUNK_BYTES = 1 << 10, /* in the simulator */
+    PROBE_BYTES = 64 << 10,      /* Size of a chunk that may have to be sent repeatedly. */
+    SMALL_CHUNK_BYTES = 1 << 10, /* Chunk size with which the simulator exercises the splitting. */
     CHUNK_ENTRIES = 4096,
 };
 
@@ -146,9 +146,9 @@ static int send_install(struct libraft *lr, uint32_t to, const struct raft_insta
     struct consensus *c = lr->consensus;
     if (s->data.len > MESSAGE_SNAPSHOT_MAX_BYTES) {
         /* The peer would close the connection. Reporting success makes libraft retry only after a timeout. */
-        LOG_LIMITED(&c->refusals, env_now_ms(lr->env), lr->group->name, c->options.logger, LOG_ERROR,
+        LOG_LIMITED(&c->log_limit, env_now_ms(lr->env), lr->group->name, c->options.logger, LOG_ERROR,
                     "a partition's state is too large to be sent to a replica that is behind",
-                    "group=%s peer=%u bytes=%zu most=%d", lr->group->name, to, s->data.len,
+                    "group=%s peer=%u bytes=%zu bytes_max=%d", lr->group->name, to, s->data.len,
                     MESSAGE_SNAPSHOT_MAX_BYTES);
         return 0;
     }
@@ -180,7 +180,7 @@ static int send_timeout_now(struct libraft *lr, uint32_t to, const struct raft_t
 static int send_message(struct libraft *lr, const struct raft_message *m)
 {
     if (m->server_id == 0 || m->server_id > UINT32_MAX)
-        return 0; /* libraft uses id 0 when it responds to a leader that it no longer knows */
+        return 0; /* libraft uses id 0 when it responds to a leader that it no longer knows. */
     uint32_t to = (uint32_t)m->server_id;
     switch (m->type) {
     case RAFT_IO_APPEND_ENTRIES:
@@ -202,7 +202,7 @@ static int send_message(struct libraft *lr, const struct raft_message *m)
 static void queue_completion(struct libraft *lr, struct raft_io_send *req, raft_io_send_cb cb, int status)
 {
     if (!cb)
-        return; /* TimeoutNow has no callback, and libraft may reuse its request */
+        return; /* TimeoutNow has no callback, and libraft may reuse its request. */
     if (lr->n_sends == lr->send_capacity) {
         lr->send_capacity = lr->send_capacity ? lr->send_capacity * 2 : 8;
         lr->sends = memory_realloc(lr->sends, lr->send_capacity * sizeof *lr->sends);
@@ -225,7 +225,7 @@ bool libraft_complete_sends(struct libraft *lr)
         return false;
     unsigned n = lr->n_sends;
     struct send_done *sends = lr->sends;
-    lr->sends = NULL; /* a callback may send again */
+    lr->sends = NULL; /* A callback may send again, which needs a new array. */
     lr->n_sends = lr->send_capacity = 0;
     for (unsigned i = 0; i < n; i++)
         sends[i].cb(sends[i].req, sends[i].status);
@@ -233,7 +233,7 @@ bool libraft_complete_sends(struct libraft *lr)
         free(sends);
         return true;
     }
-    lr->sends = sends; /* reuse the array */
+    lr->sends = sends; /* Reuse the array. */
     lr->send_capacity = n;
     return true;
 }

@@ -1,18 +1,18 @@
-/* Snapshots. One is a record in the journal: the state machine's state, and where in the log it stands. The
- * records that it covers stay in the log's files. */
+/* raft_io's snapshots. A snapshot is a record in the journal that holds the state machine's state and its log
+ * position. The record batches that it covers stay in the log's segment files. */
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 
-/* ---- the record ---- */
+/* ---- the journal record ---- */
 
-/* The fsm's part of the record was packed by fsm.c; index, term and configuration are the core's. */
+/* Adds libraft's index, term and configuration to the record that fsm.c has packed. */
 static struct slice snapshot_pack(const struct raft_snapshot *snapshot)
 {
     ASSERT(snapshot->n_bufs == 1);
     Flotilla__SnapshotRecord *record =
         flotilla__snapshot_record__unpack(NULL, snapshot->bufs[0].len, snapshot->bufs[0].base);
-    ASSERT(record); /* checked when it came in */
+    ASSERT(record); /* The record was created here, or checked when it was received. */
     struct slice configuration = configuration_encode(&snapshot->configuration);
     free(record->configuration.data);
     record->index = snapshot->index;
@@ -77,7 +77,7 @@ void snapshot_destroy(struct raft_snapshot *snapshot)
     raft_free(snapshot);
 }
 
-/* ---- the core puts and gets them ---- */
+/* ---- raft_io.snapshot_put and snapshot_get ---- */
 
 uint64_t libraft_durable_snapshot_index(struct libraft *lr)
 {
@@ -88,12 +88,13 @@ uint64_t libraft_durable_snapshot_index(struct libraft *lr)
 
 static void note_snapshot(struct libraft *lr, uint64_t index, uint64_t sequence)
 {
-    libraft_durable_snapshot_index(lr); /* remember the previous snapshot, if it has become durable */
+    libraft_durable_snapshot_index(lr); /* Remember the previous snapshot if it has become durable. */
     lr->snapshot_index = index;
     lr->snapshot_sequence = sequence;
 }
 
-/* Never before the log reaches it: a state without what comes behind it would look like damage. */
+/* Writes the pending snapshot to the journal once the log is durable up to its index. After a crash, a
+ * snapshot beyond the end of the log would be mistaken for corruption. */
 static void record_snapshot(struct libraft *lr)
 {
     struct journal *journal = lr->consensus->options.journal;
@@ -120,11 +121,12 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
     lr->inflight++;
     record_snapshot(lr);
     if (install) {
-        ASSERT(log_last_index(lr->group->log) == snapshot->index); /* catchup.c has fetched everything */
+        /* catchup.c has fetched all entries. */
+        ASSERT(log_last_index(lr->group->log) == snapshot->index);
         lr->next_index = snapshot->index + 1;
         lr->stored_index = snapshot->index;
         guard_match_accept(lr);
-        catchup_adopt_suffix(lr->group); /* together with the snapshot, which covers it */
+        catchup_adopt_suffix(lr->group); /* The snapshot now covers the fetched entries. */
         raft_group_wait_journal(lr->group);
     }
     return 0;
@@ -155,7 +157,8 @@ int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_s
     return 0;
 }
 
-/* libraft requests the snapshot with each append, even for a follower that is down. */
+/* Returns true if a connected follower needs the snapshot. libraft requests it with each append, even for a
+ * follower that is down. */
 static bool live_follower_needs_snapshot(const struct libraft *lr)
 {
     FOLLOWERS_FOREACH (f, &lr->group->followers) {

@@ -1,3 +1,4 @@
+/* The follower's side of a catch-up: requests chunks, verifies them and appends them to the log. */
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
@@ -6,17 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A chunk is synced as a whole, and whoever shares the disk waits for it: small ones, one at a time. */
-enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12, ANSWER_TIMEOUT_MS = 5000 };
+/* Each chunk is synced in one operation that delays all other writes to the disk, so chunks are small. */
+enum { CHUNK_BYTES = 1 << 20, SMALL_CHUNK_BYTES = 1 << 12, RESPONSE_TIMEOUT_MS = 5000 };
 
-/* Outlives an abort: the log calls back in any case. */
+/* The append of one chunk. It outlives an abort, because the log always calls back. */
 struct catchup_append {
     struct log_append_req req;
-    struct catchup *catchup; /* NULL: aborted */
+    struct catchup *catchup; /* NULL after an abort. */
     size_t bytes;
 };
 
-/* ---- scheduling: a node fetches one chunk at a time, for its most endangered partition ---- */
+/* ---- scheduling: one chunk at a time, for the partition with the fewest spare replicas ---- */
 
 static void request(struct catchup *u);
 
@@ -101,8 +102,8 @@ static void catchup_free(struct catchup *u)
     free(u);
 }
 
-/* What has been fetched stays in the log behind the core's last entry, committed and never acknowledged: the
- * next catch-up goes on from there, and an ordinary append replaces it. */
+/* The fetched entries stay in the log after libraft's last entry. They are committed, but this replica has
+ * not acknowledged them. The next catch-up resumes after them, and an ordinary append replaces them. */
 void catchup_abort(struct raft_group *g, const char *why)
 {
     if (!g->catchup)
@@ -120,7 +121,7 @@ void catchup_peer_lost(struct raft_group *g, uint32_t node_id)
 
 /* ---- finishing ---- */
 
-/* Everything up to the snapshot is in the log and durable: for the core, the rest is metadata. */
+/* Passes the InstallSnapshot to libraft, now that all entries that it covers are durable. */
 static void deliver_install(struct catchup *u)
 {
     struct raft_group *g = u->group;
@@ -139,7 +140,7 @@ static void advance_after(struct catchup *u, uint64_t delay_ns)
     env_timer_start(raft_group_env(u->group), &u->timer, delay_ns, on_step);
 }
 
-static bool fetching_is_on_record(const struct raft_group *g)
+static bool fetched_record_is_durable(const struct raft_group *g)
 {
     return journal_durable(g->consensus->options.journal) >= g->fetched.sequence;
 }
@@ -148,8 +149,8 @@ static void advance(struct catchup *u)
 {
     enum { DURABLE_POLL_NS = 10 * NS_PER_MS };
     struct raft_group *g = u->group;
-    u->waits_for_record = !fetching_is_on_record(g);
-    if (u->waits_for_record) {
+    u->waits_for_journal = !fetched_record_is_durable(g);
+    if (u->waits_for_journal) {
         raft_group_wait_journal(g);
         return;
     }
@@ -158,11 +159,12 @@ static void advance(struct catchup *u)
         return;
     }
     if (log_durable_index(g->log) < target_index(u)) {
-        advance_after(u, DURABLE_POLL_NS); /* an earlier catch-up's last append is still on its way */
+        /* The last append of an earlier catch-up is still in flight. */
+        advance_after(u, DURABLE_POLL_NS);
         return;
     }
     if (log_last_term(g->log) != u->install.install_snapshot.last_term)
-        catchup_abort(g, "the fetched range ends in another term than the snapshot");
+        catchup_abort(g, "the fetched range ends in a different term than the snapshot");
     else
         deliver_install(u);
 }
@@ -174,7 +176,7 @@ static void on_step(struct env_timer *timer)
 
 void catchup_journal_durable(struct raft_group *g)
 {
-    if (g->catchup && g->catchup->waits_for_record)
+    if (g->catchup && g->catchup->waits_for_journal)
         advance(g->catchup);
 }
 
@@ -183,7 +185,7 @@ void catchup_journal_durable(struct raft_group *g)
 static void on_deadline(struct env_timer *timer)
 {
     struct catchup *u = container_of(timer, struct catchup, timer);
-    catchup_abort(u->group, "no answer");
+    catchup_abort(u->group, "no response");
 }
 
 static void request(struct catchup *u)
@@ -203,7 +205,7 @@ static void request(struct catchup *u)
         return;
     }
     queue_push(&c->catchups, &u->node);
-    env_timer_start(raft_group_env(g), &u->timer, ANSWER_TIMEOUT_MS * NS_PER_MS, on_deadline);
+    env_timer_start(raft_group_env(g), &u->timer, RESPONSE_TIMEOUT_MS * NS_PER_MS, on_deadline);
 }
 
 static void on_append_durable(struct log_append_req *req, int status)
@@ -219,7 +221,8 @@ static void on_append_durable(struct log_append_req *req, int status)
         catchup_abort(u->group, "the log failed");
         return;
     }
-    advance_after(u, 0); /* first, so that this catch-up is queued again before the next one is chosen */
+    /* This comes first, so that the catch-up is queued again before the next one is chosen. */
+    advance_after(u, 0);
     end_chunk(u, bytes);
 }
 
@@ -239,11 +242,12 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     log_append(u->group->log, &append->req, entries, n, on_append_durable);
 }
 
-/* The follower's own suffix contradicts committed entries: it has to go, from the core's memory as well. */
+/* Removes this replica's entries from `index` on, which conflict with committed ones. That takes a reload,
+ * because libraft has them in memory too. */
 static void roll_back(struct catchup *u, uint64_t index)
 {
     struct raft_group *g = u->group;
-    catchup_abort(g, "own suffix conflicts with committed entries");
+    catchup_abort(g, "the local log conflicts with committed entries");
     g->reload.from_index = index;
     raft_group_advance(g);
 }
@@ -254,12 +258,12 @@ static void reject_response(struct catchup *u, const char *reason)
     catchup_abort(u->group, reason);
 }
 
-static void refuse_batches(struct catchup *u)
+static void reject_batches(struct catchup *u)
 {
     reject_response(u, "catch-up response has invalid batches");
 }
 
-/* The range ends with the snapshot, so none of its entries is of a later term. */
+/* Returns true if the entries lie within the snapshot's index and term, and do not change the voters. */
 static bool entries_are_valid(const struct catchup *u, const struct log_entry *entries, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -272,7 +276,7 @@ static bool entries_are_valid(const struct catchup *u, const struct log_entry *e
     return true;
 }
 
-/* Entries that the core has are compared, the others appended. */
+/* Compares the entries that libraft already has, and appends the others. */
 static void take_entries(struct catchup *u, const struct log_entry *entries, unsigned n, size_t bytes)
 {
     struct raft_group *g = u->group;
@@ -297,7 +301,7 @@ static void take_entries(struct catchup *u, const struct log_entry *entries, uns
     } else if (log_continues(g->log, entries + skip, n - skip) == n - skip) {
         append_range(u, entries + skip, n - skip, bytes);
     } else {
-        refuse_batches(u);
+        reject_batches(u);
     }
 }
 
@@ -309,7 +313,7 @@ static void take_payload(struct catchup *u, const struct slice *payload)
     int n = catchup_parse(payload, u->next, appends ? log_end_offset(g->log) : -1,
                           g->consensus->options.max_batch_bytes, &entries);
     if (n <= 0 || !entries_are_valid(u, entries, (unsigned)n))
-        refuse_batches(u);
+        reject_batches(u);
     else
         take_entries(u, entries, (unsigned)n, payload->size);
     for (int i = 0; i < n; i++)
@@ -318,9 +322,9 @@ static void take_payload(struct catchup *u, const struct slice *payload)
         free(entries);
 }
 
-/* The leader's retention has deleted what this replica would need first: it starts again from the leader's
- * first entry. What it gives up may have been acknowledged, so that it must not vote before it is whole
- * again. */
+/* Restarts from the leader's first entry, because retention has deleted the entries that this replica needs
+ * next. The discarded entries may have been acknowledged, so the replica is marked as corrupt until it has
+ * caught up. */
 static void start_over(struct catchup *u, const Flotilla__CatchupResponse *response)
 {
     struct raft_group *g = u->group;
@@ -331,7 +335,7 @@ static void start_over(struct catchup *u, const Flotilla__CatchupResponse *respo
         queue_chunk(u);
         return;
     }
-    catchup_abort(g, "the leader does not keep the range any more");
+    catchup_abort(g, "the leader has deleted the requested range");
     uint64_t last = libraft_last_index(g->libraft);
     repair_note_end(g, libraft_term_at(g->libraft, last), last);
     g->reload.discards_all = true;
@@ -347,7 +351,7 @@ static bool response_is_in_range(const struct catchup *u, const Flotilla__Catchu
            r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 && r->first_offset <= MESSAGE_OFFSET_MAX;
 }
 
-void catchup_receive_answer(struct consensus *c, uint32_t from, const struct frame *frame)
+void catchup_receive_response(struct consensus *c, uint32_t from, const struct frame *frame)
 {
     struct catchup *u = NULL;
     QUEUE_FOREACH (node, &c->catchups) {
@@ -358,7 +362,7 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
     Flotilla__CatchupResponse *response = flotilla__catchup_response__unpack(
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
     if (!u || !response)
-        return; /* aborted meanwhile, or the deadline will */
+        return; /* The catch-up was aborted already, or its deadline will abort it. */
     queue_remove(&u->node);
     env_timer_stop(c->options.env, &u->timer);
     if (!response_is_in_range(u, response))
@@ -366,7 +370,8 @@ void catchup_receive_answer(struct consensus *c, uint32_t from, const struct fra
     else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
         start_over(u, response);
     else if (response->error != 0 || response->first_index != u->next)
-        catchup_abort(u->group, response->error ? error_name(response->error) : "answer to another question");
+        catchup_abort(u->group, response->error ? error_name(response->error)
+                                                : "the response is for a different range");
     else
         take_payload(u, &frame->payload);
 }
@@ -377,7 +382,7 @@ static bool needs_data(struct raft_group *g, const struct install_snapshot *s)
 {
     uint64_t term = libraft_term_at(g->libraft, s->last_index);
     if (libraft_snapshot_index(g->libraft) >= s->last_index || (term != 0 && term >= s->last_term))
-        return false; /* the core has it all and says so */
+        return false; /* libraft already has all these entries, and acknowledges them. */
     return !(log_last_index(g->log) == s->last_index && log_last_term(g->log) == s->last_term &&
              log_durable_index(g->log) >= s->last_index && libraft_last_index(g->libraft) < s->last_index);
 }
@@ -392,28 +397,32 @@ static bool snapshot_is_valid(const struct install_snapshot *s)
     return valid;
 }
 
-/* Without G8: the log becomes what a core that takes the snapshot for everything believes it to be. */
-static void go_without_data(struct raft_group *g, const struct install_snapshot *s)
+/* Resets the log to start after the snapshot, without fetching anything. This runs only if guard G8 is
+ * disabled. */
+static void skip_fetch(struct raft_group *g, const struct install_snapshot *s)
 {
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
     log_reset(g->log, s->last_index + 1, s->last_term, record->next_offset);
     flotilla__snapshot_record__free_unpacked(record, NULL);
 }
 
-/* Where to go on: behind what an earlier catch-up fetched, else behind what is committed here for sure. */
+/* Returns the first index to fetch: the one after the entries of an earlier catch-up, or else the one after
+ * this replica's commit index. */
 static uint64_t start_index(struct raft_group *g, uint64_t target)
 {
-    uint64_t core_last = libraft_last_index(g->libraft);
-    if (core_last == 0 && log_first_index(g->log) > target + 1)
-        log_reset(g->log, 1, 0, 0); /* fetched from a leader that had deleted more than this one */
-    else if (log_last_index(g->log) > target && target > core_last)
+    uint64_t raft_last = libraft_last_index(g->libraft);
+    if (raft_last == 0 && log_first_index(g->log) > target + 1)
+        /* The earlier catch-up used a leader that had deleted more entries than this one. */
+        log_reset(g->log, 1, 0, 0);
+    else if (log_last_index(g->log) > target && target > raft_last)
         log_truncate_suffix(g->log, target + 1);
-    if (log_last_index(g->log) > core_last)
+    if (log_last_index(g->log) > raft_last)
         return log_last_index(g->log) + 1;
     return libraft_commit_index(g->libraft) + 1;
 }
 
-/* Durable before anything is fetched: after a crash, no more than the core's own entries may be loaded. */
+/* Records in the journal where the fetched entries start. The record must be durable before any are appended,
+ * so that they are not loaded into libraft after a crash. */
 static void mark_fetched(struct raft_group *g)
 {
     uint64_t last = libraft_last_index(g->libraft);
@@ -425,8 +434,8 @@ static void mark_fetched(struct raft_group *g)
                                               g->fetched.prev_term);
 }
 
-/* What the core appends is its own. Nothing may be said on its ground before that is on record, or a crash
- * would make it a fetched one again. */
+/* Outgoing messages wait until the change is durable. Otherwise a crash could make acknowledged entries count
+ * as fetched ones again, which are not loaded. */
 void catchup_adopt_suffix(struct raft_group *g)
 {
     if (g->fetched.from_index == 0)
@@ -451,7 +460,7 @@ static void start(struct raft_group *g, struct message *message)
     advance_after(u, 0);
 }
 
-/* The newest snapshot counts; the fetch goes on towards it. */
+/* Continues the catch-up towards a newer snapshot. An older one is ignored. */
 static void retarget(struct catchup *u, struct message *message)
 {
     if (message->install_snapshot.last_index < target_index(u))
@@ -466,7 +475,7 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
     if (g->catchup && message->term > g->catchup->install.term)
         catchup_abort(g, "newer term");
     if (g->catchup && message->type == MESSAGE_APPEND_ENTRIES && message->append_entries.n_entries > 0)
-        return true; /* the core's log and the files part ways until the install */
+        return true; /* libraft's log and the log on disk differ until the install. */
     if (message->type != MESSAGE_INSTALL_SNAPSHOT || message->term < libraft_term(g->libraft))
         return false;
     if (!snapshot_is_valid(s)) {
@@ -477,9 +486,9 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
         return false;
     if (libraft_is_writing(g->libraft) || libraft_is_storing_snapshot(g->libraft) ||
         libraft_state(g->libraft) == LIBRAFT_LEADER || g->reload.from_index != 0)
-        return true; /* the leader repeats it */
+        return true; /* The leader will resend the snapshot. */
     if (!g->catchup && !guard_install(g->libraft)) {
-        go_without_data(g, s);
+        skip_fetch(g, s);
         return false;
     }
     if (g->catchup && g->catchup->from == message->peer)

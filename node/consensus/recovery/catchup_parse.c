@@ -1,3 +1,4 @@
+/* Verifies the batches in a catch-up response, and converts them to log entries. */
 #include "node/consensus/recovery/catchup.h"
 #include <stdlib.h>
 
@@ -7,18 +8,18 @@ struct parser {
     uint32_t max_batch_bytes;
 };
 
-static int parse_control(struct parser *p, const struct slice *whole, size_t at, size_t size,
+static int parse_control(struct parser *p, const struct slice *chunk, size_t at, size_t size,
                          struct log_entry *entry)
 {
     struct batch_control control;
-    if (batch_control_decode(whole->data + at, size, &control) != 0 || control.index != p->index)
+    if (batch_control_decode(chunk->data + at, size, &control) != 0 || control.index != p->index)
         return ERR_CORRUPT;
     if (p->next_offset >= 0 && control.next_offset != p->next_offset)
         return ERR_CORRUPT;
     entry->term = control.term;
     if (batch_control_is_command(control.type)) {
         entry->kind = LOG_DATA;
-        entry->bytes = slice_sub(*whole, at, size);
+        entry->bytes = slice_sub(*chunk, at, size);
         return 0;
     }
     entry->kind = control.type == BATCH_CONTROL_BARRIER ? LOG_BARRIER : LOG_CHANGE;
@@ -26,7 +27,7 @@ static int parse_control(struct parser *p, const struct slice *whole, size_t at,
     return 0;
 }
 
-static int parse_data(struct parser *p, const struct batch_header *header, const struct slice *whole,
+static int parse_data(struct parser *p, const struct batch_header *header, const struct slice *chunk,
                       size_t at, struct log_entry *entry)
 {
     if (header->base_offset < 0 || header->base_offset > MESSAGE_OFFSET_MAX ||
@@ -35,7 +36,7 @@ static int parse_data(struct parser *p, const struct batch_header *header, const
     p->next_offset = batch_next_offset(header);
     entry->kind = LOG_DATA;
     entry->term = (uint32_t)header->leader_epoch;
-    entry->bytes = slice_sub(*whole, at, header->size);
+    entry->bytes = slice_sub(*chunk, at, header->size);
     return 0;
 }
 

@@ -1,20 +1,21 @@
-/* The other side of a catch-up: whole batches of the segment files, as they stand there. Only what is
- * committed, and that is the same on every replica, so that it does not matter who leads meanwhile. */
+/* The serving side of a catch-up: sends complete batches, unchanged, from the segment files. It serves only
+ * committed entries. Those are identical on all replicas, so a leader change during the catch-up is
+ * harmless. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include <stdlib.h>
 
 enum { MAX_CHUNK_BYTES = 8 << 20 };
 
-struct serving {
+struct range_read {
     struct log_range_req req;
     struct consensus *consensus;
     uint32_t to;
     uint64_t correlation;
 };
 
-static void answer(struct consensus *c, uint32_t to, uint64_t correlation,
-                   Flotilla__CatchupResponse *response, struct slice *payload)
+static void send_response(struct consensus *c, uint32_t to, uint64_t correlation,
+                          Flotilla__CatchupResponse *response, struct slice *payload)
 {
     const struct rpc_message message = {
         .type = FRAME_PEER_CATCHUP,
@@ -27,7 +28,7 @@ static void answer(struct consensus *c, uint32_t to, uint64_t correlation,
 
 static void on_range(struct log_range_req *req, int status)
 {
-    struct serving *s = container_of(req, struct serving, req);
+    struct range_read *s = container_of(req, struct range_read, req);
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     response.error = status;
     if (status == 0) {
@@ -36,15 +37,15 @@ static void on_range(struct log_range_req *req, int status)
         response.first_term = req->previous_term;
         response.first_offset = req->first_offset;
     }
-    answer(s->consensus, s->to, s->correlation, &response, status == 0 ? &req->bytes : NULL);
+    send_response(s->consensus, s->to, s->correlation, &response, status == 0 ? &req->bytes : NULL);
     free(s);
 }
 
-/* Says where a replica has to begin when the asked range is gone: needs the entry before the first one kept,
- * so that one batch is read for its place. */
+/* Responds to a request for a deleted range with the position at which the log now starts. The first retained
+ * batch was read only to obtain its index, its offset and the previous term. */
 static void on_first_range(struct log_range_req *req, int status)
 {
-    struct serving *s = container_of(req, struct serving, req);
+    struct range_read *s = container_of(req, struct range_read, req);
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     response.error = status == 0 ? ERR_NOT_FOUND : status;
     if (status == 0) {
@@ -53,7 +54,7 @@ static void on_first_range(struct log_range_req *req, int status)
         response.first_offset = req->first_offset;
         slice_unref(&req->bytes);
     }
-    answer(s->consensus, s->to, s->correlation, &response, NULL);
+    send_response(s->consensus, s->to, s->correlation, &response, NULL);
     free(s);
 }
 
@@ -68,7 +69,7 @@ static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
     size_t max_bytes = request->max_bytes < MAX_CHUNK_BYTES ? request->max_bytes : MAX_CHUNK_BYTES;
     if (request->from_index == 0 || request->from_index > to)
         return ERR_INVALID_ARGUMENT;
-    struct serving *s = memory_zalloc(sizeof *s);
+    struct range_read *s = memory_zalloc(sizeof *s);
     s->consensus = g->consensus;
     s->to = from;
     s->correlation = correlation;
@@ -94,5 +95,5 @@ void catchup_receive_request(struct consensus *c, uint32_t from, const struct fr
         return;
     Flotilla__CatchupResponse response = FLOTILLA__CATCHUP_RESPONSE__INIT;
     response.error = rv;
-    answer(c, from, frame->head.correlation, &response, NULL);
+    send_response(c, from, frame->head.correlation, &response, NULL);
 }

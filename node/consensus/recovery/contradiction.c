@@ -1,3 +1,4 @@
+/* Saves the commit index across restarts, and compares a leader's entries with the committed ones. */
 #include "node/consensus/recovery/contradiction.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -29,8 +30,8 @@ void contradiction_save_commit(struct raft_group *g)
     journal_put_commit_lazy(g->consensus->options.journal, g->id, index, term);
 }
 
-/* The metadata log saves every commit: the journal is written in order, so the creation of a topic is then on
- * record before any term of its partitions. */
+/* The metadata log saves every commit. The journal is written in order, so the creation of a topic is then
+ * durable before any term of its partitions. */
 void contradiction_advance(struct raft_group *g)
 {
     enum { SAVE_INTERVAL_MS = 250 };
@@ -53,7 +54,7 @@ static uint64_t batch_digest(struct slice bytes)
 {
     struct batch_header header;
     int rv = batch_header_decode(bytes.data, bytes.size, bytes.size, &header);
-    ASSERT(rv == 0); /* checked when it was proposed, received or loaded */
+    ASSERT(rv == 0); /* The batch was checked when it was proposed, received or loaded. */
     return UINT64_C(1) << 32 | header.crc;
 }
 
@@ -73,7 +74,7 @@ static bool entry_contradicts(const struct raft_group *g, uint64_t index, uint64
         return digest != 0 && libraft_entry_at(g->libraft, index, &own) &&
                contradiction_digest(&own) != digest;
     }
-    /* Terms never decrease along a log, which also decides entries that are not in memory. */
+    /* Terms never decrease along a log, so entries that are not in memory can be checked too. */
     if (index > commit)
         return term < libraft_term_at(g->libraft, commit);
     return own_term != 0 || term > libraft_snapshot_term(g->libraft);
@@ -94,14 +95,15 @@ static uint64_t find_in_append(const struct raft_group *g, const struct message 
         if (!is_known && index > known_commit(g))
             break;
     }
-    /* A leader sends its commit index once that covers all earlier terms. */
+    /* A leader sends its commit index only once that covers all earlier terms, so it cannot be below ours. */
     return message->commit != 0 && message->commit < known_commit(g) ? message->commit + 1 : 0;
 }
 
 /* ---- stopping ---- */
 
-/* The first messages are only dropped, so that a single forged one cannot stop a replica. */
-static void note(struct raft_group *g, uint64_t leader, uint64_t index)
+/* Counts a contradiction, and stops the replica if it persists. A single forged message must not stop a
+ * replica. */
+static void note_contradiction(struct raft_group *g, uint64_t leader, uint64_t index)
 {
     char reason[200];
     if (!streak_is_confirmed(g, &g->contradiction.streak))
@@ -114,7 +116,7 @@ static void note(struct raft_group *g, uint64_t leader, uint64_t index)
     raft_group_fail(g, RAFT_GROUP_CONTRADICTED, reason);
 }
 
-static bool is_on(const struct raft_group *g)
+static bool is_enabled(const struct raft_group *g)
 {
     return !env_sabotaged(raft_group_env(g), SABOTAGE_CONTRADICTION_IGNORED);
 }
@@ -123,7 +125,7 @@ bool contradiction_rejects(struct raft_group *g, const struct message *message)
 {
     const struct install_snapshot *s = &message->install_snapshot;
     uint64_t index = 0;
-    if (message->term < libraft_term(g->libraft) || !is_on(g))
+    if (message->term < libraft_term(g->libraft) || !is_enabled(g))
         return false;
     if (message->type == MESSAGE_APPEND_ENTRIES)
         index = find_in_append(g, message);
@@ -131,15 +133,15 @@ bool contradiction_rejects(struct raft_group *g, const struct message *message)
              entry_contradicts(g, s->last_index, s->last_term, 0))
         index = s->last_index;
     if (index != 0)
-        note(g, message->peer, index);
+        note_contradiction(g, message->peer, index);
     return index != 0;
 }
 
 bool contradiction_rejects_fetched(struct raft_group *g, uint32_t leader, const struct log_entry *entry)
 {
     uint64_t digest = contradiction_digest(entry);
-    if (!is_on(g) || !entry_contradicts(g, entry->index, entry->term, digest))
+    if (!is_enabled(g) || !entry_contradicts(g, entry->index, entry->term, digest))
         return false;
-    note(g, leader, entry->index);
+    note_contradiction(g, leader, entry->index);
     return true;
 }

@@ -1,15 +1,15 @@
-/* A group's only replica has nobody to be repaired from: to refuse its vote would only make a loss total. It
- * goes on with what is left of its log.
+/* Recovery of a Raft group's only replica. There is no other replica to repair it from, and refusing to vote
+ * would make the remaining data unavailable too. It therefore continues with the intact part of its log.
  *
- * The state machine's state is that of the newest snapshot, which may be later. So the snapshot is made one
- * of the log's end, before anything new takes the place of what was lost and has to be applied; or, when
- * nothing is left that it could continue, the log begins anew behind the snapshot. */
+ * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
+ * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
+ * ones are applied. If no usable entries remain, the log restarts after the snapshot. */
 #include "node/consensus/raft_group_internal.h"
 
-static void accept_damage(struct raft_group *g)
+static void accept_corruption(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_ERROR,
-        "single replica goes on with what is left of its damaged log", "group=%s", g->name);
+        "the only replica continues with the intact part of its corrupt log", "group=%s", g->name);
     g->repair.is_corrupt = g->uninitialized.is_wiped = false;
     journal_put_damaged(g->consensus->options.journal, g->id, false);
 }
@@ -45,14 +45,14 @@ void only_replica_note_opened(struct raft_group *g)
     if (g->replica_count != 1)
         return;
     if (g->repair.is_corrupt)
-        accept_damage(g);
+        accept_corruption(g);
     journal_get(g->consensus->options.journal, g->id, &state);
     if (state.snapshot.size == 0)
         return;
     Flotilla__SnapshotRecord *record =
         flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
     if (!record)
-        return; /* the core's start says so */
+        return; /* libraft's start reports the unreadable record. */
     fit_to_log(g, record);
     flotilla__snapshot_record__free_unpacked(record, NULL);
 }

@@ -1,16 +1,18 @@
-/* A damaged replica may have lost entries that it had acknowledged. Its vote could elect a leader without
- * them, so that it neither votes nor campaigns until it has stored everything that a leader announced as
- * committed after this process started, from a leader whose own term's barrier is among it. The leader
- * forgets what this node had acknowledged when the link to its new process comes up
- * (leader_reset_follower), before it sends anything over it; or, when the replica alone was opened again,
- * by its first refusal. What a leader announces counts from the first message on that is not refused: before
- * that one, it may still count on what is lost.
+/* A corrupt replica may have lost entries that it had acknowledged, so its vote could elect a leader that
+ * lacks them. It neither votes nor campaigns until it has applied everything that a ready leader announced as
+ * committed after the replica was opened.
  *
- * While it is known where its log had ended, it need not abstain: what it may have acknowledged is at or
- * before that entry, so that it votes as it would have with all of its entries, for whoever has as much.
+ * The leader must first discard this replica's match index (leader_reset_follower). It does so when the link
+ * to a restarted process comes up or, if only the replica was reopened, on the replica's first rejection. The
+ * announced commit index therefore counts only from the first AppendEntries that the replica accepts. Before
+ * that, the leader may still rely on the lost entries.
  *
- * Of two replicas the other one has everything that was ever committed, unless it is damaged itself, and then
- * it does not campaign. So the damaged one of two votes for the other, and gives up what it has beyond it. */
+ * There are two exceptions:
+ * - If the replica knows where its log ended, all acknowledged entries are at or before that position. It
+ *   votes as it would have with its complete log: for any candidate whose log is at least as up to date.
+ * - In a Raft group of two, the other replica has every committed entry, unless it is corrupt too and then
+ *   does not campaign. The corrupt replica votes for the other one, and discards the entries that the other
+ *   one lacks. */
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -18,12 +20,12 @@
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
 {
     struct journal *journal = g->consensus->options.journal;
-    struct journal_group on_record;
+    struct journal_group recorded;
     g->repair.is_corrupt = true;
     g->repair.sequence = journal_put_damaged_before(journal, g->id, term, index);
-    journal_get(journal, g->id, &on_record);
-    g->repair.known_end_term = on_record.known_end_term;
-    g->repair.known_end_index = on_record.known_end_index;
+    journal_get(journal, g->id, &recorded);
+    g->repair.known_end_term = recorded.known_end_term;
+    g->repair.known_end_index = recorded.known_end_index;
     g->repair.target_term = 0;
 }
 
@@ -39,8 +41,8 @@ void repair_note_started(struct raft_group *g)
         enable_voting(g);
 }
 
-/* The first of its own entries that the candidate cannot have, or 0. */
-static uint64_t first_beyond(struct raft_group *g, const struct request_vote *vote)
+/* Returns the index of this replica's first entry that the candidate cannot have, or 0. */
+static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct request_vote *vote)
 {
     uint64_t index = libraft_last_index(g->libraft);
     if (libraft_term_at(g->libraft, index) < vote->last_log_term)
@@ -52,14 +54,15 @@ static uint64_t first_beyond(struct raft_group *g, const struct request_vote *vo
     return index <= libraft_last_index(g->libraft) ? index : 0;
 }
 
-/* Of two replicas, and this is the damaged one. A candidate that knows nothing stands on a replaced disk.
- * What this one has beyond the candidate was never committed, but would make the core refuse the vote: it
- * goes, and the candidate will ask again. */
-static bool votes_for_the_other(struct raft_group *g, const struct request_vote *vote)
+/* Returns true if the corrupt replica in a Raft group of two may vote for the other one. An empty candidate
+ * gets no vote, because its disk was replaced. Entries that the candidate lacks were never committed, but
+ * would make libraft reject the vote. They are removed by a reload, and the candidate's next request
+ * succeeds. */
+static bool may_vote_in_pair(struct raft_group *g, const struct request_vote *vote)
 {
     if (g->replica_count != 2 || vote->last_log_index <= FIRST_INDEX)
         return false;
-    uint64_t beyond = first_beyond(g, vote);
+    uint64_t beyond = first_index_beyond_candidate(g, vote);
     if (beyond == 0)
         return true;
     if (beyond > libraft_commit_index(g->libraft) && raft_group_leader(g) == 0 && g->reload.from_index == 0 &&
@@ -68,8 +71,9 @@ static bool votes_for_the_other(struct raft_group *g, const struct request_vote 
     return false;
 }
 
-/* The vote that the replica would give if it still had everything. Its core adds what it has got since. */
-static bool has_all_of_it(const struct raft_group *g, const struct request_vote *vote)
+/* Returns true if the candidate's log is at least as up to date as this one was before the corruption.
+ * libraft additionally compares it with the entries received since. */
+static bool candidate_covers_known_end(const struct raft_group *g, const struct request_vote *vote)
 {
     if (g->repair.known_end_index == 0)
         return false;
@@ -87,7 +91,8 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
         return false;
     }
     if (message->type == MESSAGE_REQUEST_VOTE)
-        return !has_all_of_it(g, &message->request_vote) && !votes_for_the_other(g, &message->request_vote);
+        return !candidate_covers_known_end(g, &message->request_vote) &&
+               !may_vote_in_pair(g, &message->request_vote);
     return message->type == MESSAGE_TIMEOUT_NOW;
 }
 
@@ -97,8 +102,8 @@ static bool will_accept(struct raft_group *g, const struct append_entries *a)
            libraft_term_at(g->libraft, a->prev_log_index) == a->prev_log_term;
 }
 
-/* A link keeps the order of what it carries: who refuses what it has acknowledged in this term has lost it.
- * The core takes such a refusal for one that is late, and would wait until something new is written. */
+/* A link preserves message order, so a follower that rejects an entry that it acknowledged in this term has
+ * lost it. libraft would ignore the rejection as stale, and would send nothing until the next append. */
 void repair_note_rejection(struct raft_group *g, const struct message *message)
 {
     const struct append_entries_result *result = &message->append_entries_result;
@@ -111,7 +116,7 @@ void repair_note_commit(struct raft_group *g, const struct message *message)
 {
     if (!g->repair.is_corrupt || !uninitialized_trusts_commit(g, message))
         return;
-    /* A leader's commit index never decreases: if it seems to, the higher one was forged. */
+    /* A leader's commit index never decreases. If it appears to, the higher one was forged. */
     bool has_target = g->repair.target_term == message->term && g->repair.target_commit <= message->commit;
     if (has_target || !will_accept(g, &message->append_entries))
         return;
@@ -119,22 +124,21 @@ void repair_note_commit(struct raft_group *g, const struct message *message)
     g->repair.target_commit = message->commit;
 }
 
-/* Without a leader it waits for ever. That may be a majority in the same state, where only a person can help:
- * to go on with what is left would lose records that were acknowledged, without a word.
- */
+/* Logs an error periodically while a corrupt replica has no leader. If a majority is corrupt, the wait lasts
+ * until an operator intervenes, because continuing automatically would silently lose acknowledged records. */
 void repair_tick(struct raft_group *g)
 {
-    enum { PATIENCE_MS = 5000, REPEAT_MS = 60000 };
+    enum { FIRST_ALARM_MS = 5000, REPEAT_MS = 60000 };
     uint64_t now_ms = env_now_ms(raft_group_env(g));
     if (!g->repair.is_corrupt || raft_group_leader(g) != 0) {
         g->repair.alarm_ms = 0;
     } else if (g->repair.alarm_ms == 0) {
-        g->repair.alarm_ms = now_ms + PATIENCE_MS;
+        g->repair.alarm_ms = now_ms + FIRST_ALARM_MS;
     } else if (now_ms >= g->repair.alarm_ms) {
         g->repair.alarm_ms = now_ms + REPEAT_MS;
         LOG(g->consensus->options.logger, LOG_ERROR,
-            "a damaged replica waits for a leader to repair it: start the nodes of its other replicas; if a "
-            "majority of them is damaged, put no older backup in place, and see 'A damaged majority' in "
+            "a corrupt replica waits for a leader to repair it: start the nodes of its other replicas; if a "
+            "majority of them is corrupt, do not restore an older backup, and see "
             "docs/how-to/repair-corruption.md",
             "group=%s", g->name);
     }
@@ -147,7 +151,7 @@ void repair_advance(struct raft_group *g)
         return;
     if (g->repair.target_term == 0 || g->repair.target_term != libraft_term(g->libraft) ||
         libraft_applied_index(g->libraft) < g->repair.target_commit ||
-        libraft_applied_index(g->libraft) < libraft_apply_floor(g->libraft) ||
+        libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
         libraft_term_at(g->libraft, libraft_commit_index(g->libraft)) != libraft_term(g->libraft))
         return;
     uninitialized_note_repaired(g);

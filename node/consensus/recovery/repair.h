@@ -12,28 +12,28 @@ struct raft_group;
 
 struct repair {
     bool is_corrupt;
-    uint64_t sequence;        /* the journal position of the flag's last change */
-    uint64_t known_end_term;  /* of the last entry that the replica may have acknowledged */
-    uint64_t known_end_index; /* 0: unknown */
-    uint64_t target_term;     /* of the leader that set the target; 0: there is no target */
-    uint64_t target_commit;   /* the repair is complete once this index is applied */
-    uint64_t alarm_ms;        /* when to log that there is no leader; 0: there is one */
+    uint64_t sequence;        /* Journal position of the last change of is_corrupt. */
+    uint64_t known_end_term;  /* Term of the last entry that the replica may have acknowledged. */
+    uint64_t known_end_index; /* Index of that entry; 0 if it is unknown. */
+    uint64_t target_term;     /* Term of the leader that set target_commit; 0 if there is no target. */
+    uint64_t target_commit;   /* The repair is complete once this index is applied. */
+    uint64_t alarm_ms;        /* Time at which to log that there is no leader; 0 while there is one. */
 };
 
 /* Marks the replica as corrupt before its entries up to (term, index) are discarded. */
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
-/* Call it when libraft has started. */
+/* Restores a corrupt replica's configuration if it is allowed to vote. Call it when libraft has started. */
 void repair_note_started(struct raft_group *g);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */
 bool repair_rejects(struct raft_group *g, const struct message *message);
 /* Sets the target from an AppendEntries of a current, ready leader. */
 void repair_note_commit(struct raft_group *g, const struct message *message);
-/* On the leader: detects from an AppendEntries result that a follower has lost acknowledged entries. */
+/* Detects from an AppendEntries result that a follower has lost acknowledged entries. Runs on the leader. */
 void repair_note_rejection(struct raft_group *g, const struct message *message);
 void repair_tick(struct raft_group *g);
 void repair_advance(struct raft_group *g);
 
-/* Lets a Raft group's only replica, which has no source for a repair, continue with what is left
+/* Lets a Raft group's only replica, which has no source for a repair, continue with its remaining entries
  * (only_replica.c). Call it after opening the log and before starting libraft. */
 void only_replica_note_opened(struct raft_group *g);
 

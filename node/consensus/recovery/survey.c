@@ -1,3 +1,4 @@
+/* Polls the peers for their reports, and decides when a bootstrap or a forced recovery may proceed. */
 #include "node/consensus/recovery/survey.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -5,7 +6,8 @@
 
 enum {
     REPORT_VALID_TIMEOUTS = 2,
-    FORCED_BOOTSTRAP_DELAY_MS = 5000, /* for a peer that is up to connect and report its data */
+    /* This delay gives a running peer time to connect and report its data. */
+    FORCED_BOOTSTRAP_DELAY_MS = 5000,
     FIRST_LOG_MS = 1500,
     REPEAT_LOG_MS = 30000,
 };
@@ -23,8 +25,8 @@ static void clear_mark(struct raft_group *g)
 
 /* ---- reports ---- */
 
-/* Barriers are no data: a first leader may have stored its own and crashed, and the other nodes must still be
- * able to bootstrap. */
+/* Returns this replica's report. Barriers do not count as data: a first leader may have stored its barrier
+ * and crashed, and the other nodes must still be able to bootstrap. */
 static struct replica_report own_report(struct raft_group *g)
 {
     uint64_t last = libraft_last_index(g->libraft);
@@ -39,7 +41,7 @@ static struct replica_report own_report(struct raft_group *g)
 static void send_to(struct raft_group *g, uint32_t node_id, struct message message)
 {
     message.peer = node_id;
-    /* No term may be 0, which a wiped replica's is. The recipient ignores it. */
+    /* A message must not have term 0, which is a wiped replica's term. The recipient ignores the value. */
     message.term = libraft_term(g->libraft) > 0 ? libraft_term(g->libraft) : BOOTSTRAP_TERM;
     raft_outbox_send(g, &message);
 }
@@ -106,7 +108,8 @@ static void log_waiting(struct raft_group *g, const char *objections)
         return;
     g->survey.log_ms = now_ms + REPEAT_LOG_MS;
     LOG(g->consensus->options.logger, LOG_WARN,
-        is_uninitialized(g) ? "this node is empty and bootstraps no cluster until every peer is empty too"
+        is_uninitialized(g) ? "this node is empty and will not bootstrap a cluster until every peer reports "
+                              "that it is empty too"
                             : "forced recovery waits for a peer",
         "group=%s reason=\"%s\"", g->name, objections);
 }
@@ -124,7 +127,7 @@ bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reas
     return g->running && survey_blocks_campaign(g) && describe_objections(g, reason, reason_size);
 }
 
-/* The election timers of all nodes have expired while they waited. */
+/* Restarts the election timer, which has expired on all nodes while they waited. */
 static void begin_bootstrap(struct raft_group *g)
 {
     libraft_restart_election_timer(g->libraft);
@@ -138,33 +141,33 @@ bool survey_forces(const struct raft_group *g)
     return g->survey.mark == JOURNAL_MARK_RECOVER && g->survey.is_unanimous;
 }
 
-/* No replica has more than this corrupt or wiped one, so it continues with what it has. That is impossible
- * if its log does not reach its snapshot. It is wrong for the metadata log: a wiped node learns from its
- * repair which partitions it has lost. */
+/* Lets a corrupt or wiped replica continue with its remaining entries, because no other replica has more.
+ * That is impossible if its log does not reach its snapshot. It is also skipped for the metadata log, because
+ * a wiped node learns from that log's repair which partitions it has lost. */
 static void accept_loss(struct raft_group *g)
 {
     struct journal *journal = g->consensus->options.journal;
     struct journal_group state;
     journal_get(journal, g->id, &state);
-    bool reaches_snapshot = libraft_apply_floor(g->libraft) == 0 &&
+    bool reaches_snapshot = libraft_restored_index(g->libraft) == 0 &&
                             (state.snapshot.size == 0 || raft_group_snapshot_index(g) > 0);
     if (g->abstains_when_new || g->fetched.from_index != 0 || !reaches_snapshot)
         return;
     journal_put_damaged(journal, g->id, false);
     raft_group_fail(g, ERR_CORRUPT,
-                    "forced recovery: no replica is intact, so this one restarts with what it has");
+                    "forced recovery: no replica is intact, so this one restarts with its remaining entries");
 }
 
 static bool has_intact_majority(struct raft_group *g)
 {
-    unsigned intact = 1; /* this node */
+    unsigned intact = 1; /* the leader itself */
     FOLLOWERS_FOREACH (f, &g->followers)
         intact +=
             libraft_match_index(g->libraft, f->node_id) >= g->leader.barrier_index && f->incarnation == 0;
     return intact > g->replica_count / 2;
 }
 
-/* ---- both ---- */
+/* ---- periodic work ---- */
 
 bool survey_is_active(const struct raft_group *g)
 {

@@ -17,10 +17,10 @@
 struct raft_group;
 
 struct survey {
-    enum journal_mark mark; /* mirrors the journal */
-    bool is_unanimous;      /* at the last tick, or at the election if this replica leads */
-    uint64_t began_ms;      /* when the replica was opened */
-    uint64_t log_ms;        /* no log line about waiting before then */
+    enum journal_mark mark; /* The operator's mark, as stored in the journal. */
+    bool is_unanimous;      /* True if no peer objected at the last tick or, on a leader, at its election. */
+    uint64_t began_ms;      /* Time at which the replica was opened. */
+    uint64_t log_ms;        /* Earliest time for the next log line about waiting. */
 };
 
 /* Returns true if the replica needs reports from its peers, and therefore every tick. */

@@ -1,22 +1,22 @@
-/* A newcomer: a replica that knows nothing on a node that knows nothing. Either its cluster forms just now,
- * or its disk has been replaced, and then it has forgotten what the old one had acknowledged and voted. It
- * cannot tell by itself; who leads can.
+/* The protocol that classifies an uninitialized replica. Either its cluster is forming, or its disk was
+ * replaced and it has lost its acknowledged entries and its votes.
  *
- * A leader that knew nothing itself when it was elected founds the cluster: all nodes knew nothing
- * (survey.c), so nothing had been committed. A node that has acknowledged nothing to it yet is a founder,
- * and has lost nothing. It says so with what it sends, for as long as it leads. Anybody else whom the first
- * entries reach stands on a replaced disk: it is marked as damaged (decision 13) before it stores any of
- * them, and stays so until it has been brought up to date, however often it is killed on the way. No node is
- * marked before there is a majority of founders, so that replicas that die together while they form do not
- * wait for each other (decision 15).
+ * A leader that was empty when it was elected bootstraps the cluster: all nodes were empty (survey.c), so
+ * nothing had been committed. A follower that has not acknowledged anything to that leader is a bootstrap
+ * member and has lost nothing; the leader sets `founding` in its messages to it. Any other uninitialized
+ * replica that receives entries is wiped. It is marked as corrupt (decision 13) before it stores them, and
+ * stays so across restarts until it is up to date. No node is marked before there is a majority of bootstrap
+ * members, so replicas that crash together during bootstrap cannot deadlock (decision 15).
  *
- * Nor does it know which leader its old disk had helped to depose. So a leader takes what it acknowledges for
- * nothing until an entry is committed without it that is younger than its first word: whoever was elected
- * with the old disk's vote, or will be with one that is still under way, has a majority against that entry.
- * Only then does the leader's word about what is committed count here. Viewstamped Replication's recovery
- * knows a nonce for this ("Viewstamped Replication Revisited", 4.3); that a new entry is needed beside it is
- * shown in "Recovering Shared Objects Without Stable Storage" (Michael et al., 2017). Of two replicas the
- * leader cannot have been deposed without its own vote. */
+ * A wiped replica may also have voted to replace the leader that now contacts it. The leader therefore
+ * ignores its acknowledgements until a proof entry, appended after the replica's first response, is committed
+ * without them. Any newer leader that was or will be elected with the lost vote has a majority that rejects
+ * this entry. Only after that commit does the wiped replica trust the leader's commit index.
+ *
+ * Viewstamped Replication's recovery uses a nonce for this purpose ("Viewstamped Replication Revisited",
+ * 4.3). "Recovering Shared Objects Without Stable Storage" (Michael et al., 2017) shows that a new entry is
+ * needed as well. A Raft group of two needs no proof entry, because its leader cannot be replaced without its
+ * own vote. */
 #include "node/consensus/recovery/uninitialized.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
@@ -26,24 +26,25 @@ struct group_search {
     bool found;
 };
 
-static void look_for_other(void *data, uint64_t raft_group_id)
+static void find_other_group(void *data, uint64_t raft_group_id)
 {
     struct group_search *search = data;
     search->found |= raft_group_id != search->other_than;
 }
 
-/* A node starts no other replica before it has joined. */
+/* A node opens no other replica before it has joined, so another Raft group proves that it is not empty. */
 bool uninitialized_node_has_other_groups(const struct raft_group *g)
 {
     struct group_search search = {.other_than = g->id};
-    journal_each(g->consensus->options.journal, look_for_other, &search);
+    journal_each(g->consensus->options.journal, find_other_group, &search);
     return search.found;
 }
 
-static void mark_emptied(struct raft_group *g)
+static void mark_wiped(struct raft_group *g)
 {
     LOG(g->consensus->options.logger, LOG_WARN,
-        "this node's disk is new to a cluster that is not: its replicas vote again once they are repaired",
+        "this node's disk is empty but the cluster has data: its replicas will vote again once they are "
+        "repaired",
         "group=%s", g->name);
     g->repair.is_corrupt = g->uninitialized.is_wiped = true;
     g->repair.known_end_term = g->repair.known_end_index = 0;
@@ -61,7 +62,7 @@ void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)
         !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !uninitialized_node_has_other_groups(g);
     g->uninitialized.is_joining = is_blank || g->uninitialized.is_wiped;
     if (is_blank && g->repair.is_corrupt && !g->uninitialized.is_wiped)
-        mark_emptied(g);
+        mark_wiped(g);
 }
 
 bool raft_group_joined(const struct raft_group *g)
@@ -80,7 +81,7 @@ bool uninitialized_trusts_commit(const struct raft_group *g, const struct messag
            message->incarnation == rpc_session(g->consensus->rpc);
 }
 
-static bool brings_entries(const struct message *message)
+static bool carries_entries(const struct message *message)
 {
     const struct append_entries *a = &message->append_entries;
     return message->type == MESSAGE_INSTALL_SNAPSHOT ||
@@ -88,25 +89,26 @@ static bool brings_entries(const struct message *message)
             a->prev_log_index + a->n_entries > FIRST_INDEX);
 }
 
-/* Of two replicas the other one has everything, and may always have the vote. */
+/* In a Raft group of two, the other replica has every committed entry, so voting for it is always safe. */
 bool uninitialized_rejects(struct raft_group *g, const struct message *message)
 {
-    bool knows_nothing = g->uninitialized.is_joining && !g->repair.is_corrupt;
-    if (knows_nothing && message->type == MESSAGE_REQUEST_VOTE)
+    bool is_uninitialized = g->uninitialized.is_joining && !g->repair.is_corrupt;
+    if (is_uninitialized && message->type == MESSAGE_REQUEST_VOTE)
         return g->replica_count > 2 && message->request_vote.last_log_index > FIRST_INDEX && !message->forced;
     if (message->type == MESSAGE_TIMEOUT_NOW)
         return survey_blocks_campaign(g);
     if (message->type == MESSAGE_READ_INDEX)
         return needs_proof(g) && (g->uninitialized.is_joining || g->uninitialized.is_wiped);
-    if (!brings_entries(message) || message->term < libraft_term(g->libraft))
+    if (!carries_entries(message) || message->term < libraft_term(g->libraft))
         return false;
-    if (knows_nothing && !message->founding)
-        mark_emptied(g);
+    if (is_uninitialized && !message->founding)
+        mark_wiped(g);
     return g->uninitialized.is_wiped && journal_durable(g->consensus->options.journal) < g->repair.sequence;
 }
 
-/* A founder: it would have been marked before anything else got into its log. */
-static void note_founder(struct raft_group *g)
+/* Ends the joining of a bootstrap member. A wiped replica would have been marked before it stored any entry
+ * beyond the first. */
+static void note_bootstrap_member(struct raft_group *g)
 {
     if (g->uninitialized.is_joining && !g->repair.is_corrupt && libraft_last_index(g->libraft) > FIRST_INDEX)
         g->uninitialized.is_joining = false;
@@ -188,13 +190,13 @@ static void append_proof(struct raft_group *g)
     FOLLOWERS_FOREACH (f, &g->followers)
         if (awaits_proof_entry(f))
             f->proof_index = index;
-    g->drive.needs_pass = true; /* libraft has sends to complete */
+    g->drive.needs_pass = true; /* libraft has sends to complete. */
 }
 
 void uninitialized_advance(struct raft_group *g)
 {
     if (!g->running)
         return;
-    note_founder(g);
+    note_bootstrap_member(g);
     append_proof(g);
 }

@@ -1,5 +1,5 @@
 /* An uninitialized replica is an empty replica on an empty node. It is either a bootstrap member of a new
- * cluster or a wiped replica, whose disk was replaced. Only a leader can tell which (decision 15).
+ * cluster or a wiped replica, whose disk was replaced. Only a leader can distinguish the two (decision 15).
  * uninitialized.c describes the protocol; the leader's part of the state is in `struct follower`.
  *
  * Invariants: a wiped replica is also corrupt (repair.h), and stores no entry before its flag is durable. A
@@ -13,8 +13,9 @@ struct follower;
 struct raft_group;
 
 struct uninitialized {
-    bool is_joining; /* opened empty or wiped, and not yet a bootstrap member or repaired */
-    bool is_wiped;   /* mirrors a flag in the journal */
+    /* True if the replica was opened empty or wiped, and is not yet a bootstrap member or repaired. */
+    bool is_joining;
+    bool is_wiped; /* Mirrors a flag in the journal. */
 };
 
 /* Returns true if the node's journal knows another Raft group than this one. */
@@ -28,11 +29,12 @@ bool uninitialized_rejects(struct raft_group *g, const struct message *message);
 /* Returns true if the commit index in this AppendEntries may end a repair. A wiped replica requires the
  * leader to have proven that it still leads. */
 bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message);
-/* Call it before the end of the repair is written to the journal. */
+/* Clears the wiped state. Call it before the end of the repair is written to the journal. */
 void uninitialized_note_repaired(struct raft_group *g);
 void uninitialized_advance(struct raft_group *g);
 
-/* Records a follower's AppendEntries result, and caps what an unproven wiped follower acknowledges. */
+/* Records a follower's AppendEntries result. A wiped follower's acknowledgement is capped at the commit index
+ * until its proof entry is committed. */
 void uninitialized_filter_result(struct raft_group *g, struct follower *f, struct message *message);
 /* Sets `founding` and `incarnation` in an outgoing message. */
 void uninitialized_annotate(const struct raft_group *g, struct message *message);

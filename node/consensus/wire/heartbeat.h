@@ -1,8 +1,8 @@
-/* Most messages between nodes are the heartbeats of idle groups and their answers: nothing but a few small
- * numbers. What goes to one peer in one turn shares a frame of this form, instead of one protobuf message and
- * one frame each.
+/* The compact encoding of heartbeats and AppendEntries responses. Most messages between nodes are of these
+ * two kinds, and contain only a few small numbers. Those that go to one peer in one loop iteration share a
+ * frame, instead of needing one protobuf message and one frame each.
  *
- *   u8 kind, then varints: group, term, and
+ *   u8 kind, then varints: Raft group id, term, and
  *   append without entries (0)   previous index, previous term, leader_commit, the sender's commit index
  *   append result (1)            rejected, last index */
 #ifndef CONSENSUS_WIRE_HEARTBEAT_H
@@ -11,13 +11,14 @@
 #include "node/consensus/wire/message.h"
 #include "proto/bytes.h"
 
-enum { BEAT_MAX_SIZE = 1 + 6 * VARINT_MAX_SIZE };
+enum { HEARTBEAT_MAX_SIZE = 1 + 6 * VARINT_MAX_SIZE };
 
-/* Whether the message can be sent in this form. */
-bool beat_is(const struct message *message);
-/* Returns the size, at most BEAT_MAX_SIZE. */
-size_t beat_encode(const struct message *message, unsigned char *out);
-/* Reads the next one; `from` is its sender. Returns 0, or ERR_PROTOCOL. The message owns nothing. */
-int beat_decode(struct reader *r, uint32_t from, struct message *message);
+/* Returns true if the message can be sent in this encoding. */
+bool heartbeat_can_encode(const struct message *message);
+/* Writes the message to `out`. Returns its size, which is at most HEARTBEAT_MAX_SIZE. */
+size_t heartbeat_encode(const struct message *message, unsigned char *out);
+/* Reads the next message, with `from` as its sender. Returns 0 or ERR_PROTOCOL. The message owns no
+ * memory. */
+int heartbeat_decode(struct reader *r, uint32_t from, struct message *message);
 
 #endif

@@ -37,5 +37,6 @@ void message_drop_entries(struct message *message, unsigned n)
     for (unsigned i = 0; i < n; i++)
         slice_unref(&a->entries[i].bytes);
     memmove(a->entries, a->entries + n, a->n_entries * sizeof *a->entries);
-    memset(a->entries + a->n_entries, 0, n * sizeof *a->entries); /* freeing the block visits these too */
+    /* Freeing the block releases these slots too. */
+    memset(a->entries + a->n_entries, 0, n * sizeof *a->entries);
 }

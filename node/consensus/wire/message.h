@@ -21,7 +21,7 @@ enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 #define MESSAGE_TERM_MAX   ((uint64_t)INT32_MAX)
 #define MESSAGE_INDEX_MAX  (UINT64_C(1) << 62)
 #define MESSAGE_OFFSET_MAX (INT64_C(1) << 62)
-/* How far one message may raise a replica's term, so that it cannot use up the terms that are left. */
+/* The most that one message may raise a replica's term, so that it cannot exhaust the remaining terms. */
 enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
 
 /* The values are part of the wire format. */
@@ -33,22 +33,23 @@ enum message_type {
     MESSAGE_INSTALL_SNAPSHOT = 5,
     MESSAGE_TIMEOUT_NOW = 6,
     /* The remaining types never reach libraft and never change a replica's term. */
-    MESSAGE_READ_INDEX = 7, /* leader/read_index.h */
+    MESSAGE_READ_INDEX = 7, /* See leader/read_index.h. */
     MESSAGE_READ_INDEX_RESULT = 8,
-    MESSAGE_SURVEY = 9, /* recovery/survey.h */
+    MESSAGE_SURVEY = 9, /* See recovery/survey.h. */
     MESSAGE_SURVEY_RESULT = 10,
 };
 
 struct append_entries {
     uint64_t prev_log_index;
     uint64_t prev_log_term;
-    uint64_t leader_commit;    /* at most prev_log_index + n_entries */
-    struct log_entry *entries; /* in a received message: from heap_batch_create, or NULL if there are none */
+    uint64_t leader_commit; /* At most prev_log_index + n_entries. */
+    /* In a received message, these come from heap_batch_create. NULL if there are none. */
+    struct log_entry *entries;
     unsigned n_entries;
 };
 
 struct append_entries_result {
-    uint64_t rejected; /* the prev_log_index that did not match; 0 means success */
+    uint64_t rejected; /* The prev_log_index that did not match; 0 means success. */
     uint64_t last_log_index;
 };
 
@@ -56,7 +57,7 @@ struct request_vote {
     uint32_t candidate_id;
     uint64_t last_log_index;
     uint64_t last_log_term;
-    bool disrupt_leader; /* the recipient may vote although it knows a leader */
+    bool disrupt_leader; /* True if the recipient may vote even though it knows a leader. */
     bool pre_vote;
 };
 
@@ -65,15 +66,15 @@ enum vote_phase { VOTE_PHASE_UNKNOWN = 0, VOTE_PHASE_PRE_VOTE = 1, VOTE_PHASE_EL
 
 struct request_vote_result {
     bool vote_granted;
-    enum vote_phase phase; /* of the request */
+    enum vote_phase phase; /* The phase of the request. */
 };
 
 struct install_snapshot {
     uint64_t last_index;
     uint64_t last_term;
     uint64_t configuration_index;
-    struct slice configuration; /* libraft/configuration.h */
-    struct slice data;          /* a packed SnapshotRecord */
+    struct slice configuration; /* Encoded as in libraft/configuration.h. */
+    struct slice data;          /* A packed SnapshotRecord. */
 };
 
 struct timeout_now {
@@ -89,9 +90,10 @@ struct replica_report {
 };
 
 struct message {
-    struct queue node; /* for the inbox */
+    struct queue node; /* Link in the inbox's queues. */
     enum message_type type;
-    uint32_t peer; /* node id of the sender of a received message, or of the recipient of an outgoing one */
+    /* Node id of the sender of a received message, or of the recipient of an outgoing one. */
+    uint32_t peer;
     uint64_t raft_group_id;
     uint64_t term;
     union {
@@ -101,8 +103,8 @@ struct message {
         struct request_vote_result request_vote_result;
         struct install_snapshot install_snapshot;
         struct timeout_now timeout_now;
-        uint64_t read_round;          /* MESSAGE_READ_INDEX and its result */
-        struct replica_report report; /* MESSAGE_SURVEY_RESULT */
+        uint64_t read_round;          /* For MESSAGE_READ_INDEX and its result. */
+        struct replica_report report; /* For MESSAGE_SURVEY_RESULT. */
     };
 
     /* Our extensions to Raft's messages. They are zero in all other types. */
@@ -115,7 +117,7 @@ struct message {
 
 /* Releases the entries or the snapshot of a received message. The numeric fields remain valid. */
 void message_clear(struct message *message);
-/* Returns a copy that has taken over the entries or the snapshot. */
+/* Returns a copy of the message, and moves ownership of the entries or the snapshot to it. */
 struct message message_move(struct message *message);
 /* Removes the first `n` entries of a received AppendEntries. The caller adjusts the previous index and term.
  */
@@ -124,10 +126,10 @@ void message_drop_entries(struct message *message, unsigned n);
 /* ---- encoding ---- */
 
 struct message_encoder {
-    Flotilla__RaftMessage header; /* ready to be packed; points into the encoder and the message */
-    struct slice *payload;        /* the caller takes over these references */
+    Flotilla__RaftMessage header; /* Ready to be packed. It points into the encoder and the message. */
+    struct slice *payload;        /* The caller takes ownership of these references. */
     unsigned n_payload;
-    Flotilla__RaftEntryMeta *metas; /* private from here */
+    Flotilla__RaftEntryMeta *metas; /* This field and the following ones are private. */
     Flotilla__RaftEntryMeta **pointers;
     struct log_entry *scratch;
     unsigned capacity;

@@ -4,14 +4,14 @@
  * Each function returns the reason for a rejection, or NULL. */
 #include "node/consensus/wire/message.h"
 
-/* The position of an entry that a sender in `sender_term` claims to have. (0, 0) is the empty log. */
+/* Checks the position of an entry that a sender in `sender_term` claims to have. (0, 0) is the empty log. */
 static const char *check_position(uint64_t index, uint64_t term, uint64_t sender_term)
 {
     if (index > MESSAGE_INDEX_MAX)
         return "log index out of range";
     if (term > sender_term)
         return "entry term is greater than the sender's term";
-    return (index == 0) != (term == 0) ? "log index and term do not belong together" : NULL;
+    return (index == 0) != (term == 0) ? "only one of log index and term is zero" : NULL;
 }
 
 static const char *check_append(const struct message *message)

@@ -1,3 +1,4 @@
+/* Decodes a Raft message from its protobuf header and its payload, and verifies its record batches. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/wire/message.h"
@@ -6,21 +7,22 @@
 #include <string.h>
 
 enum {
-    MAX_ENTRIES = 65536,      /* of one message */
-    MAX_CONTROL_BYTES = 8192, /* of a barrier or a configuration */
-    COPY_BELOW_BYTES = 4096,  /* a smaller batch is copied, so that it doesn't pin the whole receive buffer */
+    MAX_ENTRIES = 65536,      /* Limit per message. */
+    MAX_CONTROL_BYTES = 8192, /* Size limit of a barrier or a configuration. */
+    /* A smaller batch is copied, so that it does not keep the entire receive buffer alive. */
+    COPY_BELOW_BYTES = 4096,
 };
 
 /* ---- entries ---- */
 
 struct entries_decoder {
-    int64_t next_offset; /* -1: no batch seen yet */
-    uint64_t index;      /* of the entry being decoded */
+    int64_t next_offset; /* Expected offset of the next batch; -1 before the first one. */
+    uint64_t index;      /* Index of the entry that is being decoded. */
     uint32_t max_batch_bytes;
     const char *reason;
 };
 
-/* Sizes and kinds first, so that nothing is allocated for a message that contradicts itself. */
+/* Checks the entries' sizes and kinds before anything is allocated. Returns 0 or ERR_PROTOCOL. */
 static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, const char **reason)
 {
     size_t total = 0;
@@ -60,10 +62,10 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
     d->reason = "record batch fails its checksum";
     if (!batch_crc_ok(bytes.data, &header))
         return ERR_CORRUPT;
-    d->reason = "record batch carries another epoch than its entry";
+    d->reason = "record batch has an epoch that differs from its entry's term";
     if ((uint32_t)header.leader_epoch != (uint32_t)meta->term)
         return ERR_CORRUPT;
-    d->reason = "record batches do not continue each other";
+    d->reason = "record batch offsets are not contiguous";
     if (header.base_offset < 0 || header.base_offset > MESSAGE_OFFSET_MAX ||
         (d->next_offset >= 0 && header.base_offset != d->next_offset))
         return ERR_CORRUPT;

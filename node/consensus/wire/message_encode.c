@@ -1,8 +1,10 @@
+/* Encodes a Raft message as a protobuf header and a list of payload slices. */
 #include "node/base/memory.h"
 #include "node/consensus/wire/message.h"
 #include <stdlib.h>
 
-/* A frame's header is bounded: a larger state is its payload, which earlier versions do not look for. */
+/* A frame's header has a size limit, so a larger snapshot is sent as the payload. Older versions read the
+ * snapshot only from the header. */
 enum { HEADER_SNAPSHOT_BYTES = 4 << 20 };
 
 void message_encoder_init(struct message_encoder *e)

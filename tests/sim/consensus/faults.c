@@ -1,3 +1,4 @@
+/* The random faults, their profiles, and the loop that injects them. */
 #include "tests/sim/consensus/faults.h"
 #include "node/env/limits.h"
 #include <string.h>
@@ -9,9 +10,9 @@ struct profile;
 struct random_run {
     struct one_group *group;
     const struct profile *profile;
-    uint64_t newest_term; /* that has had a leader */
+    uint64_t newest_term; /* The newest term that has had a leader. */
     uint64_t newest_ready_term;
-    unsigned isolated; /* by the last rotation */
+    unsigned isolated; /* The node that the last rotation isolated. */
     bool trims;
 };
 
@@ -28,7 +29,8 @@ static void transfer(struct one_group *r)
         raft_group_transfer(leader->groups[0].group, 0, on_transferred, NULL);
 }
 
-/* Leaders, also those that are not ready yet, are where faults hurt. */
+/* Chooses the node for the next fault. It prefers the leader, even one that is not ready, because faults
+ * there reveal the most bugs. */
 static unsigned victim(struct one_group *r)
 {
     unsigned a = (unsigned)sim_random(r->sim, r->cluster.n);
@@ -73,41 +75,41 @@ enum fault {
     FAULT_RESET,
     FAULT_FREEZE,
     FAULT_TRANSFER,
-    FAULT_CALM,
+    FAULT_RESET_ALL,
     FAULT_HEAL,
     FAULT_ROTATE,
     FAULT_SPLIT,
     FAULTS
 };
 
-/* Faults at the worst moment: who has just voted a leader in loses power; or all do when a leader has just
- * committed its first entry, and it is the last one to be back. */
-enum betrayal { NO_BETRAYAL, BETRAY_THE_ELECTED, BETRAY_THE_COMMITTED };
+/* Faults at the worst moment. Either the voters lose power right after an election, or all nodes lose power
+ * right after the leader's first commit, and the leader restarts last. */
+enum targeted_fault { TARGET_NONE, TARGET_ELECTION, TARGET_FIRST_COMMIT };
 
-/* What happens how often, and how far apart. */
+/* The relative frequency of each fault, and the mean time between faults. */
 struct profile {
     unsigned weights[FAULTS];
     unsigned gap_ms;
-    unsigned disk_ms;    /* worst, from the start */
-    unsigned network_ms; /* likewise */
-    enum betrayal betrayal;
-    bool uneven; /* half of the disks are fast */
+    unsigned disk_ms;    /* Initial maximum disk latency; 0 keeps the default. */
+    unsigned network_ms; /* Initial maximum network latency; 0 keeps the default. */
+    enum targeted_fault targeted_fault;
+    bool uneven; /* True if about half of the disks stay fast. */
 };
 static const struct profile profiles[] = {
-    /* a bit of everything */
-    {{1, 3, 1, 3, 2, 1, 1, 1, 1, 1, 1, 4, 0, 0}, 120, 0, 0, NO_BETRAYAL, false},
-    /* elections on slow disks */
-    {{1, 8, 2, 2, 1, 3, 0, 1, 0, 1, 0, 4, 1, 1}, 60, 150, 2, NO_BETRAYAL, false},
-    /* leaders cut off on a slow network */
-    {{0, 2, 0, 6, 4, 1, 3, 1, 1, 2, 0, 8, 2, 0}, 60, 5, 25, NO_BETRAYAL, false},
-    /* one node after the other cut off */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 300, 20, 10, BETRAY_THE_COMMITTED, false},
-    /* two nodes that do not see each other, and a third one that both need */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 6}, 200, 120, 1, BETRAY_THE_ELECTED, false},
-    /* old leaders that come back with a stale suffix, on disks of which half are slow */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 400, 150, 1, BETRAY_THE_COMMITTED, true},
+    /* A mix of most faults. */
+    {{1, 3, 1, 3, 2, 1, 1, 1, 1, 1, 1, 4, 0, 0}, 120, 0, 0, TARGET_NONE, false},
+    /* Elections on slow disks. */
+    {{1, 8, 2, 2, 1, 3, 0, 1, 0, 1, 0, 4, 1, 1}, 60, 150, 2, TARGET_NONE, false},
+    /* Leaders are isolated on a slow network. */
+    {{0, 2, 0, 6, 4, 1, 3, 1, 1, 2, 0, 8, 2, 0}, 60, 5, 25, TARGET_NONE, false},
+    /* One node after the other is isolated. */
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 300, 20, 10, TARGET_FIRST_COMMIT, false},
+    /* Two nodes cannot reach each other, and both need the third one's vote. */
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 6}, 200, 120, 1, TARGET_ELECTION, false},
+    /* Old leaders return with a stale suffix, and half of the disks are slow. */
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 400, 150, 1, TARGET_FIRST_COMMIT, true},
 };
-_Static_assert(sizeof profiles / sizeof profiles[0] == FAULT_PROFILES, "each has a number");
+_Static_assert(sizeof profiles / sizeof profiles[0] == FAULT_PROFILES, "FAULT_PROFILES must match the table");
 
 static enum fault draw_fault(struct random_run *f)
 {
@@ -139,7 +141,7 @@ static void reset_links(struct one_group *r, unsigned a)
             sim_link_reset(r->hosts[a], r->hosts[b]);
 }
 
-/* Who was cut off is back at the moment when another one is cut off. */
+/* Reconnects the isolated node, and isolates node `a` at the same moment. */
 static void rotate(struct random_run *f, unsigned a)
 {
     one_group_heal(f->group);
@@ -147,7 +149,8 @@ static void rotate(struct random_run *f, unsigned a)
     f->isolated = a;
 }
 
-/* Two candidates that don't hear of each other, and a voter that may lose its memory in between. */
+/* Cuts all links except those of one voter, which may also lose power. Two candidates then compete for its
+ * vote. */
 static void split(struct one_group *r)
 {
     unsigned voter = (unsigned)sim_random(r->sim, r->cluster.n);
@@ -194,8 +197,8 @@ static void fault(struct random_run *f)
     case FAULT_TRANSFER:
         transfer(f->group);
         break;
-    case FAULT_CALM:
-        one_group_calm(f->group);
+    case FAULT_RESET_ALL:
+        one_group_reset_faults(f->group);
         break;
     case FAULT_ROTATE:
         rotate(f, a);
@@ -208,7 +211,7 @@ static void fault(struct random_run *f)
     }
 }
 
-/* Retention: what a replica that was away needs may be gone. */
+/* Simulates retention on a random node, which may delete entries that a lagging replica needs. */
 static void trim(struct one_group *r)
 {
     unsigned i = (unsigned)sim_random(r->sim, r->cluster.n);
@@ -216,20 +219,20 @@ static void trim(struct one_group *r)
     if (!node->up || r->frozen[i] || !node->groups[0].open || node->groups[0].failed)
         return;
     int64_t offset = node->groups[0].next_offset;
-    if (offset > r->judge.dropped_before)
-        r->judge.dropped_before = offset;
+    if (offset > r->verifier.dropped_before)
+        r->verifier.dropped_before = offset;
     raft_group_trim(node->groups[0].group, offset);
 }
 
-static void betray_elected(struct one_group *r, unsigned leader)
+static void crash_after_election(struct one_group *r, unsigned leader)
 {
     for (unsigned k = 0; k < r->cluster.n; k++)
         if (k != leader && sim_random(r->sim, 2))
             bring_down(r, k, true);
 }
 
-/* Whoever was cut off comes back with its stale suffix just as a leader is elected, and the follower that has
- * voted for it is cut off instead. */
+/* Right after an election, reconnects the isolated node with its stale suffix, and isolates a follower that
+ * voted for the new leader instead. */
 static void swap_followers(struct random_run *f, unsigned leader)
 {
     unsigned voter = (unsigned)sim_random(f->group->sim, f->group->cluster.n);
@@ -237,7 +240,7 @@ static void swap_followers(struct random_run *f, unsigned leader)
         rotate(f, voter);
 }
 
-static void betray_committed(struct random_run *f, unsigned leader)
+static void crash_after_first_commit(struct random_run *f, unsigned leader)
 {
     if (sim_random(f->group->sim, 2))
         return;
@@ -250,19 +253,20 @@ static void betray_committed(struct random_run *f, unsigned leader)
     f->group->restart_at_ms[leader] = one_group_now_ms(f->group) + 1000;
 }
 
-static void betray(struct random_run *f)
+static void inject_targeted_fault(struct random_run *f)
 {
     for (unsigned i = 0; i < f->group->cluster.n; i++) {
         const struct test_group *t = &f->group->cluster.nodes[i].groups[0];
         if (!f->group->cluster.nodes[i].up || t->role != RAFT_GROUP_LEADER)
             continue;
-        if (t->term > f->newest_term && f->profile->betrayal == BETRAY_THE_ELECTED)
-            betray_elected(f->group, i);
+        if (t->term > f->newest_term && f->profile->targeted_fault == TARGET_ELECTION)
+            crash_after_election(f->group, i);
         else if (t->term > f->newest_term)
             swap_followers(f, i);
-        else if (t->ready && t->term > f->newest_ready_term && f->profile->betrayal == BETRAY_THE_COMMITTED) {
+        else if (t->ready && t->term > f->newest_ready_term &&
+                 f->profile->targeted_fault == TARGET_FIRST_COMMIT) {
             f->newest_ready_term = t->term;
-            betray_committed(f, i);
+            crash_after_first_commit(f, i);
         }
         if (t->term > f->newest_term)
             f->newest_term = t->term;
@@ -292,8 +296,8 @@ const char *faults_run(struct one_group *r, unsigned profile)
         one_group_propose(r);
         if (f.trims && sim_random(r->sim, 200) == 0)
             trim(r);
-        if (f.profile->betrayal)
-            betray(&f);
+        if (f.profile->targeted_fault)
+            inject_targeted_fault(&f);
         if (one_group_now_ms(r) >= next_fault_ms) {
             fault(&f);
             next_fault_ms = one_group_now_ms(r) + 1 + sim_random(r->sim, 2 * f.profile->gap_ms);

@@ -1,4 +1,5 @@
-/* Faults at random, in profiles: what happens how often, and how far apart. */
+/* Random fault injection. A profile defines the relative frequency of each fault, and the time between
+ * faults. */
 #ifndef SIM_CONSENSUS_FAULTS_H
 #define SIM_CONSENSUS_FAULTS_H
 
@@ -6,9 +7,9 @@
 
 enum { FAULT_PROFILES = 6 };
 
-/* Before the nodes are started. */
+/* Applies the profile's initial settings. Call it before the nodes start. */
 void faults_prepare(struct one_group *r, unsigned profile);
-/* NULL, or what is wrong. */
+/* Runs a workload under the profile's faults. Returns NULL, or a description of the violation. */
 const char *faults_run(struct one_group *r, unsigned profile);
 
 #endif

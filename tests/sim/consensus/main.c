@@ -1,23 +1,26 @@
-/* Seeded fault runs of one Raft group on a few simulated nodes: faults at random (faults.h), or plots
- * (plots.h). Judged from outside of the nodes (judge.h, and the oracle of helper_cluster.h); after healing,
- * everything converges and goes on.
+/* Runs one Raft group on a few simulated nodes, with seeded random faults (faults.h) or a fault scenario
+ * (scenarios.h). The verifier (verifier.h) and the oracle (helper_cluster.h) check safety. After the faults
+ * end, the nodes must converge and commit again.
  *
- * Sabotage: with a guard off, some seed must be caught, or the simulator proves nothing.
+ * A sabotage run disables one guard, or violates one rule of libraft's raft_io contract, on purpose. Some
+ * seed must then fail, which proves that the checks work.
  *
- *     sim_consensus [runs] [first seed] [guards] [kind] [broken promises]      VERBOSE=1 shows the nodes' log
- * lines sim_consensus sabotage | rates                         each guard off: until it is caught | in how
- * many of 50 seeds */
+ *   sim_consensus [runs] [first seed] [guards] [kind] [sabotage mask]
+ *   sim_consensus sabotage    runs each sabotage until it is detected
+ *   sim_consensus rates       prints how many of 50 seeds detect each sabotage
+ *
+ * Set VERBOSE=1 to print the nodes' log lines. */
 #include "node/env/sabotage.h"
 #include "tests/sim/consensus/faults.h"
-#include "tests/sim/consensus/plots.h"
+#include "tests/sim/consensus/scenarios.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Kinds of runs: the profiles of faults at random, then the plots. */
-enum { KINDS = FAULT_PROFILES + PLOTS };
+/* The kinds of runs are numbered: first the random fault profiles, then the fault scenarios. */
+enum { KINDS = FAULT_PROFILES + RAFT_SCENARIOS };
 
 static void print_state(struct one_group *r)
 {
@@ -37,46 +40,46 @@ static void print_state(struct one_group *r)
     }
 }
 
-/* What is broken on purpose. */
+/* The defects that a run introduces on purpose. */
 struct broken {
-    unsigned guards;   /* a mask of enum consensus_guard */
-    uint64_t promises; /* a mask of 1 << enum sabotage */
+    unsigned guards;   /* Disabled guards, as a mask of enum consensus_guard. */
+    uint64_t sabotage; /* Contract violations, as a mask of 1 << enum sabotage. */
 };
 
-/* True: nothing wrong. */
-static bool run_seed(uint64_t seed, unsigned kind, struct broken broken, bool expect_trouble)
+/* Runs one seed. Returns true if it found no violation. */
+static bool run_seed(uint64_t seed, unsigned kind, struct broken broken, bool expect_failure)
 {
     static struct one_group r;
     const unsigned guards = GUARD_ALL & ~broken.guards;
     bool random = kind < FAULT_PROFILES;
-    enum consensus_plot plot = random ? PLOTS : (enum consensus_plot)(kind - FAULT_PROFILES);
-    one_group_init(&r, seed, !random ? plot_nodes(plot) : seed % 8 >= 6 ? 5 : 3, guards);
-    r.sabotage = broken.promises;
+    enum raft_scenario scenario = random ? RAFT_SCENARIOS : (enum raft_scenario)(kind - FAULT_PROFILES);
+    one_group_init(&r, seed, !random ? raft_scenario_nodes(scenario) : seed % 8 >= 6 ? 5 : 3, guards);
+    r.sabotage = broken.sabotage;
     if (random)
         faults_prepare(&r, kind);
     one_group_start_due(&r, true);
-    const char *what = random ? faults_run(&r, kind) : plot_run(&r, plot);
-    if (!what)
-        what = one_group_converge(&r);
-    if (what && !expect_trouble) {
+    const char *problem = random ? faults_run(&r, kind) : raft_scenario_run(&r, scenario);
+    if (!problem)
+        problem = one_group_converge(&r);
+    if (problem && !expect_failure) {
         printf("seed %llu kind %u guards 0x%x at %llu ms: %s\n", (unsigned long long)seed, kind, guards,
-               (unsigned long long)one_group_now_ms(&r), what);
+               (unsigned long long)one_group_now_ms(&r), problem);
         print_state(&r);
-    } else if (!what && getenv("VERBOSE")) {
-        printf("seed %llu ok: committed %llu acked %llu lost %llu refused %llu hash %016llx\n",
+    } else if (!problem && getenv("VERBOSE")) {
+        printf("seed %llu ok: committed %llu acked %llu lost %llu rejected %llu hash %016llx\n",
                (unsigned long long)seed, (unsigned long long)r.cluster.committed,
                (unsigned long long)r.cluster.acked, (unsigned long long)r.cluster.lost,
-               (unsigned long long)r.cluster.refused, (unsigned long long)sim_hash(r.sim));
+               (unsigned long long)r.cluster.rejected, (unsigned long long)sim_hash(r.sim));
     }
-    bool ok = !what;
+    bool ok = !problem;
     one_group_close(&r);
     return ok;
 }
 
 /* ---- sabotage ---- */
 
-/* In a process of its own: without its guards the core may die of an assertion, which is a way to be noticed
- * too. */
+/* Returns true if the seed detects the defect. It runs in a child process, because libraft may crash without
+ * its guards, which also counts as detection. */
 static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
 {
     int status;
@@ -93,14 +96,14 @@ static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
     if (pid < 0 || waitpid(pid, &status, 0) != pid)
         abort();
     if (WIFSIGNALED(status) && getenv("VERBOSE"))
-        printf("seed %llu kind %u: the process died of signal %d\n", (unsigned long long)seed, kind,
+        printf("seed %llu kind %u: the process was killed by signal %d\n", (unsigned long long)seed, kind,
                WTERMSIG(status));
     return status != 0;
 }
 
-#define PLOT(name) (FAULT_PROFILES + PLOT_##name)
+#define SCENARIO(name) (FAULT_PROFILES + RAFT_SCENARIO_##name)
 
-/* Each guard, each promise to the core, and the kind of run that meets with what it prevents. */
+/* Every guard and every rule of the raft_io contract, with the kind of run that detects its absence. */
 static const struct omission {
     struct broken broken;
     const char *name;
@@ -110,16 +113,16 @@ static const struct omission {
     {{GUARD_OWN_TERM_COMMIT, 0}, "own_term_commit (G2)", 0},
     {{GUARD_TERM_HOLD, 0}, "term_hold (G3)", 4},
     {{GUARD_TICK_GATE, 0}, "tick_gate (G4)", 2},
-    {{GUARD_RELEASE_STEP, 0}, "release_step (G5)", PLOT(STEADY_LOAD)},
-    {{GUARD_BACKOFF_HINT, 0}, "backoff_hint (G6)", PLOT(LONG_SUFFIX)},
-    {{GUARD_ONE_VOTE, 0}, "one_vote (G7)", PLOT(CROSSED_TRANSFERS)},
+    {{GUARD_RELEASE_STEP, 0}, "release_step (G5)", SCENARIO(STEADY_LOAD)},
+    {{GUARD_BACKOFF_HINT, 0}, "backoff_hint (G6)", SCENARIO(LONG_SUFFIX)},
+    {{GUARD_ONE_VOTE, 0}, "one_vote (G7)", SCENARIO(CROSSED_TRANSFERS)},
     {{GUARD_INSTALL, 0}, "install (G8)", 0},
-    {{GUARD_CONFIGURATION, 0}, "configuration (G9)", PLOT(ROLLED_BACK)},
-    {{GUARD_PREVOTE_TERM, 0}, "prevote_term (G11)", PLOT(OLD_TERM)},
-    {{GUARD_SINGLE_VOTER, 0}, "single_voter (G11)", PLOT(ONE_REPLICA)},
-    {{GUARD_RETRY_AT_ONCE, 0}, "retry_at_once (G12)", PLOT(FIRST_COMMIT)},
+    {{GUARD_CONFIGURATION, 0}, "configuration (G9)", SCENARIO(ROLLED_BACK)},
+    {{GUARD_PREVOTE_TERM, 0}, "prevote_term (G11)", SCENARIO(OLD_TERM)},
+    {{GUARD_SINGLE_VOTER, 0}, "single_voter (G11)", SCENARIO(ONE_REPLICA)},
+    {{GUARD_IMMEDIATE_RETRY, 0}, "retry_at_once (G12)", SCENARIO(FIRST_COMMIT)},
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
-    {{GUARD_LOG_START, 0}, "log_start (G13)", PLOT(LOST_ANSWER)},
+    {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
     {{0, UINT64_C(1) << SABOTAGE_COMPLETED_AT_ONCE}, "completion later (G10)", 0},
     {{0, UINT64_C(1) << SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
     {{0, UINT64_C(1) << SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
@@ -129,7 +132,8 @@ static const struct omission {
 };
 enum { OMISSIONS = sizeof omissions / sizeof omissions[0] };
 
-/* In how many of the seeds. `until_first`: at which one instead, 0 if at none. */
+/* Returns the number of seeds that detect the defect. With `until_first`, it returns the first such seed
+ * instead, or 0 if there is none. */
 static unsigned count_caught(const struct omission *o, unsigned runs, bool until_first)
 {
     unsigned caught = 0;
@@ -169,13 +173,13 @@ int main(int argc, char **argv)
     uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
     unsigned guards = argc > 3 ? (unsigned)strtoul(argv[3], NULL, 0) : GUARD_ALL;
     struct broken broken = {GUARD_ALL & ~guards, argc > 5 ? (unsigned)strtoul(argv[5], NULL, 0) : 0};
-    bool whole = broken.guards == 0 && broken.promises == 0;
+    bool is_intact = broken.guards == 0 && broken.sabotage == 0;
     unsigned bad = 0;
     printf("seeds %llu to %llu, guards 0x%x\n", (unsigned long long)first,
            (unsigned long long)(first + runs - 1), guards);
     for (unsigned i = 0; i < runs; i++) {
         unsigned kind = argc > 4 ? (unsigned)strtoul(argv[4], NULL, 0) : (unsigned)((first + i) % KINDS);
-        bad += whole ? !run_seed(first + i, kind, broken, false) : is_caught(first + i, kind, broken);
+        bad += is_intact ? !run_seed(first + i, kind, broken, false) : is_caught(first + i, kind, broken);
     }
     printf("%u of %u runs failed\n", bad, runs);
     return bad != 0;

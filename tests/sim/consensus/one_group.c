@@ -1,3 +1,4 @@
+/* Starting, stopping and loading the simulated nodes of one Raft group. */
 #include "tests/sim/consensus/one_group.h"
 #include "node/env/env_ops.h"
 #include <stdio.h>
@@ -30,13 +31,13 @@ void one_group_start_due(struct one_group *r, bool all)
             one_group_start(r, i);
 }
 
-static void forget(struct one_group *r, unsigned i, uint64_t down_ms)
+static void abandon_node(struct one_group *r, unsigned i, uint64_t down_ms)
 {
-    node_forget(&r->cluster.nodes[i]);
+    node_abandon(&r->cluster.nodes[i]);
     r->cluster.nodes[i].logger = NULL;
     r->frozen[i] = false;
     r->restart_at_ms[i] = down_ms == UINT64_MAX ? UINT64_MAX : one_group_now_ms(r) + down_ms;
-    judge_forget(&r->judge, i);
+    verifier_reset_node(&r->verifier, i);
 }
 
 void one_group_bring_down(struct one_group *r, unsigned i, bool power, uint64_t down_ms)
@@ -47,7 +48,7 @@ void one_group_bring_down(struct one_group *r, unsigned i, bool power, uint64_t 
         sim_host_crash(r->hosts[i]);
     else
         sim_host_kill(r->hosts[i]);
-    forget(r, i, down_ms);
+    abandon_node(r, i, down_ms);
 }
 
 void one_group_power_loss(struct one_group *r)
@@ -55,7 +56,7 @@ void one_group_power_loss(struct one_group *r)
     sim_crash_all(r->sim);
     for (unsigned i = 0; i < r->cluster.n; i++)
         if (r->cluster.nodes[i].up)
-            forget(r, i, sim_random(r->sim, 300));
+            abandon_node(r, i, sim_random(r->sim, 300));
 }
 
 void one_group_freeze(struct one_group *r, unsigned i)
@@ -76,7 +77,7 @@ void one_group_heal(struct one_group *r)
     }
 }
 
-void one_group_calm(struct one_group *r)
+void one_group_reset_faults(struct one_group *r)
 {
     one_group_heal(r);
     sim_network_latency(r->sim, 30000, 150000);
@@ -94,7 +95,7 @@ bool one_group_step(struct one_group *r, uint64_t ns)
 {
     sim_run_for(r->sim, ns);
     one_group_start_due(r, false);
-    judge_step(&r->judge, &r->cluster);
+    verifier_step(&r->verifier, &r->cluster);
     return r->cluster.violation[0] == '\0';
 }
 
@@ -116,14 +117,14 @@ void one_group_propose(struct one_group *r)
         one_group_propose_to(r, i, sim_random(r->sim, 10) ? 50 : 20000);
 }
 
-/* ---- begin and end ---- */
+/* ---- setup and convergence ---- */
 
 void one_group_init(struct one_group *r, uint64_t seed, unsigned nodes, unsigned guards)
 {
     memset(r, 0, sizeof *r);
     r->sim = sim_create(seed);
     cluster_init_bare(&r->cluster, nodes, 1);
-    judge_init(&r->judge);
+    verifier_init(&r->verifier);
     r->cluster.guards = guards;
     for (unsigned i = 0; i < nodes; i++) {
         struct test_node *node = &r->cluster.nodes[i];
@@ -139,7 +140,7 @@ void one_group_close(struct one_group *r)
     for (unsigned i = 0; i < r->cluster.n; i++)
         r->cluster.nodes[i].logger = NULL;
     cluster_close(&r->cluster);
-    judge_close(&r->judge);
+    verifier_close(&r->verifier);
 }
 
 static bool has_converged(struct one_group *r)
@@ -151,13 +152,13 @@ static bool has_converged(struct one_group *r)
 
 const char *one_group_converge(struct one_group *r)
 {
-    one_group_calm(r);
+    one_group_reset_faults(r);
     one_group_start_due(r, true);
     r->acked_before = r->cluster.acked;
     uint64_t end_ms = one_group_now_ms(r) + HEAL_MS;
-    uint64_t quiet_after_ms = one_group_now_ms(r) + HEAL_MS / 2;
+    uint64_t load_until_ms = one_group_now_ms(r) + HEAL_MS / 2;
     while (one_group_now_ms(r) < end_ms && one_group_step(r, MS)) {
-        if (one_group_now_ms(r) < quiet_after_ms && r->cluster.acked < r->acked_before + 100)
+        if (one_group_now_ms(r) < load_until_ms && r->cluster.acked < r->acked_before + 100)
             one_group_propose(r);
         if (has_converged(r))
             return NULL;

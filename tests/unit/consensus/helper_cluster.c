@@ -1,3 +1,4 @@
+/* The test cluster's nodes, its state machine and its oracle. */
 #include "helper_cluster.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -8,11 +9,11 @@
 
 /* ---- oracle ---- */
 
-static void violate(struct test_cluster *c, const char *what, unsigned node, uint64_t index)
+static void violate(struct test_cluster *c, const char *problem, unsigned node, uint64_t index)
 {
     if (c->violation[0])
         return;
-    snprintf(c->violation, sizeof c->violation, "%s: node %u index %llu", what, node,
+    snprintf(c->violation, sizeof c->violation, "%s: node %u index %llu", problem, node,
              (unsigned long long)index);
 }
 
@@ -96,8 +97,8 @@ static void on_snapshot(void *data, struct bytes *out)
     bytes_put_u64(out, t->applied);
     bytes_put_u64(out, t->hash);
     bytes_put_u64(out, (uint64_t)t->start_offset);
-    size_t ballast = t->node->cluster->state_bytes;
-    memset(bytes_extend(out, ballast), 'x', ballast);
+    size_t padding_bytes = t->node->cluster->state_bytes;
+    memset(bytes_extend(out, padding_bytes), 'x', padding_bytes);
 }
 
 static int on_restore(void *data, const void *state, size_t size, int64_t next_offset)
@@ -139,7 +140,7 @@ static const struct raft_group_callbacks callbacks = {
 
 /* ---- nodes ---- */
 
-enum { FORGETFUL_BYTES = 4096 };
+enum { LOW_MEMORY_BYTES = 4096 };
 
 static int64_t wall_ms(void *data)
 {
@@ -280,7 +281,7 @@ void node_start(struct test_node *node)
     env_dir_create(node->env, node->dir);
     env_dir_sync(node->env, c->dir[0] ? c->dir : "/");
     open_journal(node);
-    for (unsigned i = 0; i < c->n_groups && node->id == c->distrusted; i++)
+    for (unsigned i = 0; i < c->n_groups && node->id == c->corrupt_node_id; i++)
         journal_put_damaged(node->journal, i + 1, true);
     node->flusher = flusher_create(node->env, 4);
     throttle_init(&node->throttle, node->env, NULL, THROTTLE_DEFAULT_LIMITS);
@@ -297,7 +298,7 @@ void node_start(struct test_node *node)
         .node_id = node->id,
         .heartbeat_ms = c->heartbeat_ms,
         .election_timeout_ms = c->election_timeout_ms,
-        .entry_memory_bytes = node->id == c->forgetful ? FORGETFUL_BYTES : c->entry_memory_bytes,
+        .entry_memory_bytes = node->id == c->low_memory_node_id ? LOW_MEMORY_BYTES : c->entry_memory_bytes,
         .entry_memory_total_bytes = c->entry_memory_total_bytes,
         .max_batch_bytes = 8 << 20,
         .guards = c->guards,
@@ -322,7 +323,7 @@ void node_connect(struct test_cluster *c)
                 rpc_set_peer(c->nodes[i].rpc, c->nodes[k].id, c->nodes[k].host, c->nodes[k].port);
 }
 
-void node_forget(struct test_node *node)
+void node_abandon(struct test_node *node)
 {
     node->up = false;
     node->closing = false;
@@ -394,7 +395,7 @@ void node_reopen_group(struct test_node *node, unsigned number)
     raft_group_close(t->group, false, on_closed_for_reopen, t);
 }
 
-/* ---- driving ---- */
+/* ---- proposing and running ---- */
 
 struct test_node *cluster_leader(struct test_cluster *c, unsigned group)
 {
@@ -426,7 +427,7 @@ static void on_proposed(struct proposal *p, int status)
     } else {
         c->acked++;
         if (s->group->number == 0 && c->ids[p->index] != s->id)
-            violate(c, "acknowledged something else", s->group->node->id, p->index);
+            violate(c, "the acknowledged record differs from the applied one", s->group->node->id, p->index);
     }
     free(s);
 }
@@ -459,23 +460,23 @@ bool cluster_propose(struct test_cluster *c, struct test_node *node, unsigned gr
     slice_unref(&batch);
     if (rv == 0)
         return true;
-    c->refused++;
+    c->rejected++;
     free(s);
     return false;
 }
 
-static void on_nap(struct env_timer *timer)
+static void on_wakeup(struct env_timer *timer)
 {
     (void)timer;
 }
 
-/* One turn, at most a millisecond long. */
-static void run_turn(struct test_cluster *c)
+/* Runs one loop iteration, which blocks for at most a millisecond. */
+static void run_iteration(struct test_cluster *c)
 {
-    struct env_timer nap = {.position = 0};
-    env_timer_start(c->nodes[0].env, &nap, 1000000, on_nap);
+    struct env_timer wakeup = {.position = 0};
+    env_timer_start(c->nodes[0].env, &wakeup, 1000000, on_wakeup);
     env_run_once(c->nodes[0].env, true);
-    env_timer_stop(c->nodes[0].env, &nap);
+    env_timer_stop(c->nodes[0].env, &wakeup);
 }
 
 bool run_until(struct test_cluster *c, bool (*condition)(struct test_cluster *c, void *data), void *data,
@@ -485,7 +486,7 @@ bool run_until(struct test_cluster *c, bool (*condition)(struct test_cluster *c,
     while (!condition(c, data)) {
         if (env_clock_ns(c->nodes[0].env) > end)
             return false;
-        run_turn(c);
+        run_iteration(c);
     }
     return true;
 }
@@ -494,7 +495,7 @@ void run_for(struct test_cluster *c, uint64_t ms)
 {
     uint64_t end = env_clock_ns(c->nodes[0].env) + ms * 1000000u;
     while (env_clock_ns(c->nodes[0].env) < end)
-        run_turn(c);
+        run_iteration(c);
 }
 
 /* ---- conditions ---- */

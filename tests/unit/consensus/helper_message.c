@@ -1,3 +1,4 @@
+/* Builds, packs and unpacks Raft messages for the unit tests. */
 #include "helper_message.h"
 #include "helper_cluster.h"
 

@@ -1,3 +1,4 @@
+/* Starts, stops and corrupts the nodes of a test cluster on simulated hosts. */
 #include "helper_simulated.h"
 #include "node/base/assert.h"
 #include <stdio.h>
@@ -21,7 +22,7 @@ void simulated_close(struct simulated *s)
 {
     sim_destroy(s->sim);
     for (unsigned i = 0; i < s->cluster.n; i++)
-        s->cluster.nodes[i].logger = NULL; /* gone with its process */
+        s->cluster.nodes[i].logger = NULL; /* The logger was freed with its simulated process. */
     if (s->cluster.violation[0])
         fprintf(stderr, "%s\n", s->cluster.violation);
     ASSERT(!s->cluster.violation[0]);
@@ -55,22 +56,22 @@ void simulated_start_all_but(struct simulated *s, unsigned node)
             simulated_start(s, i);
 }
 
-static void forget(struct simulated *s, unsigned i)
+static void abandon_node(struct simulated *s, unsigned i)
 {
-    node_forget(&s->cluster.nodes[i]);
+    node_abandon(&s->cluster.nodes[i]);
     s->cluster.nodes[i].logger = NULL;
 }
 
 void simulated_kill(struct simulated *s, unsigned i)
 {
     sim_host_kill(s->hosts[i]);
-    forget(s, i);
+    abandon_node(s, i);
 }
 
 void simulated_crash(struct simulated *s, unsigned i)
 {
     sim_host_crash(s->hosts[i]);
-    forget(s, i);
+    abandon_node(s, i);
 }
 
 void simulated_kill_all(struct simulated *s)
@@ -95,8 +96,8 @@ static void note_segment(void *data, const char *name)
     snprintf(s->last, sizeof s->last, "%s", name);
 }
 
-/* A process is needed to look at a disk. */
-void simulated_damage(struct simulated *s, unsigned i, uint64_t position)
+/* Listing a directory requires a process, so a host that is down is started briefly. */
+void simulated_corrupt(struct simulated *s, unsigned i, uint64_t position)
 {
     struct segments segments = {"", ""};
     char directory[300], path[400];
@@ -113,7 +114,7 @@ void simulated_damage(struct simulated *s, unsigned i, uint64_t position)
     ASSERT(rv == 0);
 }
 
-void simulated_empty(struct simulated *s, unsigned i)
+void simulated_wipe(struct simulated *s, unsigned i)
 {
     struct test_node *node = &s->cluster.nodes[i];
     strncat(node->dir, "-replaced", sizeof node->dir - strlen(node->dir) - 1);
@@ -142,7 +143,7 @@ bool simulated_is_settled(void *simulated)
            nothing_in_flight(&s->cluster, NULL);
 }
 
-bool simulated_is_led(void *simulated)
+bool simulated_has_leader(void *simulated)
 {
     struct simulated *s = simulated;
     return cluster_leader(&s->cluster, 0) != NULL;
@@ -176,10 +177,10 @@ void simulated_fill(struct simulated *s)
 {
     simulated_propose(s, 500, 1000);
     simulated_settle(s);
-    sim_run_for(s->sim, 3000ull * MS); /* the durability floor is written lazily */
+    sim_run_for(s->sim, 3000ull * MS); /* The durable index is written to the journal lazily. */
 }
 
-bool simulated_is_damaged(const struct simulated *s, unsigned i)
+bool simulated_is_corrupt(const struct simulated *s, unsigned i)
 {
     struct journal_group state;
     journal_get(s->cluster.nodes[i].journal, 1, &state);
@@ -206,7 +207,7 @@ void simulated_await_open(struct simulated *s, unsigned node)
 static bool is_repaired(void *data)
 {
     const struct awaited *a = data;
-    return simulated_is_settled(a->simulated) && !simulated_is_damaged(a->simulated, a->node);
+    return simulated_is_settled(a->simulated) && !simulated_is_corrupt(a->simulated, a->node);
 }
 
 void simulated_await_repair(struct simulated *s, unsigned node)

@@ -1,11 +1,12 @@
-/* A test cluster on simulated hosts: one virtual clock, kills, and damage to their disks. */
+/* A test cluster on simulated hosts, with a virtual clock, process kills, power failures and disk corruption.
+ * Functions identify a node by its index, which is its id minus 1. */
 #ifndef HELPER_SIMULATED_H
 #define HELPER_SIMULATED_H
 
 #include "helper_cluster.h"
 #include "tests/sim/env/env_sim.h"
 
-enum { MS = 1000000 }; /* of virtual time, in nanoseconds */
+enum { MS = 1000000 }; /* Nanoseconds per millisecond. */
 
 struct simulated {
     struct test_cluster cluster;
@@ -13,42 +14,49 @@ struct simulated {
     struct sim_host *hosts[MAX_NODES];
 };
 
-/* `n` nodes with replicas of all groups. Settings may be changed before simulated_start. */
+/* Creates `n` nodes, each with a replica of every Raft group. Settings may be changed before
+ * simulated_start. */
 void simulated_init(struct simulated *s, unsigned n, unsigned n_groups);
-/* Checks the oracle as well. */
+/* Destroys the cluster, and fails the test if the oracle has found a violation. */
 void simulated_close(struct simulated *s);
-/* Starts all and waits until they agree. */
+/* Starts all nodes and waits until the cluster has settled. */
 void simulated_bring_up(struct simulated *s);
-/* cmocka's: closes *state, a struct simulated. */
+/* A cmocka teardown function that closes the struct simulated in *state. */
 int simulated_tear_down(void **state);
 
-/* Nodes are counted from 0. Starting a host that is up only starts what runs on it. */
+/* Starts the node, and restarts its host first if that is down. */
 void simulated_start(struct simulated *s, unsigned node);
 void simulated_start_all(struct simulated *s);
 void simulated_start_all_but(struct simulated *s, unsigned node);
 void simulated_kill(struct simulated *s, unsigned node);
 void simulated_kill_all(struct simulated *s);
-void simulated_crash(struct simulated *s, unsigned node); /* power loss */
-/* Flips a bit of the oldest segment; or, with a small entry_memory_bytes, of the newest one: an older one
- * would not even be read. */
-void simulated_damage(struct simulated *s, unsigned node, uint64_t position);
-/* A replaced disk: the node, which must be down, will find nothing. */
-void simulated_empty(struct simulated *s, unsigned node);
+void simulated_crash(struct simulated *s, unsigned node); /* Simulates a power failure. */
+/* Flips a bit at `position` in the oldest segment. If entry_memory_bytes is set, it uses the newest segment,
+ * because older ones would not be read at startup. */
+void simulated_corrupt(struct simulated *s, unsigned node, uint64_t position);
+/* Simulates a disk replacement: the node, which must be down, restarts with an empty directory. */
+void simulated_wipe(struct simulated *s, unsigned node);
 
-/* Of the first group, which must have a leader. */
+/* Returns the leader of the first Raft group, which must have one. */
 unsigned simulated_leader(struct simulated *s);
-unsigned simulated_follower(struct simulated *s); /* one of them, always the same under one leader */
+/* Returns a follower, always the same one for a given leader. */
+unsigned simulated_follower(struct simulated *s);
 
-/* Fail the test when they take too long. */
+/* The waiting functions below fail the test on a timeout, except simulated_run_until, which returns false. */
 void simulated_settle(struct simulated *s);
 void simulated_await_open(struct simulated *s, unsigned node);
-void simulated_await_repair(struct simulated *s, unsigned node);             /* and until all have settled */
-void simulated_propose(struct simulated *s, uint64_t count, size_t payload); /* until acknowledged */
-void simulated_fill(struct simulated *s); /* with enough to damage, and until the journals know of it */
+/* Also waits until the cluster has settled. */
+void simulated_await_repair(struct simulated *s, unsigned node);
+/* Proposes until `count` more records are acknowledged. */
+void simulated_propose(struct simulated *s, uint64_t count, size_t payload);
+/* Writes enough data to corrupt, and waits until the journals record it as durable. */
+void simulated_fill(struct simulated *s);
 bool simulated_run_until(struct simulated *s, uint64_t ms, bool (*condition)(void *data), void *data);
 
-bool simulated_is_settled(void *simulated); /* all nodes are up, agree and have applied everything */
-bool simulated_is_led(void *simulated);     /* the first group is */
-bool simulated_is_damaged(const struct simulated *s, unsigned node); /* as its journal says */
+/* Returns true if every Raft group has a leader and all running nodes have applied everything. */
+bool simulated_is_settled(void *simulated);
+bool simulated_has_leader(void *simulated); /* Returns true if the first Raft group has a ready leader. */
+/* Returns the corrupt flag in the node's journal. */
+bool simulated_is_corrupt(const struct simulated *s, unsigned node);
 
 #endif

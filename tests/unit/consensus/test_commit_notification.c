@@ -1,5 +1,5 @@
-/* Followers of a group that asks for it apply what is committed a moment after its leader, whenever its next
- * heartbeat would be. On simulated hosts. */
+/* With tells_commits, followers apply an entry right after the leader, without waiting for the next
+ * heartbeat. These tests run on simulated hosts. */
 #include "node/consensus/consensus_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -21,7 +21,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_followers_apply_at_once(void **state)
+static void test_followers_with_commit_push_apply_immediately(void **state)
 {
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
@@ -32,8 +32,8 @@ static void test_followers_apply_at_once(void **state)
     }
 }
 
-/* The entry, the commit, and what is due anyway. */
-static void test_each_follower_is_told_once(void **state)
+/* Each follower receives one message for the entry and one for the commit, plus the regular heartbeats. */
+static void test_commit_push_sends_one_message_per_follower(void **state)
 {
     (void)state;
     const uint64_t *sent = &cluster_leader(&simulated.cluster, 0)->consensus->counts.messages_sent;
@@ -48,8 +48,10 @@ static void test_each_follower_is_told_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_followers_apply_at_once, set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_each_follower_is_told_once, set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_followers_with_commit_push_apply_immediately, set_up,
+                                        simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_commit_push_sends_one_message_per_follower, set_up,
+                                        simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Replicas on disks without room: they wait, say so, and go on by themselves once there is some. On simulated
- * disks. */
+/* A replica on a full disk waits, reports the full disk, and resumes automatically once there is free space.
+ * These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -14,7 +14,7 @@ enum { NODES = 3, BUDGET = 64 * 1024, PAYLOAD = 20000, BATCHES = 200 };
 
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
-static unsigned victim; /* node */
+static unsigned victim; /* Index of the node whose disk fills up. */
 
 static int set_up(void **state)
 {
@@ -33,16 +33,16 @@ static struct raft_group *group(void)
     return cluster->nodes[victim].groups[0].group;
 }
 
-static void make_room(void)
+static void enlarge_disk(void)
 {
     sim_disk_capacity(simulated.hosts[victim], UINT64_C(1) << 40);
 }
 
-/* All but `left` bytes. */
+/* Reduces the free space to `left` bytes. */
 static void fill_disk(uint64_t left)
 {
     uint64_t free_bytes;
-    make_room();
+    enlarge_disk();
     assert_int_equal(env_free_space(sim_host_env(simulated.hosts[victim]), "/", &free_bytes), 0);
     sim_disk_capacity(simulated.hosts[victim], (UINT64_C(1) << 40) - free_bytes + left);
 }
@@ -53,7 +53,7 @@ static bool is_full(void *data)
     return node_is_open(&cluster->nodes[victim]) && raft_group_disk_is_full(group());
 }
 
-/* ---- while it is being sent files ---- */
+/* ---- a full disk during a catch-up ---- */
 
 static void fall_behind(void)
 {
@@ -66,24 +66,24 @@ static void fall_behind(void)
     assert_int_equal(group()->life.failed_status, 0);
 }
 
-static void check_that_it_heals(void)
+static void check_recovery(void)
 {
     simulated_propose(&simulated, 5, PAYLOAD);
-    make_room();
+    enlarge_disk();
     simulated_settle(&simulated);
     assert_int_equal(libraft_applied_index(group()->libraft), cluster->committed);
-    assert_false(simulated_is_damaged(&simulated, victim));
+    assert_false(simulated_is_corrupt(&simulated, victim));
 }
 
-static void test_a_catch_up_waits_for_room(void **state)
+static void test_catchup_on_full_disk_resumes_when_space_is_free(void **state)
 {
     (void)state;
     fall_behind();
     sim_run_for(simulated.sim, 10000ull * MS);
-    check_that_it_heals();
+    check_recovery();
 }
 
-static void test_whoever_serves_it_when_there_is_room(void **state)
+static void test_catchup_on_full_disk_survives_leader_change(void **state)
 {
     (void)state;
     fall_behind();
@@ -91,20 +91,20 @@ static void test_whoever_serves_it_when_there_is_room(void **state)
     simulated_kill(&simulated, leader);
     sim_run_for(simulated.sim, 3000ull * MS);
     simulated_start(&simulated, leader);
-    check_that_it_heals();
+    check_recovery();
 }
 
-static void test_it_may_die_meanwhile(void **state)
+static void test_catchup_on_full_disk_survives_power_loss(void **state)
 {
     (void)state;
     fall_behind();
     simulated_crash(&simulated, victim);
     simulated_start(&simulated, victim);
     sim_run_for(simulated.sim, 3000ull * MS);
-    check_that_it_heals();
+    check_recovery();
 }
 
-/* ---- what its leader knows of it ---- */
+/* ---- the leader's view of the follower ---- */
 
 static bool counts_as_in_sync(void *data)
 {
@@ -112,21 +112,22 @@ static bool counts_as_in_sync(void *data)
     return raft_group_replica_in_sync(cluster_leader(cluster, 0)->groups[0].group, victim + 1);
 }
 
-static bool is_left_out(void *data)
+static bool is_out_of_sync(void *data)
 {
     return !counts_as_in_sync(data);
 }
 
-/* It answers, and all that it lacks is still in its leader's memory. But it can't take over. */
-static void test_it_does_not_count_as_in_sync(void **state)
+/* The follower responds, and the entries that it lacks are still in the leader's memory, but it cannot take
+ * over as leader. */
+static void test_follower_with_full_disk_is_not_in_sync(void **state)
 {
     (void)state;
     assert_true(counts_as_in_sync(NULL));
     fill_disk(0);
-    while (!is_full(NULL)) /* its log has some space already */
+    while (!is_full(NULL)) /* use up the log's preallocated space */
         simulated_propose(&simulated, 1, 1000);
-    assert_true(simulated_run_until(&simulated, 1000, is_left_out, NULL));
-    make_room();
+    assert_true(simulated_run_until(&simulated, 1000, is_out_of_sync, NULL));
+    enlarge_disk();
     assert_true(simulated_run_until(&simulated, 1000, counts_as_in_sync, NULL));
 }
 
@@ -134,41 +135,41 @@ static void test_it_does_not_count_as_in_sync(void **state)
 
 static const char *const journals[] = {"journal", "journal.copy"};
 
-static void restart_with_harmed_journal(const char *copy, enum sim_damage damage, uint64_t position)
+static void restart_with_corrupt_journal(const char *copy, enum sim_damage corrupt, uint64_t position)
 {
     char path[400];
     snprintf(path, sizeof path, "%s/%s", cluster->nodes[victim].dir, copy);
     simulated_kill(&simulated, victim);
-    assert_int_equal(sim_disk_damage(simulated.hosts[victim], path, position, damage), 0);
+    assert_int_equal(sim_disk_damage(simulated.hosts[victim], path, position, corrupt), 0);
     simulated_propose(&simulated, 1, 1000);
     (void)sim_host_restart(simulated.hosts[victim]);
     fill_disk(0);
     simulated_start(&simulated, victim);
 }
 
-/* The second time the first copy has to be whole again. */
-static void test_a_damaged_journal_is_healed_without_room(void **state)
+/* The second restart succeeds only if the first restart has repaired the first copy. */
+static void test_corrupt_journal_on_full_disk_is_repaired(void **state)
 {
     (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
-        restart_with_harmed_journal(journals[copy], SIM_FLIPPED_BIT, 50);
+        restart_with_corrupt_journal(journals[copy], SIM_FLIPPED_BIT, 50);
         simulated_settle(&simulated);
         sim_run_for(simulated.sim, 2000ull * MS);
         assert_false(is_full(NULL));
     }
 }
 
-/* One copy of it is lost, and there is no room to write both anew: nothing can be promised any more, and a
- * new leader's entries not be stored. The disk is full, though no log has tried to write to it: retention
- * must know. */
-static void test_a_journal_without_room_is_a_full_disk(void **state)
+/* One copy of the journal is lost, and there is no space to rewrite both. The node can then store neither
+ * votes nor a new leader's entries. It must report a full disk to retention, although no log has tried to
+ * write. */
+static void test_journal_without_space_reports_full_disk(void **state)
 {
     (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
-        restart_with_harmed_journal(journals[copy], SIM_CUT_FILE, 0);
+        restart_with_corrupt_journal(journals[copy], SIM_CUT_FILE, 0);
         assert_true(simulated_run_until(&simulated, 5000, is_full, NULL));
-        assert_true(simulated_run_until(&simulated, 1000, is_left_out, NULL));
-        check_that_it_heals();
+        assert_true(simulated_run_until(&simulated, 1000, is_out_of_sync, NULL));
+        check_recovery();
         assert_false(is_full(NULL));
     }
 }
@@ -178,8 +179,9 @@ static bool is_down(void *node)
     return !((struct test_node *)node)->up;
 }
 
-/* As when its last sync finds the disk full. Who heard of that would close it once more, to open it again. */
-static void test_who_has_closed_it_hears_of_no_failure(void **state)
+/* This happens when the final sync finds the disk full. An owner that received the failure would close the
+ * replica a second time in order to reopen it. */
+static void test_failure_during_close_is_not_reported(void **state)
 {
     (void)state;
     struct test_node *node = &cluster->nodes[victim];
@@ -193,13 +195,13 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_catch_up_waits_for_room),
-        TEST(test_whoever_serves_it_when_there_is_room),
-        TEST(test_it_may_die_meanwhile),
-        TEST(test_a_damaged_journal_is_healed_without_room),
-        TEST(test_a_journal_without_room_is_a_full_disk),
-        TEST(test_it_does_not_count_as_in_sync),
-        TEST(test_who_has_closed_it_hears_of_no_failure),
+        TEST(test_catchup_on_full_disk_resumes_when_space_is_free),
+        TEST(test_catchup_on_full_disk_survives_leader_change),
+        TEST(test_catchup_on_full_disk_survives_power_loss),
+        TEST(test_corrupt_journal_on_full_disk_is_repaired),
+        TEST(test_journal_without_space_reports_full_disk),
+        TEST(test_follower_with_full_disk_is_not_in_sync),
+        TEST(test_failure_during_close_is_not_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Who leads what is told once, when it changes: it must arrive. On simulated hosts. */
+/* Tests of leader announcements and of the table of leaders, on simulated hosts. */
 #include "helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/rpc/internal.h"
@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, ELSEWHERE = 777 /* a group without a replica on any of them */ };
+enum { NODES = 3, REMOTE_GROUP_ID = 777 /* Id of a Raft group without a replica on any node. */ };
 
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
@@ -22,38 +22,38 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_a_full_link_tells_it_too(void **state)
+static void test_announcement_on_full_link_is_delivered(void **state)
 {
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
     leader->rpc->options.queue_bytes_max = 0;
-    leaders_announce(leader, ELSEWHERE, 5, NULL, 0);
+    leaders_announce(leader, REMOTE_GROUP_ID, 5, NULL, 0);
     sim_run_for(simulated.sim, 100ull * MS);
     for (unsigned i = 1; i < NODES; i++)
-        assert_int_equal(consensus_leader_of(cluster->nodes[i].consensus, ELSEWHERE, NULL), 1);
+        assert_int_equal(consensus_leader_of(cluster->nodes[i].consensus, REMOTE_GROUP_ID, NULL), 1);
 }
 
-static bool is_elsewhere(const void *data, uint64_t raft_group_id)
+static bool matches_id(const void *data, uint64_t raft_group_id)
 {
     return raft_group_id == *(const uint64_t *)data;
 }
 
-static void test_deleted_groups_are_forgotten(void **state)
+static void test_leader_table_evicts_deleted_groups(void **state)
 {
     (void)state;
-    const uint64_t deleted = ELSEWHERE;
+    const uint64_t deleted = REMOTE_GROUP_ID;
     struct consensus *c = cluster->nodes[0].consensus;
     unsigned known = HASH_COUNT(c->leaders);
     leaders_announce(c, deleted, 5, NULL, 0);
     leaders_announce(c, deleted + 1, 5, NULL, 0);
-    consensus_forget_deleted(c, is_elsewhere, &deleted);
+    consensus_forget_deleted(c, matches_id, &deleted);
     assert_int_equal(HASH_COUNT(c->leaders), known + 1);
     assert_int_equal(consensus_leader_of(c, deleted, NULL), 0);
     assert_int_equal(consensus_leader_of(c, deleted + 1, NULL), 1);
     sim_run_for(simulated.sim, 100ull * MS);
 }
 
-static void tell(struct consensus *c, uint64_t raft_group_id, uint64_t term)
+static void receive_announcement(struct consensus *c, uint64_t raft_group_id, uint64_t term)
 {
     Flotilla__LeaderInfo info = FLOTILLA__LEADER_INFO__INIT, *infos = &info;
     Flotilla__PeerLeaders leaders = FLOTILLA__PEER_LEADERS__INIT;
@@ -65,16 +65,16 @@ static void tell(struct consensus *c, uint64_t raft_group_id, uint64_t term)
     leaders_receive(c, 2, &leaders);
 }
 
-static void test_invented_groups_are_bounded(void **state)
+static void test_leader_table_with_unknown_groups_stays_within_limit(void **state)
 {
     (void)state;
     struct consensus *c = cluster->nodes[0].consensus;
     for (uint64_t i = 0; i < LEADERS_MAX + 10; i++)
-        tell(c, ELSEWHERE + i, 5);
+        receive_announcement(c, REMOTE_GROUP_ID + i, 5);
     assert_int_equal(HASH_COUNT(c->leaders), LEADERS_MAX);
     uint64_t term;
-    tell(c, ELSEWHERE, 6);
-    assert_int_equal(consensus_leader_of(c, ELSEWHERE, &term), 2);
+    receive_announcement(c, REMOTE_GROUP_ID, 6);
+    assert_int_equal(consensus_leader_of(c, REMOTE_GROUP_ID, &term), 2);
     assert_int_equal(term, 6);
 }
 
@@ -82,9 +82,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_full_link_tells_it_too),
-        TEST(test_deleted_groups_are_forgotten),
-        TEST(test_invented_groups_are_bounded),
+        TEST(test_announcement_on_full_link_is_delivered),
+        TEST(test_leader_table_evicts_deleted_groups),
+        TEST(test_leader_table_with_unknown_groups_stays_within_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
-/* A node that led hundreds of groups dies, and the others are slow to elect: the second in line must not get
- * into the first one's way, or both wait for a whole election time-out. On simulated disks. */
+/* Early elections on slow simulated disks. When a node that led hundreds of Raft groups dies, the
+ * second-ranked voter must not compete with the first. Otherwise the vote splits, and both wait for a full
+ * election timeout. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -12,14 +13,15 @@
 enum {
     NODES = 3,
     GROUPS = 300,
-    SLOW_SYNC_MS = 25, /* of a loaded disk; a vote has to wait for one or two syncs before it is sent */
-    FAST_MS = 300      /* below the election time-out, which a split vote waits for */
+    /* Sync time of a busy disk. A vote waits for one or two syncs before it is sent. */
+    SLOW_SYNC_MS = 25,
+    FAST_MS = 300 /* Deadline for all elections, which a split vote would miss. */
 };
 
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* Elected; its barrier may still be on its way to the slow disks. */
+/* Returns true if the Raft group has a leader, even one whose barrier is not committed yet. */
 static bool has_elected(unsigned group)
 {
     for (unsigned i = 0; i < NODES; i++)
@@ -37,13 +39,13 @@ static bool all_have_elected(void *data)
     return true;
 }
 
-static bool all_are_led(void *data)
+static bool all_have_leaders(void *data)
 {
     (void)data;
     return has_leader(cluster, NULL);
 }
 
-/* The number of groups that it led. */
+/* Kills the node that leads the most Raft groups, and returns how many it led. */
 static unsigned kill_busiest_node(void)
 {
     unsigned led[NODES] = {0}, busiest = 0;
@@ -55,12 +57,12 @@ static unsigned kill_busiest_node(void)
     return led[busiest];
 }
 
-static void test_votes_of_hundreds_of_groups_do_not_split(void **state)
+static void test_elections_of_hundreds_of_groups_do_not_split_votes(void **state)
 {
     (void)state;
     simulated_init(&simulated, NODES, GROUPS);
     simulated_start_all(&simulated);
-    assert_true(simulated_run_until(&simulated, 20000, all_are_led, NULL));
+    assert_true(simulated_run_until(&simulated, 20000, all_have_leaders, NULL));
     sim_run_for(simulated.sim, 2000ull * MS);
     for (unsigned i = 0; i < NODES; i++)
         sim_disk_latency(simulated.hosts[i], SLOW_SYNC_MS * MS, SLOW_SYNC_MS * MS);
@@ -77,32 +79,33 @@ static unsigned elections_won(void)
     return (unsigned)won;
 }
 
-/* The first entries of all new leaders queue for the same disks: who waits for its own is in touch with its
- * followers all the same. */
-static void test_leaders_stay_while_their_first_entries_queue(void **state)
+/* The barriers of all new leaders queue for the same disks. A leader that waits for its barrier must still
+ * count its followers' responses as contact. */
+static void test_new_leaders_with_queued_barriers_keep_leadership(void **state)
 {
     (void)state;
     simulated_init(&simulated, NODES, GROUPS);
     cluster->election_timeout_ms = 300;
     simulated_start_all(&simulated);
-    assert_true(simulated_run_until(&simulated, 20000, all_are_led, NULL));
+    assert_true(simulated_run_until(&simulated, 20000, all_have_leaders, NULL));
     sim_run_for(simulated.sim, 2000ull * MS);
     for (unsigned i = 0; i < NODES; i++)
         sim_disk_latency(simulated.hosts[i], SLOW_SYNC_MS * MS, SLOW_SYNC_MS * MS);
     unsigned moved = kill_busiest_node();
     unsigned before = elections_won();
-    assert_true(simulated_run_until(&simulated, 20000, all_are_led, NULL));
+    assert_true(simulated_run_until(&simulated, 20000, all_have_leaders, NULL));
     assert_int_equal(elections_won() - before, moved);
     simulated_close(&simulated);
 }
 
-/* Who has voted leaves the candidate the time for its syncs, whichever of the two has the slower disk. */
-static void test_slow_syncs_depose_nobody(void **state)
+/* A node that has voted must give the candidate time to sync, whichever of the two has the slower disk. */
+static void test_early_election_with_slow_syncs_elects_leader(void **state)
 {
     (void)state;
     for (unsigned slow_ms = 2; slow_ms <= 120; slow_ms += 2) {
         simulated_init(&simulated, NODES, 1);
-        cluster->election_timeout_ms = 60000; /* a time-out would be noticed */
+        /* An election by timeout would miss the test's deadline. */
+        cluster->election_timeout_ms = 60000;
         cluster->heartbeat_ms = 100;
         simulated_bring_up(&simulated);
         simulated_propose(&simulated, 20, 100);
@@ -113,32 +116,32 @@ static void test_slow_syncs_depose_nobody(void **state)
             cluster_propose(cluster, &cluster->nodes[leader], 0, 100);
         sim_run_for(simulated.sim, slow_ms % 7 * MS);
         simulated_kill(&simulated, leader);
-        if (!simulated_run_until(&simulated, 3000, simulated_is_led, &simulated))
+        if (!simulated_run_until(&simulated, 3000, simulated_has_leader, &simulated))
             fail_msg("no leader with syncs of up to %u ms", slow_ms);
         simulated_close(&simulated);
     }
 }
 
-static bool is_candidate_on_record(const struct test_node *node)
+static bool is_durable_candidate(const struct test_node *node)
 {
     const struct raft_group *g = node->groups[0].group;
     return node->up && libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft) &&
            journal_durable(node->journal) >= g->hard_sequence;
 }
 
-static bool has_candidate_on_record(void *data)
+static bool has_durable_candidate(void *data)
 {
     unsigned *candidate = data;
     for (unsigned i = 0; i < NODES; i++)
-        if (is_candidate_on_record(&cluster->nodes[i])) {
+        if (is_durable_candidate(&cluster->nodes[i])) {
             *candidate = i;
             return true;
         }
     return false;
 }
 
-/* One that will never store its first entry must not be kept by its followers' answers. */
-static void test_a_leader_whose_disk_stands_still_gives_up(void **state)
+/* Responses from followers must not keep a leader in office that will never store its barrier. */
+static void test_new_leader_with_stalled_disk_steps_down(void **state)
 {
     (void)state;
     unsigned stuck;
@@ -148,19 +151,20 @@ static void test_a_leader_whose_disk_stands_still_gives_up(void **state)
         sim_disk_latency(simulated.hosts[i], 10 * MS, 10 * MS);
     unsigned killed = simulated_leader(&simulated);
     simulated_kill(&simulated, killed);
-    assert_true(simulated_run_until(&simulated, 3000, has_candidate_on_record, &stuck));
+    assert_true(simulated_run_until(&simulated, 3000, has_durable_candidate, &stuck));
     sim_disk_latency(simulated.hosts[stuck], 60000ull * MS, 60000ull * MS);
     simulated_start(&simulated, killed);
-    assert_true(simulated_run_until(&simulated, 10000, simulated_is_led, &simulated));
+    assert_true(simulated_run_until(&simulated, 10000, simulated_has_leader, &simulated));
     assert_int_not_equal(simulated_leader(&simulated), stuck);
     simulated_close(&simulated);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_votes_of_hundreds_of_groups_do_not_split),
-                                       cmocka_unit_test(test_leaders_stay_while_their_first_entries_queue),
-                                       cmocka_unit_test(test_slow_syncs_depose_nobody),
-                                       cmocka_unit_test(test_a_leader_whose_disk_stands_still_gives_up)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_elections_of_hundreds_of_groups_do_not_split_votes),
+        cmocka_unit_test(test_new_leaders_with_queued_barriers_keep_leadership),
+        cmocka_unit_test(test_early_election_with_slow_syncs_elects_leader),
+        cmocka_unit_test(test_new_leader_with_stalled_disk_steps_down)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

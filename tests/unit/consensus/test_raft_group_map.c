@@ -1,3 +1,4 @@
+/* Tests of the hash table of Raft groups. */
 #include "node/consensus/raft_group_map.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
@@ -12,10 +13,10 @@ enum { IDS = 3000, STEPS = 200000 };
 
 static struct raft_group *value_of(uint64_t id)
 {
-    return (struct raft_group *)(uintptr_t)(id * 16 + 16); /* never looked into */
+    return (struct raft_group *)(uintptr_t)(id * 16 + 16); /* The map never dereferences the pointer. */
 }
 
-static void test_an_empty_table(void **state)
+static void test_map_finds_group_only_between_add_and_remove(void **state)
 {
     (void)state;
     struct raft_group_map t = {.slots = NULL};
@@ -27,8 +28,8 @@ static void test_an_empty_table(void **state)
     raft_group_map_close(&t);
 }
 
-/* Against an array of what must be in it. */
-static void test_random_changes(void **state)
+/* Compares the map with an array of the ids that it should contain. */
+static void test_map_after_random_changes_matches_reference(void **state)
 {
     static bool present[IDS];
     struct raft_group_map t = {.slots = NULL};
@@ -55,8 +56,8 @@ static void test_random_changes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_empty_table),
-        cmocka_unit_test(test_random_changes),
+        cmocka_unit_test(test_map_finds_group_only_between_add_and_remove),
+        cmocka_unit_test(test_map_after_random_changes_matches_reference),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

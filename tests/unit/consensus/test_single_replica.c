@@ -1,5 +1,5 @@
-/* The only replica of a group loses a part of its log: what is left must serve again, with what is new. On
- * simulated disks. */
+/* The only replica of a Raft group loses part of its log. It must serve the remaining entries and accept new
+ * ones. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -15,7 +15,7 @@ enum { POSITION = 3000, ENTRIES = 500, ENTRY_MEMORY = 64 * 1024 };
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* With snapshots far behind the damage. */
+/* Writes enough entries that the newest snapshot lies well beyond the corrupted position. */
 static int set_up(void **state)
 {
     *state = &simulated;
@@ -23,12 +23,12 @@ static int set_up(void **state)
     cluster->entry_memory_bytes = ENTRY_MEMORY;
     simulated_bring_up(&simulated);
     simulated_propose(&simulated, ENTRIES, 1000);
-    sim_run_for(simulated.sim, 3000ull * MS); /* the durability floor is written lazily */
+    sim_run_for(simulated.sim, 3000ull * MS); /* The durable index is written to the journal lazily. */
     return 0;
 }
 
-/* The oracle remembers what nobody has any more. */
-static void forget_lost(void)
+/* Resets the oracle, which still remembers the lost entries. */
+static void reset_oracle(void)
 {
     memset(cluster->hashes, 0, ORACLE_SIZE * sizeof *cluster->hashes);
     cluster->committed = 0;
@@ -43,11 +43,11 @@ static struct test_group *replica(void)
 static void restart(void)
 {
     simulated_start(&simulated, 0);
-    assert_true(simulated_run_until(&simulated, 5000, simulated_is_led, &simulated));
+    assert_true(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
 }
 
-/* What is new is applied, and survives like everything else. */
-static void check_that_it_serves(void)
+/* Checks that new entries are applied and survive a restart. */
+static void check_replica_serves(void)
 {
     struct test_group *t = replica();
     for (int i = 0; i < 2; i++) {
@@ -57,45 +57,45 @@ static void check_that_it_serves(void)
         assert_int_equal(t->next_offset, log_end_offset(raft_group_log(t->group)));
         assert_int_equal(t->applied, raft_group_applied_index(t->group));
         assert_true(raft_group_caught_up(t->group));
-        assert_false(simulated_is_damaged(&simulated, 0));
+        assert_false(simulated_is_corrupt(&simulated, 0));
         simulated_kill(&simulated, 0);
         restart();
     }
-    forget_lost();
+    reset_oracle();
 }
 
-static void test_goes_on_behind_what_is_left(void **state)
+static void test_corrupt_single_replica_continues_after_intact_entries(void **state)
 {
     (void)state;
     simulated_kill(&simulated, 0);
-    simulated_damage(&simulated, 0, POSITION);
+    simulated_corrupt(&simulated, 0, POSITION);
     restart();
     assert_true(log_end_offset(raft_group_log(replica()->group)) < ENTRIES);
-    check_that_it_serves();
+    check_replica_serves();
 }
 
-/* Consumers have been there: no offset is given twice. */
-static void test_goes_on_behind_its_snapshot_when_nothing_is_left(void **state)
+/* Consumers may have read the lost records, so their offsets must not be reused. */
+static void test_single_replica_without_intact_entries_continues_after_snapshot(void **state)
 {
     (void)state;
     int64_t start = raft_group_trim(replica()->group, INT64_MAX);
     assert_true(start > 0);
     sim_run_for(simulated.sim, 1000ull * MS);
     simulated_kill(&simulated, 0);
-    cluster->entry_memory_bytes = 0; /* the oldest segment */
-    simulated_damage(&simulated, 0, 0);
+    cluster->entry_memory_bytes = 0; /* This makes simulated_corrupt choose the oldest segment. */
+    simulated_corrupt(&simulated, 0, 0);
     cluster->entry_memory_bytes = ENTRY_MEMORY;
     restart();
     assert_true(log_start_offset(raft_group_log(replica()->group)) >= start);
-    check_that_it_serves();
+    check_replica_serves();
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_goes_on_behind_what_is_left),
-        TEST(test_goes_on_behind_its_snapshot_when_nothing_is_left),
+        TEST(test_corrupt_single_replica_continues_after_intact_entries),
+        TEST(test_single_replica_without_intact_entries_continues_after_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

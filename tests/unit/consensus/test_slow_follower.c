@@ -1,5 +1,5 @@
-/* A follower whose disk stands still, or is full. Its leader goes on without it, and what it is sent
- * meanwhile does not pile up in its memory. On simulated disks. */
+/* A follower's disk is stalled or full. The leader continues without it, and the entries that it receives
+ * meanwhile do not accumulate in its memory. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -14,7 +14,7 @@ static const uint64_t stalled_ns = 60000ull * MS;
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 static struct test_node *leader;
-static unsigned victim; /* node */
+static unsigned victim; /* Index of the slow follower. */
 
 static int set_up(void **state)
 {
@@ -36,21 +36,21 @@ static uint64_t waiting_bytes(void)
     return (log_last_index(log) - log_durable_index(log)) * PAYLOAD;
 }
 
-/* Several times what it may keep in memory. */
-static void overtake(void)
+/* Commits several times as much data as the follower may keep in memory, and checks its memory use. */
+static void outrun_follower(void)
 {
-    uint64_t before = cluster->acked, most = 0;
+    uint64_t before = cluster->acked, peak_bytes = 0;
     for (unsigned i = 0; i < 300; i++) {
         assert_true(cluster_propose(cluster, leader, 0, PAYLOAD));
         sim_run_for(simulated.sim, 2 * MS);
-        most = waiting_bytes() > most ? waiting_bytes() : most;
+        peak_bytes = waiting_bytes() > peak_bytes ? waiting_bytes() : peak_bytes;
     }
     assert_in_range(cluster->acked - before, 295, 300);
-    assert_in_range(most, MEMORY_BYTES / 4, MEMORY_BYTES);
+    assert_in_range(peak_bytes, MEMORY_BYTES / 4, MEMORY_BYTES);
     assert_ptr_equal(cluster_leader(cluster, 0), leader);
 }
 
-static void check_that_it_catches_up(void)
+static void check_catches_up(void)
 {
     simulated_settle(&simulated);
     assert_int_equal(waiting_bytes(), 0);
@@ -58,14 +58,15 @@ static void check_that_it_catches_up(void)
         assert_int_equal(cluster->nodes[i].consensus->unstored_bytes, 0);
 }
 
-static void test_a_disk_that_stands_still(void **state)
+static void test_follower_with_stalled_disk_limits_memory_and_catches_up(void **state)
 {
     (void)state;
     sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
-    overtake();
+    outrun_follower();
     sim_disk_latency(simulated.hosts[victim], FAST_NS, FAST_NS);
-    sim_run_for(simulated.sim, 2 * stalled_ns); /* what has begun still takes its time */
-    check_that_it_catches_up();
+    /* Syncs that have already started still take the long time. */
+    sim_run_for(simulated.sim, 2 * stalled_ns);
+    check_catches_up();
 }
 
 static bool has_all_of(unsigned group)
@@ -90,19 +91,20 @@ static bool has_everything(void *data)
     return group == cluster->n_groups;
 }
 
-/* Other groups may have space left in their files. One of them may bring the news of what to delete. */
-static void test_a_full_disk(void **state)
+/* Other Raft groups may have preallocated space left, and must continue: one of them may deliver the command
+ * that frees disk space. */
+static void test_follower_with_full_disk_still_replicates_other_groups(void **state)
 {
     (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
-    overtake();
+    outrun_follower();
     for (unsigned i = 0; i < 5; i++) {
         assert_true(cluster_propose(cluster, cluster_leader(cluster, 1), 1, 100));
         sim_run_for(simulated.sim, MS);
         assert_true(simulated_run_until(&simulated, 1000, has_all_of_the_other_group, NULL));
     }
     sim_disk_capacity(simulated.hosts[victim], UINT64_C(1) << 40);
-    check_that_it_catches_up();
+    check_catches_up();
 }
 
 static bool is_acknowledged(void *count)
@@ -110,30 +112,31 @@ static bool is_acknowledged(void *count)
     return cluster->acked >= *(uint64_t *)count;
 }
 
-/* Where its files have space left, it is half of a majority as before. */
-static void test_a_majority_with_it(void **state)
+/* In a Raft group whose files have space left, the follower still completes a majority. */
+static void test_follower_with_full_disk_completes_majority_in_other_group(void **state)
 {
     (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
-    overtake();
+    outrun_follower();
     struct test_node *other = cluster_leader(cluster, 1);
     for (unsigned i = 0; i < NODES; i++)
         if (i != victim && i != other->id - 1)
             simulated_kill(&simulated, i);
-    sim_disk_latency(simulated.hosts[victim], 5 * MS, 5 * MS); /* what comes meanwhile is not taken */
+    /* The follower drops entries that arrive during a sync. */
+    sim_disk_latency(simulated.hosts[victim], 5 * MS, 5 * MS);
     uint64_t expected = cluster->acked;
     for (unsigned i = 0; i < 50; i++, sim_run_for(simulated.sim, MS))
         expected += cluster_propose(cluster, other, 1, 1000);
     assert_true(simulated_run_until(&simulated, 500, is_acknowledged, &expected));
 }
 
-/* What it has no room for, it is sent again more and more rarely. */
-static void test_its_network_is_not_filled(void **state)
+/* The leader resends the entries that the follower drops at increasing intervals. */
+static void test_resends_to_stalled_follower_back_off(void **state)
 {
     enum { BATCH = 500 * 1000 };
     (void)state;
     sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
-    overtake();
+    outrun_follower();
     for (unsigned i = 0; i < 3; i++) {
         assert_true(cluster_propose(cluster, cluster_leader(cluster, 1), 1, BATCH));
         sim_run_for(simulated.sim, MS);
@@ -144,8 +147,9 @@ static void test_its_network_is_not_filled(void **state)
     assert_in_range(received, 3 * BATCH, 15 * BATCH);
 }
 
-/* Each of them may take something although the others have filled its memory; but not all of them much. */
-static void test_many_groups(void **state)
+/* Each Raft group may accept some entries after the others have filled the node's memory, but the total stays
+ * limited. */
+static void test_follower_with_full_disk_limits_memory_across_many_groups(void **state)
 {
     enum { GROUPS = 60, LARGE = 1000 * 1000 };
     *state = &simulated;
@@ -165,12 +169,13 @@ static void test_many_groups(void **state)
     assert_true(simulated_run_until(&simulated, 5000, has_everything, NULL));
 }
 
-/* Then it is hardly ever sent what it has no room for, and gets it at once all the same when it has. */
-static void test_a_disk_that_was_full_for_long(void **state)
+/* After a long time the leader resends very rarely, but the follower must still catch up promptly once it has
+ * space. */
+static void test_follower_after_long_full_disk_catches_up_promptly(void **state)
 {
     (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
-    overtake();
+    outrun_follower();
     for (unsigned i = 0; i < 3; i++) {
         assert_true(cluster_propose(cluster, cluster_leader(cluster, 1), 1, 500 * 1000));
         sim_run_for(simulated.sim, MS);
@@ -200,13 +205,13 @@ static bool another_leads(void *data)
     return now != NULL && now != leader;
 }
 
-/* What a newer leader sends waits until the disk has what the older one wrote. */
-static void test_a_deposed_leader_on_a_disk_that_stands_still(void **state)
+/* Messages from the new leader are held until the old leader's own writes are durable. */
+static void test_deposed_leader_with_stalled_disk_limits_held_messages(void **state)
 {
     (void)state;
     struct test_node *old = leader;
     struct raft_group *g = old->groups[0].group;
-    uint64_t most = 0;
+    uint64_t peak_bytes = 0;
     sim_disk_latency(simulated.hosts[old->id - 1], stalled_ns, stalled_ns);
     assert_true(cluster_propose(cluster, old, 0, PAYLOAD));
     sim_run_for(simulated.sim, 10 * MS);
@@ -216,25 +221,26 @@ static void test_a_deposed_leader_on_a_disk_that_stands_still(void **state)
     for (unsigned i = 0; i < 300; i++) {
         assert_true(cluster_propose(cluster, leader, 0, PAYLOAD));
         sim_run_for(simulated.sim, 20 * MS);
-        most = held_bytes(g) > most ? held_bytes(g) : most;
+        peak_bytes = held_bytes(g) > peak_bytes ? held_bytes(g) : peak_bytes;
     }
-    assert_in_range(most, 1, 2 << 20);
+    assert_in_range(peak_bytes, 1, 2 << 20);
     sim_disk_latency(simulated.hosts[old->id - 1], FAST_NS, FAST_NS);
     sim_run_for(simulated.sim, 2 * stalled_ns);
-    check_that_it_catches_up();
+    check_catches_up();
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_disk_that_stands_still),
-        TEST(test_a_full_disk),
-        TEST(test_a_disk_that_was_full_for_long),
-        TEST(test_a_majority_with_it),
-        TEST(test_its_network_is_not_filled),
-        cmocka_unit_test_teardown(test_many_groups, simulated_tear_down),
-        TEST(test_a_deposed_leader_on_a_disk_that_stands_still),
+        TEST(test_follower_with_stalled_disk_limits_memory_and_catches_up),
+        TEST(test_follower_with_full_disk_still_replicates_other_groups),
+        TEST(test_follower_after_long_full_disk_catches_up_promptly),
+        TEST(test_follower_with_full_disk_completes_majority_in_other_group),
+        TEST(test_resends_to_stalled_follower_back_off),
+        cmocka_unit_test_teardown(test_follower_with_full_disk_limits_memory_across_many_groups,
+                                  simulated_tear_down),
+        TEST(test_deposed_leader_with_stalled_disk_limits_held_messages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

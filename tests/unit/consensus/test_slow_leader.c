@@ -1,5 +1,5 @@
-/* A leader whose disk stands still: what its followers have on theirs is committed, and stays so when the
- * leader loses power before it has it too. On simulated disks. */
+/* A leader's disk is stalled. Entries that the followers have stored are committed, and stay committed if the
+ * leader loses power before it has stored them. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
 #include <setjmp.h>
@@ -49,14 +49,14 @@ static void propose_for(unsigned ms, size_t payload)
     }
 }
 
-/* What has begun still takes its time, of several syncs. */
+/* Makes the disk fast again, and waits for the slow syncs that have already started. */
 static void recover(void)
 {
     sim_disk_latency(simulated.hosts[leader->id - 1], FAST_NS, FAST_NS);
     sim_run_for(simulated.sim, 20 * stalled_ns);
 }
 
-static void test_nobody_waits_for_its_disk(void **state)
+static void test_commit_does_not_wait_for_stalled_leader_disk(void **state)
 {
     (void)state;
     uint64_t before = cluster->acked;
@@ -79,34 +79,36 @@ static bool is_open(void *data)
 static void lose_power(void)
 {
     uint64_t before = cluster->acked;
-    propose_for(100, PAYLOAD); /* enough for a snapshot, which must not get to the disk first */
+    /* This triggers a snapshot, which must not become durable before the entries. */
+    propose_for(100, PAYLOAD);
     assert_in_range(cluster->acked - before, 98, 100);
     uint64_t sequence = journal_put_floor(leader->journal, ANOTHER_GROUP, 1);
     assert_true(simulated_run_until(&simulated, 5000, journal_has, &sequence));
     simulated_crash(&simulated, leader->id - 1);
     simulated_start(&simulated, leader->id - 1);
     assert_true(simulated_run_until(&simulated, 5000, is_open, NULL));
-    assert_false(simulated_is_damaged(&simulated, leader->id - 1));
+    assert_false(simulated_is_corrupt(&simulated, leader->id - 1));
     recover();
-    simulated_settle(&simulated); /* the oracle compares what all have applied */
+    simulated_settle(&simulated); /* The oracle compares the applied entries of all nodes. */
 }
 
-static void test_power_loss_takes_nothing(void **state)
+static void test_power_loss_of_slow_leader_keeps_committed_entries(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < 10; i++) { /* what was not synced may be there or not */
+    for (unsigned i = 0; i < 10; i++) { /* unsynced writes survive at random */
         lose_power();
         slow_down();
     }
 }
 
-/* What is not on its disk is in its memory. */
-static void test_so_much_at_most(void **state)
+/* Committed entries that are not on the leader's disk stay in its memory, so their size is limited. */
+static void test_commits_ahead_of_leader_disk_are_limited(void **state)
 {
     (void)state;
     uint64_t before = cluster->acked;
     for (unsigned i = 0; i < 100; i++) {
-        (void)cluster_propose(cluster, leader, 0, LARGE); /* refused when too much is in flight */
+        /* The proposal is rejected if too much is in flight. */
+        (void)cluster_propose(cluster, leader, 0, LARGE);
         sim_run_for(simulated.sim, MS);
         assert_true(leader->consensus->ahead_bytes <= 16 << 20);
     }
@@ -116,8 +118,8 @@ static void test_so_much_at_most(void **state)
     assert_int_equal(leader->consensus->ahead_bytes, 0);
 }
 
-/* Then both disks have to have it. */
-static void test_one_follower_is_no_majority(void **state)
+/* With one follower down, a majority needs the leader's disk too. */
+static void test_commit_with_one_follower_waits_for_leader_disk(void **state)
 {
     (void)state;
     uint64_t before = cluster->acked;
@@ -133,10 +135,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_nobody_waits_for_its_disk),
-        TEST(test_power_loss_takes_nothing),
-        TEST(test_so_much_at_most),
-        TEST(test_one_follower_is_no_majority),
+        TEST(test_commit_does_not_wait_for_stalled_leader_disk),
+        TEST(test_power_loss_of_slow_leader_keeps_committed_entries),
+        TEST(test_commits_ahead_of_leader_disk_are_limited),
+        TEST(test_commit_with_one_follower_waits_for_leader_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Where the log begins is an entry of it: the same on all replicas, whatever happens to them. On simulated
- * disks. */
+/* A change of the log start offset is a command in the log, so all replicas agree on it, even after restarts
+ * and catch-ups. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -12,7 +12,7 @@ enum { NODES = 3, SEGMENT = 64 * 1024, BATCH = 1000 };
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 static struct proposal proposal;
-static int answer;
+static int proposal_status;
 
 static int set_up(void **state)
 {
@@ -24,16 +24,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static void on_answer(struct proposal *p, int status)
+static void on_completed(struct proposal *p, int status)
 {
     (void)p;
-    answer = status;
+    proposal_status = status;
 }
 
-static bool is_answered(void *data)
+static bool is_completed(void *data)
 {
     (void)data;
-    return answer != 1;
+    return proposal_status != 1;
 }
 
 static struct raft_group *group_of(unsigned node)
@@ -45,12 +45,12 @@ static void move_start(int64_t offset)
 {
     struct raft_group *leader = cluster_leader(cluster, 0)->groups[0].group;
     int64_t end = log_end_offset(raft_group_log(leader));
-    answer = 1;
-    assert_int_equal(raft_group_propose_command(leader, &proposal, BATCH_CONTROL_START, offset, on_answer),
+    proposal_status = 1;
+    assert_int_equal(raft_group_propose_command(leader, &proposal, BATCH_CONTROL_START, offset, on_completed),
                      0);
-    assert_true(simulated_run_until(&simulated, 5000, is_answered, NULL));
-    assert_int_equal(answer, 0);
-    assert_int_equal(log_end_offset(raft_group_log(leader)), end); /* it takes no offset */
+    assert_true(simulated_run_until(&simulated, 5000, is_completed, NULL));
+    assert_int_equal(proposal_status, 0);
+    assert_int_equal(log_end_offset(raft_group_log(leader)), end); /* The command consumes no offset. */
 }
 
 static bool all_begin_at(void *data)
@@ -67,18 +67,18 @@ static void expect_start(int64_t offset)
     assert_true(simulated_run_until(&simulated, 5000, all_begin_at, &offset));
 }
 
-static void test_all_replicas_apply_it(void **state)
+static void test_log_start_command_is_applied_on_all_replicas(void **state)
 {
     (void)state;
     simulated_propose(&simulated, 30, BATCH);
     move_start(20);
-    simulated_propose(&simulated, 30, BATCH); /* and the log goes on behind it */
+    simulated_propose(&simulated, 30, BATCH); /* The log continues after the command. */
     expect_start(20);
     move_start(40);
     expect_start(40);
 }
 
-static void test_it_outlives_all_processes(void **state)
+static void test_log_start_offset_survives_restart_of_all_nodes(void **state)
 {
     (void)state;
     simulated_propose(&simulated, 30, BATCH);
@@ -87,15 +87,15 @@ static void test_it_outlives_all_processes(void **state)
     simulated_kill_all(&simulated);
     simulated_start_all(&simulated);
     expect_start(20);
-    simulated_propose(&simulated, 200, BATCH); /* into a snapshot */
+    simulated_propose(&simulated, 200, BATCH); /* This moves the command into a snapshot. */
     simulated_settle(&simulated);
     simulated_kill_all(&simulated);
     simulated_start_all(&simulated);
     expect_start(20);
 }
 
-/* Files that hold such entries are sent to a replica that was away. */
-static void test_catch_up(void **state)
+/* A replica that was down fetches segment files that contain the commands. */
+static void test_log_start_offset_reaches_replica_through_catchup(void **state)
 {
     (void)state;
     unsigned away = cluster_leader(cluster, 0)->id % NODES;
@@ -118,8 +118,8 @@ static bool all_are_trimmed(void *data)
     return all;
 }
 
-/* Without a write that would bring the next snapshot. */
-static void test_an_idle_group_gives_all_its_files_back(void **state)
+/* The command itself must trigger a snapshot, because no later write does. */
+static void test_log_start_at_end_of_idle_group_frees_all_segments(void **state)
 {
     (void)state;
     int64_t end = 30;
@@ -139,10 +139,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_all_replicas_apply_it),
-        TEST(test_it_outlives_all_processes),
-        TEST(test_catch_up),
-        TEST(test_an_idle_group_gives_all_its_files_back),
+        TEST(test_log_start_command_is_applied_on_all_replicas),
+        TEST(test_log_start_offset_survives_restart_of_all_nodes),
+        TEST(test_log_start_offset_reaches_replica_through_catchup),
+        TEST(test_log_start_at_end_of_idle_group_frees_all_segments),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Three real nodes in one process, over loopback TCP and real files. */
+/* Tests with three real nodes in one process, using loopback TCP and real files. */
 #include "helper_cluster.h"
 #include "proto/frame.h"
 #include <setjmp.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-enum { WAIT_MS = 20000 }; /* far longer than anything takes, on any machine */
+enum { WAIT_MS = 20000 }; /* This is far longer than any step takes, even on a slow machine. */
 
 static struct test_cluster cluster;
 static struct env *env;
@@ -59,7 +59,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Keeps proposing to whoever leads until `count` more are acknowledged. */
+/* Proposes to the current leader until `count` more records are acknowledged. */
 static void propose_acked(uint64_t count, size_t payload)
 {
     uint64_t target = cluster.acked + count;
@@ -74,18 +74,19 @@ static void propose_acked(uint64_t count, size_t payload)
     run_until(&cluster, nothing_in_flight, NULL, WAIT_MS);
 }
 
-static void test_elects_replicates_and_commits(void **state)
+static void test_new_group_elects_preferred_leader_and_commits(void **state)
 {
     (void)state;
-    cluster.election_timeout_ms = 5000; /* no other election, however busy the machine */
+    cluster.election_timeout_ms = 5000; /* This prevents another election, even on a busy machine. */
     start_all();
-    assert_int_equal(cluster_leader(&cluster, 0)->id, 1); /* the preferred one campaigned at once */
+    /* The preferred leader campaigned immediately. */
+    assert_int_equal(cluster_leader(&cluster, 0)->id, 1);
     propose_acked(2000, 100);
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
     assert_int_equal(cluster.lost, 0);
 }
 
-static void test_restarts_keep_everything(void **state)
+static void test_restarts_keep_committed_entries(void **state)
 {
     (void)state;
     start_all();
@@ -107,10 +108,11 @@ static void test_restarts_keep_everything(void **state)
     assert_true(cluster.acked >= before + 10);
 }
 
-static void test_leader_stop_elects_fast(void **state)
+static void test_leader_stop_triggers_early_election(void **state)
 {
     (void)state;
-    cluster.election_timeout_ms = 2 * WAIT_MS; /* a time-out would be noticed */
+    /* An election by timeout would miss the test's deadline. */
+    cluster.election_timeout_ms = 2 * WAIT_MS;
     cluster.heartbeat_ms = 100;
     start_all();
     for (int round = 0; round < 2; round++) {
@@ -142,7 +144,8 @@ static bool three_in_sync(struct test_cluster *c, void *data)
 static void test_dead_follower_is_not_in_sync(void **state)
 {
     (void)state;
-    cluster.election_timeout_ms = 2 * WAIT_MS; /* its last answer would count for so long */
+    /* The follower's last response does not expire during the test. */
+    cluster.election_timeout_ms = 2 * WAIT_MS;
     cluster.heartbeat_ms = 100;
     start_all();
     propose_acked(10, 100);
@@ -204,10 +207,10 @@ static bool transfer_done(struct test_cluster *c, void *data)
     return ((struct transfer *)data)->done;
 }
 
-static void test_transfer(void **state)
+static void test_transfer_under_load_moves_leadership_without_loss(void **state)
 {
     (void)state;
-    cluster.election_timeout_ms = WAIT_MS; /* that is for how long it is tried */
+    cluster.election_timeout_ms = WAIT_MS; /* The election timeout also limits the transfer. */
     start_all();
     for (uint32_t target = 2; target <= 4; target++) {
         propose_acked(50, 100);
@@ -271,7 +274,7 @@ static bool read_done(struct test_cluster *c, void *data)
     return ((struct reading *)data)->done;
 }
 
-static void test_read_index(void **state)
+static void test_read_index_succeeds_only_with_majority(void **state)
 {
     (void)state;
     start_all();
@@ -283,7 +286,7 @@ static void test_read_index(void **state)
     assert_true(run_until(&cluster, read_done, &second, WAIT_MS));
     assert_int_equal(first.status, 0);
     assert_int_equal(second.status, 0);
-    /* A leader that is cut off can't confirm. */
+    /* An isolated leader cannot confirm its leadership. */
     uint32_t all[] = {1, 2, 3};
     rpc_block_peers(leader->rpc, all, 3);
     struct reading cut = {.req = {.data = &cut}};
@@ -292,7 +295,7 @@ static void test_read_index(void **state)
     assert_int_equal(cut.status, ERR_NOT_LEADER);
 }
 
-static void test_single_node(void **state)
+static void test_single_node_starts_new_term_after_each_restart(void **state)
 {
     (void)state;
     cluster_close(&cluster);
@@ -301,7 +304,7 @@ static void test_single_node(void **state)
     uint64_t term = 0;
     for (int round = 0; round < 3; round++) {
         start_all();
-        assert_true(cluster.nodes[0].groups[0].term > term); /* never twice in one term */
+        assert_true(cluster.nodes[0].groups[0].term > term); /* Each restart begins a new term. */
         term = cluster.nodes[0].groups[0].term;
         propose_acked(300, 500);
         struct reading r = {.req = {.data = &r}};
@@ -326,7 +329,7 @@ static bool all_know_leaders(struct test_cluster *c, void *data)
     return true;
 }
 
-static void test_many_groups(void **state)
+static void test_many_groups_elect_commit_and_fail_over(void **state)
 {
     (void)state;
     cluster_close(&cluster);
@@ -336,7 +339,8 @@ static void test_many_groups(void **state)
     start_all();
     assert_true(run_until(&cluster, all_know_leaders, NULL, WAIT_MS));
     for (unsigned g = 0; g < cluster.n_groups; g++) {
-        assert_int_equal(cluster_leader(&cluster, g)->id, g % 3 + 1); /* the preferred one of each */
+        /* Each Raft group elects its preferred leader. */
+        assert_int_equal(cluster_leader(&cluster, g)->id, g % 3 + 1);
         for (int i = 0; i < 5; i++)
             assert_true(cluster_propose(&cluster, cluster_leader(&cluster, g), g, 100));
     }
@@ -353,17 +357,17 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_elects_replicates_and_commits),
-        TEST(test_restarts_keep_everything),
-        TEST(test_leader_stop_elects_fast),
+        TEST(test_new_group_elects_preferred_leader_and_commits),
+        TEST(test_restarts_keep_committed_entries),
+        TEST(test_leader_stop_triggers_early_election),
         TEST(test_dead_follower_is_not_in_sync),
         TEST(test_follower_catches_up_through_entries),
         TEST(test_follower_catches_up_through_files),
-        TEST(test_transfer),
+        TEST(test_transfer_under_load_moves_leadership_without_loss),
         TEST(test_minority_commits_nothing),
-        TEST(test_read_index),
-        TEST(test_single_node),
-        TEST(test_many_groups),
+        TEST(test_read_index_succeeds_only_with_majority),
+        TEST(test_single_node_starts_new_term_after_each_restart),
+        TEST(test_many_groups_elect_commit_and_fail_over),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

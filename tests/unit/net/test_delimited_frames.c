@@ -1,5 +1,6 @@
-/* The frame reader with a text protocol. A frame is a line that ends in CR LF. As in NATS, the line "PUB <n>"
- * is followed by n bytes that belong to its frame. Every test runs with a pooled and a dedicated reader. */
+/* Tests the frame reader with a text protocol. A frame is a line that ends in CR LF. As in NATS, the line
+ * "PUB <n>" is followed by n bytes that belong to its frame. Every test runs with a pooled and a dedicated
+ * reader. */
 #include "node/net/frame_reader.h"
 #include "proto/error.h"
 #include <setjmp.h>
@@ -14,9 +15,9 @@ enum { LINE_MAX_BYTES = 1024 * 1024 };
 struct fixture {
     struct read_pool pool;
     struct frame_reader reader;
-    char frames[256]; /* the short frames so far, each followed by '|' */
+    char frames[256]; /* The short frames so far, each followed by '|'. */
     size_t last_size;
-    size_t copied_bytes; /* by the reader, between buffers */
+    size_t copied_bytes; /* Bytes that the reader has copied between buffers. */
 };
 
 static size_t searched_bytes;
@@ -25,7 +26,7 @@ static ssize_t find_line_end(const struct frame_reader *reader, const unsigned c
                              size_t scanned)
 {
     (void)reader;
-    size_t from = scanned > 0 ? scanned - 1 : 0; /* the last read may have ended between CR and LF */
+    size_t from = scanned > 0 ? scanned - 1 : 0; /* The last read may have ended between CR and LF. */
     const unsigned char *end = memmem(data + from, available - from, "\r\n", 2);
     searched_bytes += available - from;
     if (end == NULL)

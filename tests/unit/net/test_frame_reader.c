@@ -1,5 +1,6 @@
-/* The frame reader with the native framing: any split of a stream yields the same frames, memory follows the
- * bytes received, and invalid input is rejected. Most tests run with a pooled and with a dedicated reader. */
+/* Tests the frame reader with the native framing: any split of a stream yields the same frames, memory use
+ * depends on the bytes received, and invalid input is rejected. Most tests run with a pooled and with a
+ * dedicated reader. */
 #include "node/base/prng.h"
 #include "node/net/native_frame.h"
 #include "proto/bytes.h"
@@ -77,7 +78,7 @@ static size_t feed(struct frame_reader *in, const unsigned char *data, size_t si
 struct stream {
     struct bytes bytes;
     size_t sent;
-    uint64_t next; /* correlation that must come next */
+    uint64_t next; /* Correlation id of the next expected frame. */
     struct slice kept[FRAMES];
     struct frame kept_frames[FRAMES];
 };
@@ -157,9 +158,9 @@ static void test_streams_split_at_random_yield_stable_payloads(void **state)
         more = false;
         for (int i = 0; i < STREAMS; i++) {
             struct stream *s = &streams[i];
-            size_t left = s->bytes.size - s->sent, piece = 1 + prng_below(&prng, 400000);
+            size_t left = s->bytes.size - s->sent, read_size = 1 + prng_below(&prng, 400000);
             if (left > 0)
-                s->sent += feed(&inputs[i], s->bytes.data + s->sent, left < piece ? left : piece);
+                s->sent += feed(&inputs[i], s->bytes.data + s->sent, left < read_size ? left : read_size);
             drain(s, &inputs[i], prng_below(&prng, 4) == 0 ? 1 : UINT64_MAX);
             more = more || s->next < FRAMES;
         }
@@ -201,7 +202,7 @@ static void test_large_frame_is_contiguous(void **state)
 static void test_large_frame_after_large_frame_starts_with_short_read(void **state)
 {
     (void)state;
-    enum { FRAME_BYTES = 256 * 1024, HARDLY = 8 * 1024 };
+    enum { FRAME_BYTES = 256 * 1024, SHORT_READ_BYTES = 8 * 1024 };
     struct fixture f;
     struct frame frame;
     struct bytes out;
@@ -209,11 +210,11 @@ static void test_large_frame_after_large_frame_starts_with_short_read(void **sta
     bytes_init(&out);
     for (uint64_t n = 0; n < 5; n++) {
         append_frame(&out, n, 10, FRAME_BYTES);
-        append_frame(&out, n + 1, 10, FRAME_BYTES); /* follows at once */
+        append_frame(&out, n + 1, 10, FRAME_BYTES); /* A second frame follows immediately. */
         size_t frame_bytes = out.size / 2;
         size_t first = feed(&f.input, out.data, out.size);
         if (n > 0)
-            assert_true(first <= HARDLY);
+            assert_true(first <= SHORT_READ_BYTES);
         for (size_t sent = first; sent < frame_bytes;) {
             assert_int_equal(native_frame_next(&f.input, &frame), 0);
             frame_reader_settle(&f.input);
@@ -259,7 +260,7 @@ static void test_pooled_reader_copies_small_payload(void **state)
     assert_int_equal(native_frame_next(&f.input, &frame), 1);
     assert_true(frame.payload.owner->capacity <= 4 * frame.payload.size);
     frame_reader_settle(&f.input);
-    assert_int_equal(frame_reader_held(&f.input), 0); /* idle: nothing */
+    assert_int_equal(frame_reader_held(&f.input), 0); /* An idle reader holds no memory. */
     slice_unref(&frame.payload);
     bytes_close(&bytes);
     fixture_close(&f);
@@ -305,7 +306,7 @@ static int first_result(const void *data, size_t size)
     if (rv == 1)
         slice_unref(&frame.payload);
     frame_reader_settle(&f.input);
-    assert_true(frame_reader_held(&f.input) < MIB); /* nothing was allocated for the announced size */
+    assert_true(frame_reader_held(&f.input) < MIB); /* Nothing was allocated for the announced size. */
     fixture_close(&f);
     return rv;
 }
@@ -319,7 +320,7 @@ static void test_invalid_length_is_rejected_before_allocation(void **state)
     frame_head_encode(head, FRAME_PRODUCE, 0, 1, MAX_HEADER + 1, 0);
     assert_int_equal(first_result(head, sizeof(head)), ERR_TOO_LARGE);
     frame_head_encode(head, FRAME_PRODUCE, 0, 1, 10, 0);
-    store_le32(head + 4, 1000); /* a header longer than the frame */
+    store_le32(head + 4, 1000); /* The header is longer than the frame. */
     assert_int_equal(first_result(head, sizeof(head)), ERR_PROTOCOL);
     memset(head, 0, sizeof(head));
     assert_int_equal(first_result(head, sizeof(head)), ERR_PROTOCOL);
@@ -331,7 +332,7 @@ static void test_first_bytes_identify_other_protocol(void **state)
     struct fixture f;
     fixture_init(&f);
     feed(&f.input, (const unsigned char *)"GET", 3);
-    assert_null(frame_reader_first(&f.input)); /* too early to tell */
+    assert_null(frame_reader_first(&f.input)); /* Three bytes are too few to identify the protocol. */
     frame_reader_settle(&f.input);
     feed(&f.input, (const unsigned char *)" / HTTP/1.1\r\n", 13);
     assert_string_equal(frame_sniff_foreign(frame_reader_first(&f.input)), "HTTP");
@@ -355,8 +356,8 @@ static void test_corrupt_stream_stays_within_limits(void **state)
             bytes.data[prng_below(&prng, bytes.size)] = (unsigned char)prng_next(&prng);
         int rv = 0;
         for (size_t sent = 0; sent < bytes.size && rv >= 0;) {
-            size_t left = bytes.size - sent, piece = 1 + prng_below(&prng, 300);
-            sent += feed(&f.input, bytes.data + sent, left < piece ? left : piece);
+            size_t left = bytes.size - sent, read_size = 1 + prng_below(&prng, 300);
+            sent += feed(&f.input, bytes.data + sent, left < read_size ? left : read_size);
             while ((rv = native_frame_next(&f.input, &frame)) == 1)
                 slice_unref(&frame.payload);
             frame_reader_settle(&f.input);

@@ -1,3 +1,4 @@
+/* Starts and stops the nodes of the RPC tests, and records their events. */
 #include "tests/unit/rpc/helper_nodes.h"
 #include "proto/util/units.h"
 #include <string.h>

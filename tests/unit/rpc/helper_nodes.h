@@ -15,24 +15,25 @@ enum { NODES = 3, PORT = 9292 };
 struct test_node {
     uint32_t id;
     struct sim_host *host;
-    struct rpc *rpc; /* NULL after node_close */
+    struct rpc *rpc; /* NULL after node_close. */
     struct rpc_observer observer;
-    /* The observer's events, by peer id. */
+    /* Counts of the observer's events, indexed by peer id. */
     unsigned ups[NODES + 1], downs[NODES + 1], restarts[NODES + 1], deaths[NODES + 1];
     int64_t clock_offset_ms[NODES + 1];
 };
 
 struct nodes {
     struct sim *sim;
-    FILE *log; /* of all nodes */
+    FILE *log; /* The log output of all nodes. */
     struct logger *logger;
-    struct test_node node[NODES + 1]; /* by id; [0] is a spare host without a process of its own */
+    /* Indexed by node id. Element 0 is a spare host on which no node is started. */
+    struct test_node node[NODES + 1];
 };
 
 /* Starts all nodes and waits for their links. */
 int nodes_set_up(void **state);
 int nodes_tear_down(void **state);
-/* Starts a process with this id and cluster id on the node's host. It knows all other nodes. */
+/* Starts a process with this id and cluster id on the node's host, with all other nodes as its peers. */
 void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *cluster_id);
 /* Kills the node's process and starts a new one. */
 void node_restart(struct nodes *s, struct test_node *n);

@@ -1,4 +1,4 @@
-/* Connecting, the handshake, failure detection and the events that observers receive. */
+/* Tests of connecting, the handshake, failure detection and the events that observers receive. */
 #include "tests/unit/rpc/helper_nodes.h"
 
 static void test_link_after_start_is_up_in_both_directions(void **state)
@@ -54,7 +54,7 @@ static bool node_1_reaches_2(void *data)
     return rpc_peer_is_up(((struct nodes *)data)->node[1].rpc, 2);
 }
 
-/* Each attempt costs both nodes a handshake and log lines. */
+/* Each attempt costs both nodes a handshake and log lines, so the reconnect rate must be limited. */
 static void test_link_that_breaks_after_each_handshake_backs_off(void **state)
 {
     struct nodes *s = *state;

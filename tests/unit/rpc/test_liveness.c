@@ -1,4 +1,4 @@
-/* Liveness probes of node 1. */
+/* Tests of the liveness probes that node 1 runs. */
 #include "tests/unit/rpc/helper_nodes.h"
 
 struct probe {

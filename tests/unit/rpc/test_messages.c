@@ -1,4 +1,4 @@
-/* One-way messages: dispatch by type, order, batching and the limit of the send queue. */
+/* Tests of one-way messages: dispatch by type, order, batching and the limit of the send queue. */
 #include "tests/unit/rpc/helper_nodes.h"
 #include <string.h>
 
@@ -70,7 +70,7 @@ static void test_frames_of_one_iteration_wait_for_one_write_without_copy(void **
     for (unsigned i = 0; i < 100; i++)
         send_to_2(s, TYPE_A, slice_none());
     send_to_2(s, TYPE_A, slice_ref(payload));
-    assert_int_equal(q->count, 2); /* all heads, then the payload */
+    assert_int_equal(q->count, 2); /* One slice holds all frame heads, and one the payload. */
     assert_ptr_equal(q->slices[1].data, payload.data);
     run_ms(s, 10);
     assert_int_equal(q->queued_bytes, 0);

@@ -1,4 +1,4 @@
-/* Requests from node 1 to node 2: responses, failures and flow control. */
+/* Tests of requests from node 1 to node 2: responses, failures and flow control. */
 #include "tests/unit/rpc/helper_nodes.h"
 #include <string.h>
 
@@ -79,7 +79,8 @@ static void test_request_with_header_and_payload_is_echoed(void **state)
     const struct rpc_body body = {
         .packed_header = "hello", .packed_header_size = 5, .payload = payload, .payload_count = 2};
     assert_int_equal(send_body(s, &r, ECHO, body, LONG_MS), 0);
-    assert_ptr_equal(peer_find(s->node[1].rpc, 2)->output.slices[1].data, payload[0].data); /* not copied */
+    /* The payload was not copied. */
+    assert_ptr_equal(peer_find(s->node[1].rpc, 2)->output.slices[1].data, payload[0].data);
     run_ms(s, 100);
     assert_int_equal(r.status, 0);
     assert_string_equal(r.header, "hello");
@@ -123,7 +124,7 @@ static void test_request_on_broken_link_fails_immediately(void **state)
     node_close(s, &s->node[2]);
     assert_int_equal(r.status, ERR_CONNECTION_LOST);
     assert_int_equal(send_bytes(s, &r, ECHO, 1, LONG_MS), ERR_UNREACHABLE);
-    rpc_respond(held[0], 0, NULL); /* allowed after the close */
+    rpc_respond(held[0], 0, NULL); /* Responding is allowed after the close. */
 }
 
 static void test_request_at_close_is_canceled(void **state)
@@ -168,7 +169,7 @@ static void test_body_larger_than_frame_fails_and_keeps_link(void **state)
 {
     struct nodes *s = *state;
     struct request r;
-    const struct slice oversized = {.size = FRAME_MAX_SIZE}; /* never read */
+    const struct slice oversized = {.size = FRAME_MAX_SIZE}; /* The data is never read. */
     const struct rpc_body payload = {.payload = &oversized, .payload_count = 1};
     const struct rpc_body header = {.packed_header = "", .packed_header_size = FRAME_MAX_HEADER_SIZE};
     assert_int_equal(send_body(s, &r, ECHO, payload, LONG_MS), ERR_TOO_LARGE);

@@ -1,3 +1,4 @@
+/* Tests of building and rebuilding the array of followers. */
 #include "node/consensus/leader/followers.h"
 #include <setjmp.h>
 #include <stdarg.h>

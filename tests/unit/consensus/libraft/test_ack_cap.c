@@ -1,5 +1,5 @@
-/* The defect that guard G1 makes up for, step by step, on simulated nodes: an old leader's stale suffix is
- * taken for a match, so that the new leader acknowledges records that only itself has. */
+/* Reproduces, on simulated nodes, the defect that guard G1 prevents. An old leader's stale suffix counts as a
+ * match, so the new leader acknowledges records that no other node has. */
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/consensus/helper_cluster.h"
 #include <setjmp.h>
@@ -73,7 +73,7 @@ static void link_both(unsigned a, unsigned b, bool cut)
     (cut ? sim_link_cut : sim_link_heal)(hosts[b], hosts[a]);
 }
 
-static unsigned play(void)
+static unsigned run_scenario(void)
 {
     assert_true(sim_run_until(sim, 5000ull * MS, settled, NULL));
     unsigned old = cluster_leader(&cluster, 0)->id - 1;
@@ -81,7 +81,7 @@ static unsigned play(void)
     propose(old, 50);
     assert_true(sim_run_until(sim, 1000ull * MS, acked, &target));
 
-    /* The old leader alone writes a long suffix. */
+    /* The isolated old leader writes a long suffix. */
     sim_host_isolate(hosts[old]);
     propose(old, 300);
     assert_true(sim_run_until(sim, 5000ull * MS, other_leads, &cluster.nodes[old]));
@@ -91,7 +91,8 @@ static unsigned play(void)
     propose(leader, 100);
     assert_true(sim_run_until(sim, 1000ull * MS, acked, &target));
 
-    /* The new leader writes alone, too, and is then heard by the old one, whose disk is slow. */
+    /* The new leader loses its follower and appends more entries. It then reconnects to the old leader, whose
+     * disk is slow. */
     link_both(leader, third, true);
     target = cluster.acked + 50;
     propose(leader, 50);
@@ -100,8 +101,8 @@ static unsigned play(void)
     link_both(leader, old, false);
     assert_true(sim_run_until(sim, 2000ull * MS, acked, &target));
 
-    /* It has just acknowledged: who has the last record on disk, and not the old leader's suffix of the first
-     * term? */
+    /* The leader has just acknowledged the records. Count the nodes that have the last one on disk, and do
+     * not count the old leader's stale suffix. */
     uint64_t index = raft_group_commit_index(cluster.nodes[leader].groups[0].group);
     unsigned copies = 0;
     for (unsigned i = 0; i < 3; i++)
@@ -113,19 +114,19 @@ static unsigned play(void)
 static unsigned copies_when_acknowledged(unsigned guards, uint64_t seed)
 {
     set_up(guards, seed);
-    unsigned copies = play();
+    unsigned copies = run_scenario();
     tear_down();
     return copies;
 }
 
-static void test_with_the_guard_a_majority_has_it(void **state)
+static void test_acked_record_with_ack_cap_is_on_majority(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
         assert_true(copies_when_acknowledged(GUARD_ALL, seed) >= 2);
 }
 
-static void test_without_it_one_node_alone_has_it(void **state)
+static void test_acked_record_without_ack_cap_is_on_one_node(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
@@ -135,8 +136,8 @@ static void test_without_it_one_node_alone_has_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_with_the_guard_a_majority_has_it),
-        cmocka_unit_test(test_without_it_one_node_alone_has_it),
+        cmocka_unit_test(test_acked_record_with_ack_cap_is_on_majority),
+        cmocka_unit_test(test_acked_record_without_ack_cap_is_on_one_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

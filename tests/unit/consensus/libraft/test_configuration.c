@@ -1,3 +1,4 @@
+/* Tests of our decoder for libraft's configurations. */
 #include "node/base/prng.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/instance.h"
@@ -16,7 +17,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_reads_what_the_core_writes(void **state)
+static void test_configuration_encoded_by_libraft_is_decoded(void **state)
 {
     (void)state;
     const uint32_t ids[] = {3, 1, 4000000000u};
@@ -47,14 +48,14 @@ static void test_encoding_is_deterministic(void **state)
     slice_unref(&b);
 }
 
-static void test_malformed_is_refused(void **state)
+static void test_malformed_configuration_is_rejected(void **state)
 {
     (void)state;
     const uint32_t ids[] = {1, 2, 3};
     struct slice buffer = configuration_encode_voters(ids, 3);
     struct raft_configuration decoded;
     size_t live = heap_live_blocks();
-    /* 1 + 8 + 3 x (8 + 2 + 1) bytes, then padding */
+    /* The encoding has 1 + 8 + 3 * (8 + 2 + 1) = 42 bytes before the padding. */
     for (size_t size = 0; size < 42; size++)
         assert_int_equal(configuration_decode(buffer.data, size, &decoded), ERR_CORRUPT);
     struct prng random;
@@ -75,9 +76,9 @@ static void test_malformed_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_reads_what_the_core_writes),
+        cmocka_unit_test(test_configuration_encoded_by_libraft_is_decoded),
         cmocka_unit_test(test_encoding_is_deterministic),
-        cmocka_unit_test(test_malformed_is_refused),
+        cmocka_unit_test(test_malformed_configuration_is_rejected),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);
 }

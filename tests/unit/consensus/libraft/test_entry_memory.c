@@ -1,4 +1,4 @@
-/* What the groups of a node hold in memory together. On simulated hosts. */
+/* Tests of the limit on the entries that all Raft groups of a node keep in memory, on simulated hosts. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
@@ -13,8 +13,8 @@ enum { NODES = 3, GROUPS = 12, OWN_BYTES = 256 << 10, TOTAL_BYTES = 2 << 20, PAY
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* Whatever one group does, a share of the second half is left to each. */
-static void test_the_second_half_is_shared(void **state)
+/* However much one Raft group uses, each keeps a share of the second half of the total. */
+static void test_budget_above_half_of_total_is_shared_equally(void **state)
 {
     struct consensus consensus;
     struct raft_group group = {.entry_memory_bytes = OWN_BYTES};
@@ -38,14 +38,14 @@ static void test_the_second_half_is_shared(void **state)
     entry_memory_set(&groups[0], OWN_BYTES / 2);
     assert_int_equal(entry_memory_budget(&groups[0]), OWN_BYTES);
     assert_int_equal(consensus.entry_bytes, 3 * OWN_BYTES + OWN_BYTES / 2 + 1);
-    /* Never so little that every entry would make a snapshot. */
+    /* The budget has a minimum, so that not every entry triggers a snapshot. */
     consensus.options.entry_memory_total_bytes = 1;
     assert_int_equal(entry_memory_budget(&groups[0]), 64 << 10);
     raft_group_map_close(&consensus.groups_by_id);
 }
 
-/* As long as there is plenty of memory. */
-static void test_large_snapshots_are_rarer(void **state)
+/* A large snapshot postpones the next one only while the node has spare memory. */
+static void test_large_snapshot_postpones_next_snapshot(void **state)
 {
     struct consensus consensus;
     struct raft_group owner = {.entry_memory_bytes = OWN_BYTES};
@@ -82,19 +82,19 @@ static int set_up(void **state)
     return 0;
 }
 
-static uint64_t most_held(void)
+static uint64_t max_entry_bytes(void)
 {
-    uint64_t most = 0;
+    uint64_t peak_bytes = 0;
     for (unsigned i = 0; i < NODES; i++) {
         uint64_t bytes = cluster->nodes[i].consensus->entry_bytes;
-        most = bytes > most ? bytes : most;
+        peak_bytes = bytes > peak_bytes ? bytes : peak_bytes;
     }
-    return most;
+    return peak_bytes;
 }
 
 static uint64_t load_all(unsigned rounds)
 {
-    uint64_t most = 0;
+    uint64_t peak_bytes = 0;
     for (unsigned i = 0; i < rounds; i++) {
         for (unsigned group = 0; group < GROUPS; group++) {
             struct test_node *leader = cluster_leader(cluster, group);
@@ -102,12 +102,12 @@ static uint64_t load_all(unsigned rounds)
                 cluster_propose(cluster, leader, group, PAYLOAD);
         }
         sim_run_for(simulated.sim, MS);
-        most = most_held() > most ? most_held() : most;
+        peak_bytes = max_entry_bytes() > peak_bytes ? max_entry_bytes() : peak_bytes;
     }
-    return most;
+    return peak_bytes;
 }
 
-static uint64_t counted_of(const struct raft_group *g)
+static uint64_t applied_bytes_in_memory(const struct raft_group *g)
 {
     uint64_t bytes = 0;
     for (uint64_t index = libraft_applied_index(g->libraft); index > libraft_compacted_index(g->libraft);
@@ -116,24 +116,24 @@ static uint64_t counted_of(const struct raft_group *g)
     return bytes;
 }
 
-static void test_all_groups_under_load(void **state)
+static void test_entry_memory_under_load_stays_within_total(void **state)
 {
     (void)state;
-    uint64_t most = load_all(300);
-    assert_true(most > TOTAL_BYTES / 2);
-    assert_true(most <= TOTAL_BYTES);
-    /* What is counted is what is there. */
+    uint64_t peak_bytes = load_all(300);
+    assert_true(peak_bytes > TOTAL_BYTES / 2);
+    assert_true(peak_bytes <= TOTAL_BYTES);
+    /* The counter matches the entries that are really in memory. */
     simulated_settle(&simulated);
     for (unsigned i = 0; i < NODES; i++) {
         uint64_t sum = 0;
         for (unsigned group = 0; group < GROUPS; group++)
-            sum += counted_of(cluster->nodes[i].groups[group].group);
+            sum += applied_bytes_in_memory(cluster->nodes[i].groups[group].group);
         assert_in_range(cluster->nodes[i].consensus->entry_bytes, sum - sum / 10, sum + sum / 10);
     }
 }
 
-/* What a node keeps of what it reads at its start counts as well. */
-static void test_after_a_restart(void **state)
+/* Entries that are loaded at startup count towards the limit too. */
+static void test_entry_memory_after_restart_stays_within_total(void **state)
 {
     (void)state;
     load_all(300);
@@ -141,7 +141,7 @@ static void test_after_a_restart(void **state)
     simulated_kill_all(&simulated);
     simulated_start_all(&simulated);
     simulated_settle(&simulated);
-    assert_in_range(most_held(), 1, TOTAL_BYTES);
+    assert_in_range(max_entry_bytes(), 1, TOTAL_BYTES);
     assert_true(load_all(300) <= TOTAL_BYTES);
 }
 
@@ -149,10 +149,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_second_half_is_shared),
-        cmocka_unit_test(test_large_snapshots_are_rarer),
-        TEST(test_all_groups_under_load),
-        TEST(test_after_a_restart),
+        cmocka_unit_test(test_budget_above_half_of_total_is_shared_equally),
+        cmocka_unit_test(test_large_snapshot_postpones_next_snapshot),
+        TEST(test_entry_memory_under_load_stays_within_total),
+        TEST(test_entry_memory_after_restart_stays_within_total),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

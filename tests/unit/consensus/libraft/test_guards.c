@@ -1,5 +1,5 @@
-/* Each guard as a function, on a group whose core is only a struct: what it lets through, what it changes,
- * and that its switch works. That the defects are real is the simulator's business. */
+/* Tests each guard function on a hand-built libraft struct: which messages it passes, which fields it
+ * changes, and that it can be disabled. The simulator shows that the defects are real. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/env_ops.h"
@@ -83,30 +83,30 @@ static struct message result_of(uint64_t term, uint64_t rejected)
     return message;
 }
 
-static void test_ack_cap(void **state)
+static void test_ack_cap_limits_response_to_verified_index(void **state)
 {
     (void)state;
     struct message heartbeat = append_of(5, 10, 0);
-    struct raft_append_entries_result result = {.term = 5,
-                                                .last_log_index = 15}; /* 11 to 15: a stale suffix */
+    /* Entries 11 to 15 are a stale suffix. */
+    struct raft_append_entries_result result = {.term = 5, .last_log_index = 15};
     instance.raft.last_stored = 15;
     instance.current = &heartbeat;
     assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 10);
-    /* Later, from an append's completion: what has been accepted in this term still counts. */
+    /* A later response, sent when an append completes, uses the match index of this term. */
     instance.current = NULL;
     result.last_log_index = 15;
     assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 10);
-    /* Truncated below. */
+    /* A truncation lowers the match index. */
     guard_match_truncate(&instance, 8);
     result.last_log_index = 15;
     assert_true(guard_ack_cap(&instance, &result));
     assert_int_equal(result.last_log_index, 7);
-    /* A newer term starts from nothing: no acknowledgement at all. */
+    /* A newer term resets the match index, so the response is dropped. */
     instance.raft.current_term = result.term = 6;
     assert_false(guard_ack_cap(&instance, &result));
-    /* Never more than what is stored. */
+    /* The response never exceeds the last stored index. */
     struct message entries = append_of(6, 10, 8);
     instance.current = &entries;
     result.last_log_index = 18;
@@ -118,7 +118,7 @@ static void test_ack_cap(void **state)
     assert_int_equal(result.last_log_index, 99);
 }
 
-static void test_own_term_commit(void **state)
+static void test_own_term_commit_holds_responses_until_barrier_is_stored(void **state)
 {
     (void)state;
     struct message result = result_of(5, 0);
@@ -128,7 +128,7 @@ static void test_own_term_commit(void **state)
     assert_true(guard_own_term_commit(&instance, &result));
     instance.raft.last_stored = 20;
     assert_false(guard_own_term_commit(&instance, &result));
-    /* A leader whose barrier the core did not take yet, because an earlier transfer is pending there. */
+    /* libraft has not accepted the barrier yet, because an earlier transfer is still pending. */
     group.leader.barrier_index = 0;
     assert_true(guard_own_term_commit(&instance, &result));
     group.leader.barrier_index = 20;
@@ -140,12 +140,12 @@ static void test_own_term_commit(void **state)
     assert_false(guard_own_term_commit(&instance, &result));
 }
 
-static void test_term_hold(void **state)
+static void test_term_hold_delays_newer_term_during_writes(void **state)
 {
     (void)state;
     struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.raft_group_id = 1},
                    now = {.raft_group_id = 1};
-    assert_false(guard_term_hold(&instance, &newer)); /* the disk is quiet */
+    assert_false(guard_term_hold(&instance, &newer)); /* No write is pending. */
     instance.inflight = 1;
     assert_true(guard_term_hold(&instance, &newer));
     assert_false(guard_term_hold(&instance, &same));
@@ -158,14 +158,14 @@ static void test_term_hold(void **state)
     assert_false(guard_term_hold(&instance, &vote));
     vote.request_vote.pre_vote = false;
     assert_true(guard_term_hold(&instance, &vote));
-    /* Order is kept: once something waits, all that follows does. */
+    /* Once one message is held, all later ones are held too, which preserves their order. */
     queue_push(&group.inbox.held, &newer.node);
     instance.inflight = 0;
     assert_true(guard_term_hold(&instance, &same));
     queue_remove(&newer.node);
 }
 
-static void test_tick_gate(void **state)
+static void test_tick_gate_skips_follower_tick_during_writes(void **state)
 {
     (void)state;
     assert_false(guard_tick_gate(&instance));
@@ -175,7 +175,7 @@ static void test_tick_gate(void **state)
     assert_false(guard_tick_gate(&instance));
 }
 
-static void test_release_step(void **state)
+static void test_release_step_delays_completion_until_majority(void **state)
 {
     (void)state;
     struct append_op op = {.first = 21, .last = 30, .durable = true};
@@ -184,7 +184,7 @@ static void test_release_step(void **state)
     instance.stored_index = 30;
     progress[1].match_index = 25;
     progress[2].match_index = 10;
-    assert_true(guard_release_step(&instance, &op)); /* a majority has up to 25 */
+    assert_true(guard_release_step(&instance, &op)); /* A majority has only the entries up to 25. */
     progress[2].match_index = 30;
     assert_false(guard_release_step(&instance, &op));
     progress[1].match_index = progress[2].match_index = 0;
@@ -193,13 +193,14 @@ static void test_release_step(void **state)
     assert_false(guard_release_step(&instance, &barrier));
     struct message waiting;
     queue_push(&group.inbox.held, &waiting.node);
-    assert_false(guard_release_step(&instance, &op)); /* a newer term waits for the disk to drain */
+    /* A message with a newer term waits for the pending writes. */
+    assert_false(guard_release_step(&instance, &op));
     queue_remove(&waiting.node);
     instance.raft.state = RAFT_FOLLOWER;
     assert_false(guard_release_step(&instance, &op));
 }
 
-static void test_backoff_hint(void **state)
+static void test_backoff_hint_on_conflict_reports_commit_index(void **state)
 {
     (void)state;
     struct message append = append_of(5, 30, 1);
@@ -208,12 +209,13 @@ static void test_backoff_hint(void **state)
     instance.raft.commit_index = 12;
     guard_backoff_hint(&instance, &result);
     assert_int_equal(result.last_log_index, 12);
-    result.last_log_index = 20; /* shorter than the rejected index: the core's own hint is good */
+    /* The log ends before the rejected index, so libraft's own hint is correct. */
+    result.last_log_index = 20;
     guard_backoff_hint(&instance, &result);
     assert_int_equal(result.last_log_index, 20);
 }
 
-static void test_one_vote(void **state)
+static void test_one_vote_drops_second_candidate_during_transfer(void **state)
 {
     (void)state;
     struct message vote = {.raft_group_id = 1};
@@ -228,7 +230,7 @@ static void test_one_vote(void **state)
     assert_false(guard_one_vote(&instance, &vote));
 }
 
-static void test_configuration(void **state)
+static void test_uncommitted_configuration_postpones_snapshot(void **state)
 {
     (void)state;
     instance.raft.last_applied = 10;
@@ -242,7 +244,7 @@ static void test_configuration(void **state)
     assert_int_equal(instance.raft.configuration_uncommitted_index, 0);
 }
 
-static void test_prevote_term(void **state)
+static void test_prevote_rejection_carries_at_least_current_term(void **state)
 {
     (void)state;
     struct raft_request_vote_result result = {.term = 3, .pre_vote = raft_tribool_true};
@@ -253,7 +255,7 @@ static void test_prevote_term(void **state)
     assert_int_equal(result.term, 6);
 }
 
-static void test_single_voter(void **state)
+static void test_single_voter_guard_applies_only_to_sole_voter(void **state)
 {
     (void)state;
     struct raft_configuration single;
@@ -267,15 +269,15 @@ static void test_single_voter(void **state)
     raft_configuration_close(&single);
 }
 
-static void test_retry_at_once(void **state)
+static void test_immediate_retry_after_rejection_resets_send_time(void **state)
 {
     (void)state;
     struct message rejected = result_of(5, 7), accepted = result_of(5, 0);
     lead();
     progress[1].last_send = progress[2].last_send = 1000;
-    guard_retry_at_once(&instance, &accepted);
+    guard_immediate_retry(&instance, &accepted);
     assert_int_equal(progress[1].last_send, 1000);
-    guard_retry_at_once(&instance, &rejected);
+    guard_immediate_retry(&instance, &rejected);
     assert_int_equal(progress[1].last_send, 0);
     assert_int_equal(progress[2].last_send, 1000);
     assert_int_equal(consensus_guard_counts(&consensus)[11], 1);
@@ -292,7 +294,7 @@ static struct append_entries *entries_from(struct message *message, uint64_t pre
     return a;
 }
 
-static void test_log_start(void **state)
+static void test_log_start_guard_removes_entries_covered_by_snapshot(void **state)
 {
     (void)state;
     struct message message;
@@ -300,7 +302,8 @@ static void test_log_start(void **state)
     instance.raft.log.offset = 15;
     instance.raft.log.snapshot.last_index = 20;
     instance.raft.log.snapshot.last_term = 3;
-    /* What goes beyond the snapshot keeps what is new; the term at the snapshot is compared by the core. */
+    /* A message that extends beyond the snapshot keeps its new entries. libraft compares the term at the
+     * snapshot. */
     struct append_entries *a = entries_from(&message, 0, 22);
     a->leader_commit = 22;
     guard_log_start(&instance, &message);
@@ -309,7 +312,8 @@ static void test_log_start(void **state)
     assert_int_equal(a->n_entries, 2);
     assert_int_equal(a->leader_commit, 22);
     message_clear(&message);
-    /* What ends before is a heartbeat that proves no more than the snapshot. */
+    /* A message that ends before the snapshot becomes a heartbeat, with its commit index capped at the
+     * snapshot. */
     a = entries_from(&message, 15, 3);
     a->leader_commit = 22;
     guard_log_start(&instance, &message);
@@ -318,14 +322,15 @@ static void test_log_start(void **state)
     assert_int_equal(a->n_entries, 0);
     assert_null(a->entries);
     assert_int_equal(a->leader_commit, 20);
-    /* An entry that can't be there: the core gets to see that it contradicts what is committed. */
+    /* An entry with a newer term than the snapshot passes that term on, so that libraft detects the
+     * conflict. */
     a = entries_from(&message, 14, 2);
     a->entries[1].term = 4;
     guard_log_start(&instance, &message);
     assert_int_equal(a->prev_log_index, 20);
     assert_int_equal(a->prev_log_term, 4);
     assert_int_equal(consensus_guard_counts(&consensus)[13], 3);
-    /* Left alone: what begins in memory, is of an older term, or finds the whole log in memory. */
+    /* A message is unchanged if it starts in memory, if its term is old, or if nothing has been compacted. */
     entries_from(&message, 16, 2);
     guard_log_start(&instance, &message);
     message_clear(&message);
@@ -345,10 +350,18 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_ack_cap),      TEST(test_own_term_commit), TEST(test_term_hold),
-        TEST(test_tick_gate),    TEST(test_release_step),    TEST(test_backoff_hint),
-        TEST(test_one_vote),     TEST(test_configuration),   TEST(test_prevote_term),
-        TEST(test_single_voter), TEST(test_retry_at_once),   TEST(test_log_start),
+        TEST(test_ack_cap_limits_response_to_verified_index),
+        TEST(test_own_term_commit_holds_responses_until_barrier_is_stored),
+        TEST(test_term_hold_delays_newer_term_during_writes),
+        TEST(test_tick_gate_skips_follower_tick_during_writes),
+        TEST(test_release_step_delays_completion_until_majority),
+        TEST(test_backoff_hint_on_conflict_reports_commit_index),
+        TEST(test_one_vote_drops_second_candidate_during_transfer),
+        TEST(test_uncommitted_configuration_postpones_snapshot),
+        TEST(test_prevote_rejection_carries_at_least_current_term),
+        TEST(test_single_voter_guard_applies_only_to_sole_voter),
+        TEST(test_immediate_retry_after_rejection_resets_send_time),
+        TEST(test_log_start_guard_removes_entries_covered_by_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests of libraft's allocation hooks and the references that their blocks hold. */
 #include "node/consensus/libraft/heap.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <raft.h>
@@ -14,7 +15,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_entry_drops_its_slice(void **state)
+static void test_freeing_entry_releases_its_slice(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
@@ -27,7 +28,7 @@ static void test_entry_drops_its_slice(void **state)
     slice_unref(&bytes);
 }
 
-static void test_batch_drops_all(void **state)
+static void test_freeing_batch_releases_all_slices(void **state)
 {
     (void)state;
     struct slice bytes = slice_copy("batch", 5);
@@ -40,8 +41,9 @@ static void test_batch_drops_all(void **state)
     slice_unref(&bytes);
 }
 
-/* What the core does with received entries: a bytewise copy in a block of its own, then the batch goes. */
-static void test_copies_are_adopted(void **state)
+/* This imitates libraft, which copies each received entry bytewise into a new block and then frees the
+ * batch. */
+static void test_adopted_copy_owns_one_reference(void **state)
 {
     (void)state;
     struct slice bytes = slice_copy("batch", 5);
@@ -50,7 +52,7 @@ static void test_copies_are_adopted(void **state)
     struct slice *copy = raft_malloc(sizeof *copy);
     memcpy(copy, &refs[0].bytes, sizeof *copy);
     heap_entry_adopt(copy);
-    heap_entry_adopt(copy); /* once is enough */
+    heap_entry_adopt(copy); /* The second call has no effect. */
     raft_free(refs);
     assert_int_equal(bytes.owner->references, 2);
     assert_memory_equal(copy->data, "batch", 5);
@@ -59,7 +61,7 @@ static void test_copies_are_adopted(void **state)
     slice_unref(&bytes);
 }
 
-static void test_plain_memory(void **state)
+static void test_plain_blocks_behave_like_malloc(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
@@ -80,10 +82,10 @@ static void test_plain_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_entry_drops_its_slice),
-        cmocka_unit_test(test_batch_drops_all),
-        cmocka_unit_test(test_copies_are_adopted),
-        cmocka_unit_test(test_plain_memory),
+        cmocka_unit_test(test_freeing_entry_releases_its_slice),
+        cmocka_unit_test(test_freeing_batch_releases_all_slices),
+        cmocka_unit_test(test_adopted_copy_owns_one_reference),
+        cmocka_unit_test(test_plain_blocks_behave_like_malloc),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);
 }

@@ -17,7 +17,7 @@ enum {
     TIMEOUT_MS = 60000
 };
 enum { FAST_NS = MS / 10, SLOW_NS = 20 * MS };
-enum { BEHIND = 0, OTHER = 1 }; /* nodes */
+enum { BEHIND = 0, OTHER = 1 }; /* These are node indexes. */
 
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
@@ -85,15 +85,15 @@ static void start_with_limits(unsigned node, uint64_t min, uint64_t max)
 static void replace_disk(void)
 {
     simulated_kill(&simulated, BEHIND);
-    simulated_empty(&simulated, BEHIND);
-    cluster->distrusted = BEHIND + 1;
+    simulated_wipe(&simulated, BEHIND);
+    cluster->corrupt_node_id = BEHIND + 1;
     simulated_start(&simulated, BEHIND);
 }
 
 static unsigned refill_ms(bool has_producer)
 {
     replace_disk();
-    fetch_until(1, has_producer); /* elections and reconnects take a random time */
+    fetch_until(1, has_producer); /* Exclude the elections and reconnects, which take a random time. */
     unsigned ms = fetch_until(FILL_BYTES - MIB, has_producer);
     simulated_settle(&simulated);
     return ms;
@@ -109,7 +109,7 @@ static void test_refill_beside_light_producer_takes_at_most_twice_the_idle_time(
     assert_in_range(refill_ms(true), 1, 2 * idle_ms);
 }
 
-/* The leader's backoff from its probes of the previous process must not delay the new one. */
+/* The leader's probe backoff for the follower's previous process must not delay the new process. */
 static void test_refill_repeated_on_idle_partition_is_not_delayed(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* A replica whose files were damaged does not campaign until a leader has made it whole, and votes for
- * nobody, or, if it is known where its log had ended, for who has as much. On simulated disks. */
+/* A corrupt replica does not campaign until a leader has repaired it. It votes only if it knows where its log
+ * ended, and only for a candidate whose log reaches that position. These tests use simulated disks. */
 #include "node/consensus/raft_group_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -14,7 +14,7 @@ enum { NODES = 3, GROUP_ID = 1, POSITION = 3000 };
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* 0: the default, with which no test here writes enough for a snapshot. */
+/* An `entry_memory_bytes` of 0 selects the default, with which none of these tests triggers a snapshot. */
 static int begin(void **state, size_t entry_memory_bytes)
 {
     *state = &simulated;
@@ -29,17 +29,18 @@ static int set_up(void **state)
     return begin(state, 0);
 }
 
-/* With snapshots far behind the damage: the log is cut before the snapshot. */
+/* With this setup, the snapshot lies well beyond the corruption, so the truncated log ends before the
+ * snapshot. */
 static int set_up_snapshots(void **state)
 {
     return begin(state, 64 * 1024);
 }
 
-/* ---- what is waited for ---- */
+/* ---- conditions ---- */
 
 static unsigned await_leader(void)
 {
-    assert_true(simulated_run_until(&simulated, 20000, simulated_is_led, &simulated));
+    assert_true(simulated_run_until(&simulated, 20000, simulated_has_leader, &simulated));
     return simulated_leader(&simulated);
 }
 
@@ -51,7 +52,7 @@ static void stays_without_leader(void)
 
 static bool is_led_and_repaired(void *data)
 {
-    return simulated_is_led(&simulated) && !simulated_is_damaged(&simulated, *(unsigned *)data);
+    return simulated_has_leader(&simulated) && !simulated_is_corrupt(&simulated, *(unsigned *)data);
 }
 
 static bool end_is_known(unsigned node)
@@ -63,17 +64,17 @@ static bool end_is_known(unsigned node)
 
 /* ---- repair and votes ---- */
 
-static void test_is_repaired_from_the_leader(void **state)
+static void test_corrupt_follower_is_repaired_from_leader(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     simulated_kill(&simulated, victim);
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     simulated_propose(&simulated, 50, 1000);
     simulated_start(&simulated, victim);
     assert_true(simulated_run_until(&simulated, 2000, simulated_is_settled, &simulated) ||
-                simulated_is_damaged(&simulated, victim));
+                simulated_is_corrupt(&simulated, victim));
     simulated_await_repair(&simulated, victim);
     simulated_propose(&simulated, 50, 1000);
     simulated_settle(&simulated);
@@ -85,8 +86,8 @@ static void on_read(struct log_range_req *req, int status)
     req->data = status == ERR_CORRUPT ? req : NULL;
 }
 
-/* Its node and its links stay, and nothing new is written meanwhile. */
-static void test_is_repaired_when_a_read_has_found_the_damage(void **state)
+/* Only the replica is reopened. Its node and links stay up, and nothing is appended meanwhile. */
+static void test_corruption_found_by_read_is_repaired_after_reopen(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -94,7 +95,7 @@ static void test_is_repaired_when_a_read_has_found_the_damage(void **state)
     struct test_node *node = &cluster->nodes[victim];
     struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     assert_int_equal(log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_read),
                      0);
     sim_run_for(simulated.sim, 1000ull * MS);
@@ -105,7 +106,7 @@ static void test_is_repaired_when_a_read_has_found_the_damage(void **state)
     simulated_await_repair(&simulated, victim);
 }
 
-static bool read_is_over(void *read)
+static bool read_is_done(void *read)
 {
     return ((struct log_range_req *)read)->cb == NULL;
 }
@@ -117,9 +118,9 @@ static void on_last_read(struct log_range_req *req, int status)
     req->cb = NULL;
 }
 
-/* What a leader had not on its disk yet it had not acknowledged, and nobody else need have it: who lacks only
- * that gets its vote. */
-static void test_what_was_on_its_way_is_not_missed(void **state)
+/* The leader never acknowledged the entries that were not durable on it, so no other node needs to have them.
+ * After the corruption it votes for a candidate that lacks only those entries. */
+static void test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -128,9 +129,9 @@ static void test_what_was_on_its_way_is_not_missed(void **state)
     struct test_node *node = &cluster->nodes[victim];
     struct log *log = raft_group_log(node->groups[0].group);
     struct log_range_req read = {0};
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     sim_disk_latency(simulated.hosts[victim], 50 * MS, 50 * MS);
-    assert_true(cluster_propose(cluster, node, 0, 100)); /* keeps its disk busy */
+    assert_true(cluster_propose(cluster, node, 0, 100)); /* This keeps the leader's disk busy. */
     sim_run_for(simulated.sim, 2 * MS);
     sim_link_cut(simulated.hosts[victim], simulated.hosts[dies]);
     sim_link_cut(simulated.hosts[victim], simulated.hosts[other]);
@@ -138,7 +139,7 @@ static void test_what_was_on_its_way_is_not_missed(void **state)
     sim_run_for(simulated.sim, 2 * MS);
     assert_int_equal(
         log_read_range(log, &read, log_first_index(log), log_last_index(log), 1 << 20, on_last_read), 0);
-    assert_true(simulated_run_until(&simulated, 20, read_is_over, &read));
+    assert_true(simulated_run_until(&simulated, 20, read_is_done, &read));
     sim_link_reset(simulated.hosts[victim], simulated.hosts[other]);
     simulated_kill(&simulated, dies);
     sim_heal_all(simulated.sim);
@@ -149,8 +150,9 @@ static void test_what_was_on_its_way_is_not_missed(void **state)
     simulated_settle(&simulated);
 }
 
-/* In the turn in which the last that it lacked comes, a read finds more damage: the word about that stays. */
-static void test_who_has_failed_is_not_repaired(void **state)
+/* A read finds more corruption in the same loop iteration in which the repair would complete. The corrupt
+ * flag must stay set. */
+static void test_failed_replica_keeps_corrupt_flag(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -160,18 +162,19 @@ static void test_who_has_failed_is_not_repaired(void **state)
     repair_note_end(g, log_last_term(g->log), log_last_index(g->log));
     g->repair.target_term = libraft_term(g->libraft);
     g->repair.target_commit = libraft_commit_index(g->libraft);
-    raft_group_fail(g, ERR_CORRUPT, "a read has found damage");
+    raft_group_fail(g, ERR_CORRUPT, "a read found corruption");
     raft_group_advance(g);
     sim_run_for(simulated.sim, 1000ull * MS);
     assert_true(node->groups[0].failed);
-    assert_true(simulated_is_damaged(&simulated, victim));
+    assert_true(simulated_is_corrupt(&simulated, victim));
     node_reopen_group(node, 0);
     simulated_await_open(&simulated, victim);
     simulated_await_repair(&simulated, victim);
 }
 
-/* Its own snapshot is newer than the one that it is sent: what lies between the two is applied again. */
-static void test_an_older_snapshot_takes_the_place_of_its_own(void **state)
+/* The replica's own snapshot is newer than the one that it receives, so the entries between the two are
+ * applied again. */
+static void test_repair_with_older_snapshot_reapplies_entries(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -183,9 +186,9 @@ static void test_an_older_snapshot_takes_the_place_of_its_own(void **state)
         simulated_settle(&simulated);
         simulated_propose(&simulated, 41, 1000);
         simulated_settle(&simulated);
-        sim_run_for(simulated.sim, 3000ull * MS); /* snapshots reach the journal lazily */
+        sim_run_for(simulated.sim, 3000ull * MS); /* Snapshots are written to the journal lazily. */
         simulated_kill(&simulated, victim);
-        simulated_damage(&simulated, victim, POSITION);
+        simulated_corrupt(&simulated, victim, POSITION);
         simulated_start(&simulated, victim);
         simulated_await_repair(&simulated, victim);
     }
@@ -193,50 +196,50 @@ static void test_an_older_snapshot_takes_the_place_of_its_own(void **state)
     simulated_settle(&simulated);
 }
 
-/* The harmed one and one that lags behind are a majority by number, but not of memories. */
-static void test_does_not_elect_a_laggard(void **state)
+/* A corrupt replica and a lagging one form a majority, but neither has all committed entries. */
+static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
-    unsigned whole = simulated_leader(&simulated);
-    unsigned laggard = NODES - victim - whole;
+    unsigned intact = simulated_leader(&simulated);
+    unsigned laggard = NODES - victim - intact;
     simulated_kill(&simulated, laggard);
     simulated_propose(&simulated, 5, 1000);
     sim_run_for(simulated.sim, 3000ull * MS);
     simulated_kill_all(&simulated);
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     simulated_start(&simulated, victim);
     simulated_start(&simulated, laggard);
     simulated_await_open(&simulated, victim);
-    assert_true(simulated_is_damaged(&simulated, victim));
+    assert_true(simulated_is_corrupt(&simulated, victim));
     assert_true(end_is_known(victim));
     stays_without_leader();
-    /* With the third one there is a leader, and a repair. */
-    simulated_start(&simulated, whole);
+    /* Once the intact replica is back, it is elected and repairs the corrupt one. */
+    simulated_start(&simulated, intact);
     simulated_await_repair(&simulated, victim);
-    /* From then on it counts again. */
+    /* The repaired replica takes part in elections again. */
     simulated_kill(&simulated, simulated_leader(&simulated));
     simulated_settle(&simulated);
 }
 
-static void test_does_not_vote_without_a_known_end(void **state)
+static void test_corrupt_replica_without_known_log_end_does_not_vote(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated), leader = simulated_leader(&simulated);
     simulated_kill_all(&simulated);
-    cluster->distrusted = victim + 1;
+    cluster->corrupt_node_id = victim + 1;
     simulated_start_all_but(&simulated, leader);
     stays_without_leader();
-    assert_true(simulated_is_damaged(&simulated, victim));
+    assert_true(simulated_is_corrupt(&simulated, victim));
     simulated_start(&simulated, leader);
     simulated_await_repair(&simulated, victim);
 }
 
-/* A journal from before the last terms: for whom it has voted in them is not known. What is left of the log
- * does not tell, but where it had ended does. */
-static void test_does_not_vote_with_an_old_journal(void **state)
+/* The journal predates the latest terms, so the replica's votes in them are unknown. The truncated log no
+ * longer contains those terms, but its recorded end position does. */
+static void test_corrupt_replica_with_outdated_journal_does_not_vote(void **state)
 {
     (void)state;
     struct journal_group before;
@@ -254,26 +257,27 @@ static void test_does_not_vote_with_an_old_journal(void **state)
     journal_put_hard_state(cluster->nodes[victim].journal, GROUP_ID, before.term, 0);
     sim_run_for(simulated.sim, 50ull * MS);
     simulated_kill_all(&simulated);
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     simulated_start_all_but(&simulated, leader);
     stays_without_leader();
     simulated_start(&simulated, leader);
     simulated_await_repair(&simulated, victim);
 }
 
-struct handed_over {
+struct transfer_test {
     unsigned to, victim;
     int status;
 };
 
-static void on_handed_over(void *data, int status)
+static void on_transferred(void *data, int status)
 {
-    ((struct handed_over *)data)->status = status;
+    ((struct transfer_test *)data)->status = status;
 }
 
 static bool leads(void *data)
 {
-    return simulated_is_led(&simulated) && simulated_leader(&simulated) == ((struct handed_over *)data)->to;
+    return simulated_has_leader(&simulated) &&
+           simulated_leader(&simulated) == ((struct transfer_test *)data)->to;
 }
 
 static struct log *log_of(unsigned node)
@@ -283,21 +287,22 @@ static struct log *log_of(unsigned node)
 
 static bool has_first_entry_of_term(void *data)
 {
-    const struct handed_over *h = data;
+    const struct transfer_test *h = data;
     return log_last_term(log_of(h->victim)) == log_last_term(log_of(h->to));
 }
 
-/* Who learns of a new term by its first entry loses the power right then. Its disk has done nothing wrong:
- * the entry is not in the log before the term is in the journal. */
-static void test_a_power_loss_is_not_an_old_journal(void **state)
+/* A follower learns of a new term from its first entry, and loses power right then. That must not be mistaken
+ * for an outdated journal: the term is in the journal before the entry is in the log. */
+static void test_power_loss_at_term_change_does_not_mark_replica_corrupt(void **state)
 {
     enum { ROUNDS = 40, STEP_NS = 100000 };
     (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         unsigned from = await_leader(), victim = simulated_follower(&simulated);
-        struct handed_over h = {.to = NODES - from - victim, .victim = victim};
-        sim_link_cut(simulated.hosts[h.to], simulated.hosts[victim]); /* it is not asked for a vote */
-        raft_group_transfer(cluster->nodes[from].groups[0].group, h.to + 1, on_handed_over, &h);
+        struct transfer_test h = {.to = NODES - from - victim, .victim = victim};
+        /* The victim receives no vote request. */
+        sim_link_cut(simulated.hosts[h.to], simulated.hosts[victim]);
+        raft_group_transfer(cluster->nodes[from].groups[0].group, h.to + 1, on_transferred, &h);
         assert_true(simulated_run_until(&simulated, 20000, leads, &h));
         sim_disk_latency(simulated.hosts[victim], MS / 10, 5 * MS);
         sim_link_reset(simulated.hosts[h.to], simulated.hosts[victim]);
@@ -307,77 +312,78 @@ static void test_a_power_loss_is_not_an_old_journal(void **state)
         simulated_crash(&simulated, victim);
         simulated_start(&simulated, victim);
         simulated_await_open(&simulated, victim);
-        assert_false(simulated_is_damaged(&simulated, victim));
+        assert_false(simulated_is_corrupt(&simulated, victim));
         simulated_propose(&simulated, 1, 100);
         simulated_settle(&simulated);
     }
 }
 
-/* Nothing is lost: the third one has it all, and each of the two knows how much that must be. */
-static void test_two_of_three_harmed_elect_the_third(void **state)
+/* No data is lost: the third replica has every entry, and both corrupt ones know where their logs ended. */
+static void test_two_corrupt_replicas_elect_intact_third(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
-    unsigned whole = simulated_follower(&simulated);
+    unsigned intact = simulated_follower(&simulated);
     simulated_kill_all(&simulated);
     for (unsigned i = 0; i < NODES; i++)
-        if (i != whole)
-            simulated_damage(&simulated, i, POSITION + 1000 * i);
+        if (i != intact)
+            simulated_corrupt(&simulated, i, POSITION + 1000 * i);
     simulated_start_all(&simulated);
-    assert_int_equal(await_leader(), whole);
+    assert_int_equal(await_leader(), intact);
     for (unsigned i = 0; i < NODES; i++)
         simulated_await_repair(&simulated, i);
-    simulated_kill(&simulated, whole);
+    simulated_kill(&simulated, intact);
     simulated_propose(&simulated, 50, 1000);
 }
 
-static bool has_begun_to_cut(void *data)
+static bool has_started_truncation(void *data)
 {
     struct journal_group state;
     journal_get(cluster->nodes[*(unsigned *)data].journal, GROUP_ID, &state);
     return state.at_rest;
 }
 
-/* Both lose power while they cut off what is damaged, at another moment in each round: what has been cut by
- * then does not make them forget how much they had. */
-static void test_two_of_three_lose_power_while_they_cut(void **state)
+/* Both corrupt replicas lose power while they truncate their logs, at a different moment in each round. They
+ * must still remember where their logs ended. */
+static void test_power_loss_during_truncation_keeps_known_log_end(void **state)
 {
     enum { ROUNDS = 6, STEP_NS = 800000 };
     (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         simulated_fill(&simulated);
-        unsigned whole = simulated_follower(&simulated);
+        unsigned intact = simulated_follower(&simulated);
         simulated_kill_all(&simulated);
         for (unsigned i = 0; i < NODES; i++) {
-            if (i == whole)
+            if (i == intact)
                 continue;
             sim_disk_latency(simulated.hosts[i], MS / 2, MS);
-            simulated_damage(&simulated, i, POSITION + 1000 * i);
+            simulated_corrupt(&simulated, i, POSITION + 1000 * i);
             simulated_start(&simulated, i);
-            assert_true(simulated_run_until(&simulated, 5000, has_begun_to_cut, &i));
+            assert_true(simulated_run_until(&simulated, 5000, has_started_truncation, &i));
             sim_run_for(simulated.sim, round * STEP_NS);
             simulated_crash(&simulated, i);
         }
         simulated_start_all(&simulated);
-        assert_int_equal(await_leader(), whole);
+        assert_int_equal(await_leader(), intact);
         for (unsigned i = 0; i < NODES; i++)
             simulated_await_repair(&simulated, i);
         simulated_settle(&simulated);
     }
 }
 
-/* One of the two is enough, and it is repaired as well when it has lost its leader meanwhile. */
-static void test_a_harmed_one_loses_its_leader(void **state)
+/* The corrupt replica and one intact replica can elect a leader. The repair completes even if that leader is
+ * restarted repeatedly. */
+static void test_repair_completes_despite_leader_restarts(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated), leader = simulated_leader(&simulated);
     simulated_kill_all(&simulated);
-    simulated_damage(&simulated, victim, POSITION);
+    simulated_corrupt(&simulated, victim, POSITION);
     simulated_start_all_but(&simulated, leader);
     for (int round = 0; round < 3; round++) {
         unsigned first = await_leader();
-        if (simulated_is_damaged(&simulated, victim))
+        if (simulated_is_corrupt(&simulated, victim))
             assert_true(first != victim);
         if (first == victim)
             break;
@@ -389,7 +395,7 @@ static void test_a_harmed_one_loses_its_leader(void **state)
     simulated_settle(&simulated);
 }
 
-/* ---- starting over ---- */
+/* ---- restarting from the leader's first entry ---- */
 
 static void trim_all(void)
 {
@@ -398,13 +404,14 @@ static void trim_all(void)
             raft_group_trim(cluster->nodes[i].groups[0].group, INT64_MAX);
 }
 
-static bool is_damaged(void *data)
+static bool is_corrupt(void *data)
 {
     unsigned node = *(unsigned *)data;
-    return node_is_open(&cluster->nodes[node]) && simulated_is_damaged(&simulated, node);
+    return node_is_open(&cluster->nodes[node]) && simulated_is_corrupt(&simulated, node);
 }
 
-/* Retention has overtaken it; in the middle of what it is sent instead, its leader dies. */
+/* Deletes the entries that a follower needs next, and waits until it has discarded its log. Returns the
+ * follower. */
 static unsigned begin_to_start_over(void)
 {
     simulated_fill(&simulated);
@@ -412,15 +419,15 @@ static unsigned begin_to_start_over(void)
     simulated_kill(&simulated, victim);
     for (int i = 0; i < 4; i++)
         simulated_propose(&simulated, 30, 20000);
-    sim_run_for(simulated.sim, 3000ull * MS); /* snapshots reach the journal lazily */
+    sim_run_for(simulated.sim, 3000ull * MS); /* Snapshots are written to the journal lazily. */
     simulated_propose(&simulated, 1, 100);
     trim_all();
     simulated_start(&simulated, victim);
-    assert_true(simulated_run_until(&simulated, 20000, is_damaged, &victim));
+    assert_true(simulated_run_until(&simulated, 20000, is_corrupt, &victim));
     return victim;
 }
 
-static void test_one_that_starts_over_votes(void **state)
+static void test_replica_that_discarded_its_log_still_votes(void **state)
 {
     (void)state;
     unsigned victim = begin_to_start_over();
@@ -430,7 +437,7 @@ static void test_one_that_starts_over_votes(void **state)
     simulated_kill(&simulated, victim);
     simulated_start(&simulated, victim);
     simulated_await_open(&simulated, victim);
-    assert_true(end_is_known(victim)); /* the record has outlived it */
+    assert_true(end_is_known(victim)); /* The end position has survived the restart. */
     assert_int_equal(await_leader(), other);
     assert_true(simulated_run_until(&simulated, 20000, is_led_and_repaired, &victim));
     simulated_propose(&simulated, 20, 1000);
@@ -438,41 +445,41 @@ static void test_one_that_starts_over_votes(void **state)
     simulated_settle(&simulated);
 }
 
-/* One starts over, another one is harmed: nothing is lost either. */
-static void test_one_starts_over_and_one_is_harmed(void **state)
+/* One replica has discarded its log and another one is corrupt, but no data is lost. */
+static void test_discarded_log_and_corrupt_log_elect_intact_replica(void **state)
 {
     (void)state;
     unsigned victim = begin_to_start_over();
     unsigned leader = simulated_leader(&simulated), other = NODES - victim - leader;
     sim_run_for(simulated.sim, 5ull * MS);
     simulated_kill_all(&simulated);
-    simulated_damage(&simulated, leader, POSITION);
+    simulated_corrupt(&simulated, leader, POSITION);
     simulated_start_all(&simulated);
     assert_int_equal(await_leader(), other);
     simulated_await_repair(&simulated, leader);
     simulated_await_repair(&simulated, victim);
 }
 
-/* It knows no term, and nobody has told it one: that is no sign of having everything. */
-static void test_one_that_has_lost_everything_waits_for_a_leader(void **state)
+/* A wiped replica knows no term. That must not be mistaken for being up to date. */
+static void test_wiped_replica_waits_for_intact_leader(void **state)
 {
     (void)state;
-    unsigned laggard = simulated_follower(&simulated), whole = simulated_leader(&simulated);
-    unsigned emptied = NODES - laggard - whole;
+    unsigned laggard = simulated_follower(&simulated), intact = simulated_leader(&simulated);
+    unsigned wiped = NODES - laggard - intact;
     simulated_kill(&simulated, laggard);
     simulated_propose(&simulated, 50, 100);
     simulated_kill_all(&simulated);
-    simulated_empty(&simulated, emptied);
-    cluster->distrusted = emptied + 1;
-    simulated_start(&simulated, emptied);
+    simulated_wipe(&simulated, wiped);
+    cluster->corrupt_node_id = wiped + 1;
+    simulated_start(&simulated, wiped);
     simulated_start(&simulated, laggard);
     stays_without_leader();
-    assert_true(simulated_is_damaged(&simulated, emptied));
-    simulated_start(&simulated, whole);
-    simulated_await_repair(&simulated, emptied);
+    assert_true(simulated_is_corrupt(&simulated, wiped));
+    simulated_start(&simulated, intact);
+    simulated_await_repair(&simulated, wiped);
 }
 
-static void test_a_failing_disk_stops_one_replica_only(void **state)
+static void test_failing_disk_stops_only_its_replica(void **state)
 {
     (void)state;
     simulated_propose(&simulated, 50, 1000);
@@ -497,23 +504,25 @@ int main(void)
 #define WITH_SNAPSHOTS(name) cmocka_unit_test_setup_teardown(name, set_up_snapshots, simulated_tear_down)
 #define TEST(name)           cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down), WITH_SNAPSHOTS(name)
     const struct CMUnitTest tests[] = {
-        TEST(test_is_repaired_from_the_leader),
-        cmocka_unit_test_setup_teardown(test_is_repaired_when_a_read_has_found_the_damage, set_up,
+        TEST(test_corrupt_follower_is_repaired_from_leader),
+        cmocka_unit_test_setup_teardown(test_corruption_found_by_read_is_repaired_after_reopen, set_up,
                                         simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_what_was_on_its_way_is_not_missed, set_up, simulated_tear_down),
-        TEST(test_who_has_failed_is_not_repaired),
-        WITH_SNAPSHOTS(test_an_older_snapshot_takes_the_place_of_its_own),
-        TEST(test_does_not_elect_a_laggard),
-        TEST(test_does_not_vote_without_a_known_end),
-        TEST(test_does_not_vote_with_an_old_journal),
-        TEST(test_a_power_loss_is_not_an_old_journal),
-        TEST(test_two_of_three_harmed_elect_the_third),
-        TEST(test_two_of_three_lose_power_while_they_cut),
-        TEST(test_a_harmed_one_loses_its_leader),
-        WITH_SNAPSHOTS(test_one_that_starts_over_votes),
-        WITH_SNAPSHOTS(test_one_starts_over_and_one_is_harmed),
-        TEST(test_one_that_has_lost_everything_waits_for_a_leader),
-        TEST(test_a_failing_disk_stops_one_replica_only),
+        cmocka_unit_test_setup_teardown(
+            test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries, set_up,
+            simulated_tear_down),
+        TEST(test_failed_replica_keeps_corrupt_flag),
+        WITH_SNAPSHOTS(test_repair_with_older_snapshot_reapplies_entries),
+        TEST(test_corrupt_replica_does_not_elect_lagging_replica),
+        TEST(test_corrupt_replica_without_known_log_end_does_not_vote),
+        TEST(test_corrupt_replica_with_outdated_journal_does_not_vote),
+        TEST(test_power_loss_at_term_change_does_not_mark_replica_corrupt),
+        TEST(test_two_corrupt_replicas_elect_intact_third),
+        TEST(test_power_loss_during_truncation_keeps_known_log_end),
+        TEST(test_repair_completes_despite_leader_restarts),
+        WITH_SNAPSHOTS(test_replica_that_discarded_its_log_still_votes),
+        WITH_SNAPSHOTS(test_discarded_log_and_corrupt_log_elect_intact_replica),
+        TEST(test_wiped_replica_waits_for_intact_leader),
+        TEST(test_failing_disk_stops_only_its_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* A replica dies while it is being sent files: what it has fetched is much more than its core may hold in
- * memory, and is not the core's yet. On simulated disks. */
+/* A replica dies during a catch-up. The fetched entries far exceed its memory budget, and libraft does not
+ * know them yet. These tests use simulated disks. */
 #include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -13,14 +13,14 @@ enum { NODES = 3, GROUP_ID = 1, BUDGET = 64 * 1024, PAYLOAD = 20000, BATCHES = 4
 
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
-static unsigned behind; /* node */
+static unsigned behind; /* Index of the node that catches up. */
 
 static struct test_node *third(void)
 {
     return &cluster->nodes[(behind + 1) % NODES];
 }
 
-/* The third one keeps everything in memory. */
+/* The third node keeps its entire log in memory. */
 static int set_up(void **state)
 {
     *state = &simulated;
@@ -76,7 +76,7 @@ static void fetch_more_than(unsigned entries)
     assert_true(simulated_run_until(&simulated, 20000, has_fetched, &entries));
 }
 
-static void test_what_was_fetched_is_not_loaded(void **state)
+static void test_fetched_entries_are_not_loaded_after_restart(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 2);
@@ -86,8 +86,8 @@ static void test_what_was_fetched_is_not_loaded(void **state)
     assert_int_equal(libraft_applied_index(group()->libraft), cluster->committed);
 }
 
-/* Nor is it fetched again: the catch-up goes on where it stood. */
-static void test_it_goes_on_where_it_stood(void **state)
+/* The catch-up resumes after the fetched entries, and does not fetch them again. */
+static void test_catchup_after_restart_resumes_without_refetching(void **state)
 {
     (void)state;
     uint64_t twice = 0;
@@ -111,7 +111,7 @@ static uint64_t fetched_from(void)
     return state.fetched_from;
 }
 
-static void check_that_all_is_its_own(void)
+static void check_entries_survive_restart(void)
 {
     simulated_propose(&simulated, 5, 1000);
     sim_run_for(simulated.sim, 500ull * MS);
@@ -125,16 +125,16 @@ static void check_that_all_is_its_own(void)
     simulated_settle(&simulated);
 }
 
-static void test_what_is_installed_is_its_own(void **state)
+static void test_fetched_entries_after_install_survive_restart(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 2);
     assert_true(fetched_from() != 0);
     simulated_settle(&simulated);
-    check_that_all_is_its_own();
+    check_entries_survive_restart();
 }
 
-static void test_what_replaces_it_is_its_own(void **state)
+static void test_entries_that_replace_fetched_entries_survive_restart(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 2);
@@ -146,11 +146,11 @@ static void test_what_replaces_it_is_its_own(void **state)
     assert_ptr_equal(cluster_leader(cluster, 0), third());
     assert_true(libraft_last_index(group()->libraft) > had);
     assert_int_equal(group()->consensus->counts.catchups_done, 0);
-    check_that_all_is_its_own();
+    check_entries_survive_restart();
 }
 
-/* It is asked for the next piece while it reads its log again, whoever leads by then. */
-static void test_who_serves_is_opened_again(void **state)
+/* The serving replica receives the request for the next chunk while it reopens its log. */
+static void test_catchup_completes_after_serving_replica_reopens(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 5);
@@ -164,16 +164,16 @@ static bool is_fetching(void *data)
     return is_open(NULL) && group()->catchup != NULL;
 }
 
-/* A full disk may stay so for hours, with a thousand replicas behind. */
-static void test_it_does_not_keep_asking_a_journal_without_room(void **state)
+/* A disk may stay full for hours while a thousand replicas wait to catch up, so they must not busy-wait. */
+static void test_catchup_waits_for_journal_without_polling(void **state)
 {
     (void)state;
-    enum { SECONDS = 3, TURNS_PER_S = 500 }; /* for heartbeats and the like */
+    enum { SECONDS = 3, ITERATIONS_PER_S = 500 }; /* This allows for heartbeats and other timers. */
     assert_true(simulated_run_until(&simulated, 5000, is_fetching, NULL));
-    group()->fetched.sequence = UINT64_MAX; /* never on record */
-    uint64_t turns = sim_host_turns(simulated.hosts[behind]);
+    group()->fetched.sequence = UINT64_MAX; /* The record never becomes durable. */
+    uint64_t iterations = sim_host_turns(simulated.hosts[behind]);
     sim_run_for(simulated.sim, SECONDS * 1000ull * MS);
-    assert_true(sim_host_turns(simulated.hosts[behind]) - turns < SECONDS * TURNS_PER_S);
+    assert_true(sim_host_turns(simulated.hosts[behind]) - iterations < SECONDS * ITERATIONS_PER_S);
     assert_non_null(group()->catchup);
     group()->fetched.sequence = 0;
     journal_put_floor(cluster->nodes[behind].journal, GROUP_ID, 0);
@@ -184,9 +184,12 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_what_was_fetched_is_not_loaded), TEST(test_it_goes_on_where_it_stood),
-        TEST(test_what_is_installed_is_its_own),   TEST(test_what_replaces_it_is_its_own),
-        TEST(test_who_serves_is_opened_again),     TEST(test_it_does_not_keep_asking_a_journal_without_room),
+        TEST(test_fetched_entries_are_not_loaded_after_restart),
+        TEST(test_catchup_after_restart_resumes_without_refetching),
+        TEST(test_fetched_entries_after_install_survive_restart),
+        TEST(test_entries_that_replace_fetched_entries_survive_restart),
+        TEST(test_catchup_completes_after_serving_replica_reopens),
+        TEST(test_catchup_waits_for_journal_without_polling),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* A state machine whose state is large: a snapshot of it must reach a replica that is behind, and disturb no
- * other group on the way. On simulated disks. */
+/* A large snapshot must reach a lagging replica without disturbing the other Raft groups on the link. These
+ * tests use simulated disks. */
 #include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -31,7 +31,7 @@ static unsigned leave_one_behind(void)
     return behind;
 }
 
-static void test_it_is_installed(void **state)
+static void test_large_snapshot_is_installed(void **state)
 {
     (void)state;
     unsigned behind = leave_one_behind();
@@ -48,8 +48,8 @@ static void on_snapshot(struct raft_io_snapshot_get *req, struct raft_snapshot *
     *(int *)req->data = status;
 }
 
-/* With each append the core wants to send it to whoever is behind, dead or alive. */
-static void test_it_is_not_read_for_a_dead_replica(void **state)
+/* libraft requests the snapshot for a lagging follower with each append, even if that follower is down. */
+static void test_snapshot_is_not_read_for_dead_replica(void **state)
 {
     (void)state;
     (void)leave_one_behind();
@@ -61,7 +61,7 @@ static void test_it_is_not_read_for_a_dead_replica(void **state)
     assert_int_equal(status, RAFT_NOCONNECTION);
 }
 
-static void test_what_no_peer_takes_is_not_sent(void **state)
+static void test_snapshot_above_size_limit_is_not_sent(void **state)
 {
     (void)state;
     unsigned behind = leave_one_behind();
@@ -74,7 +74,7 @@ static void test_what_no_peer_takes_is_not_sent(void **state)
     assert_true(rpc_peer_is_up(leader->rpc, behind + 1));
     assert_int_equal(cluster->nodes[behind].consensus->counts.messages_corrupt, 0);
     cluster->state_bytes = 0;
-    simulated_propose(&simulated, 300, 1000); /* after a large snapshot the next one takes longer */
+    simulated_propose(&simulated, 300, 1000); /* A large snapshot postpones the next one. */
     assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
 }
 
@@ -82,9 +82,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_it_is_installed),
-        TEST(test_it_is_not_read_for_a_dead_replica),
-        TEST(test_what_no_peer_takes_is_not_sent),
+        TEST(test_large_snapshot_is_installed),
+        TEST(test_snapshot_is_not_read_for_dead_replica),
+        TEST(test_snapshot_above_size_limit_is_not_sent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
-/* Leaders keep more of the log in memory than some of their followers, and messages are repeated: what a
- * follower gets may begin before what it has kept. On simulated disks. */
+/* A leader may keep more of the log in memory than a follower, and may resend entries. An AppendEntries can
+ * therefore start at an entry that the follower has compacted (guard G13). These tests use simulated
+ * disks. */
 #include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -32,8 +33,8 @@ static struct test_group *a_follower(void)
     return &cluster->nodes[cluster_leader(cluster, 0)->id % NODES].groups[0];
 }
 
-/* The leader remembers everything, the others little. */
-static void grow_apart(void)
+/* Makes the leader keep its entire log in memory while the followers compact theirs. */
+static void compact_followers_only(void)
 {
     leader_group()->entry_memory_bytes = 1 << 30;
     simulated_propose(&simulated, 300, 1000);
@@ -48,8 +49,8 @@ static bool has_sent(void *data)
            *(raft_time *)data;
 }
 
-/* As after answers of a process that had nothing, or were late. Between two heartbeats, when no answer is
- * under way that would mend it at once. */
+/* Resets the leader's progress for the follower, as a late response or one from an empty process would. This
+ * happens between two heartbeats, so no response in flight corrects it immediately. */
 static void step_back_to(uint64_t next_index)
 {
     struct raft_progress *progress = instance_progress(leader_group()->libraft, a_follower()->node->id);
@@ -82,17 +83,17 @@ static void follower_survives_from(uint64_t next_index)
                      libraft_applied_index(leader_group()->libraft));
 }
 
-static void test_from_the_first_entry(void **state)
+static void test_resend_from_first_entry_is_accepted(void **state)
 {
     (void)state;
-    grow_apart();
+    compact_followers_only();
     follower_survives_from(1);
 }
 
-static void test_from_compacted_entries(void **state)
+static void test_resend_from_compacted_entry_is_accepted(void **state)
 {
     (void)state;
-    grow_apart();
+    compact_followers_only();
     uint64_t offset = libraft_compacted_index(a_follower()->group->libraft);
     follower_survives_from(2);
     follower_survives_from(offset);
@@ -100,18 +101,18 @@ static void test_from_compacted_entries(void **state)
     follower_survives_from(libraft_snapshot_index(a_follower()->group->libraft));
 }
 
-/* All of it at once, and only a part that ends before the follower's snapshot. */
-static void test_in_small_pieces(void **state)
+/* The leader's log needs several messages, and the first ends before the follower's snapshot. */
+static void test_resend_in_several_chunks_is_accepted(void **state)
 {
     (void)state;
-    grow_apart();
-    simulated_propose(&simulated, 1500, 1000); /* more than one message takes */
+    compact_followers_only();
+    simulated_propose(&simulated, 1500, 1000); /* This is more than fits into one message. */
     simulated_settle(&simulated);
     follower_survives_from(1);
 }
 
-/* Something else where this replica's entries are committed: the replica stops once the leader has
- * repeated it. */
+/* Sends the follower one message that contradicts its committed entries. It stops only if that is
+ * repeated. */
 static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
 {
     struct test_group *follower = a_follower();
@@ -139,24 +140,24 @@ static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
     assert_true(follower->failed);
 }
 
-static void test_a_contradiction_in_compacted_entries(void **state)
+static void test_contradiction_in_compacted_entries_stops_replica(void **state)
 {
     (void)state;
-    grow_apart();
+    compact_followers_only();
     contradict(1, libraft_term(a_follower()->group->libraft) + 1, 0);
 }
 
-static void test_a_contradiction_up_to_the_snapshot(void **state)
+static void test_contradiction_up_to_snapshot_stops_replica(void **state)
 {
     (void)state;
-    grow_apart();
+    compact_followers_only();
     contradict(1, 1, (unsigned)libraft_snapshot_index(a_follower()->group->libraft));
 }
 
-static void test_a_contradiction_in_memory(void **state)
+static void test_contradiction_in_memory_stops_replica(void **state)
 {
     (void)state;
-    grow_apart();
+    compact_followers_only();
     const struct raft *raft = &a_follower()->group->libraft->raft;
     contradict(raft->commit_index - 2, raft->current_term, 2);
 }
@@ -165,12 +166,12 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_from_the_first_entry),
-        TEST(test_from_compacted_entries),
-        TEST(test_in_small_pieces),
-        TEST(test_a_contradiction_in_compacted_entries),
-        TEST(test_a_contradiction_up_to_the_snapshot),
-        TEST(test_a_contradiction_in_memory),
+        TEST(test_resend_from_first_entry_is_accepted),
+        TEST(test_resend_from_compacted_entry_is_accepted),
+        TEST(test_resend_in_several_chunks_is_accepted),
+        TEST(test_contradiction_in_compacted_entries_stops_replica),
+        TEST(test_contradiction_up_to_snapshot_stops_replica),
+        TEST(test_contradiction_in_memory_stops_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

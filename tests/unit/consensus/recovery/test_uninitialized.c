@@ -1,6 +1,6 @@
-/* A node whose disk was replaced has forgotten what it had acknowledged and voted: until a leader has brought
- * it up to date it helps nobody to lead, however often it dies on the way. New groups form all the same. On
- * simulated disks. */
+/* A node whose disk was replaced has lost its acknowledged entries and its votes. It must not support any
+ * leader until it is up to date, even if it restarts meanwhile. New Raft groups must still be able to form.
+ * These tests use simulated disks. */
 #include "proto/error.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -34,14 +34,14 @@ static const struct raft_group *group_of(unsigned node)
     return cluster->nodes[node].groups[0].group;
 }
 
-static bool is_emptied(unsigned node)
+static bool is_wiped(unsigned node)
 {
     struct journal_group state;
     journal_get(cluster->nodes[node].journal, GROUP_ID, &state);
     return state.emptied;
 }
 
-/* Nobody hears it, nor does it hear anybody. */
+/* Cuts all links of the node, in both directions. */
 static void cut_off(unsigned node)
 {
     for (unsigned i = 0; i < NODES; i++)
@@ -54,11 +54,11 @@ static void cut_off(unsigned node)
 static void replace_disk(unsigned node)
 {
     simulated_kill(&simulated, node);
-    simulated_empty(&simulated, node);
+    simulated_wipe(&simulated, node);
     simulated_start(&simulated, node);
 }
 
-/* ---- what is waited for ---- */
+/* ---- conditions ---- */
 
 static bool has_joined(void *data)
 {
@@ -73,11 +73,11 @@ static void await_joined(unsigned node)
 
 static void stays_without_leader(void)
 {
-    assert_false(simulated_run_until(&simulated, 5000, simulated_is_led, &simulated));
+    assert_false(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
 }
 
-/* Something has been stored, and not everything. */
-static bool is_on_its_way(void *data)
+/* Returns true once the node has stored more than the first entry. */
+static bool has_stored_entries(void *data)
 {
     unsigned node = *(unsigned *)data;
     return node_is_open(&cluster->nodes[node]) && log_last_index(raft_group_log(group_of(node))) > 1;
@@ -85,124 +85,125 @@ static bool is_on_its_way(void *data)
 
 /* ---- a replaced disk ---- */
 
-/* All are down, and one has lost its disk. */
+/* Stops all nodes and wipes one disk. Returns the index of that node. */
 static unsigned lose_a_disk(void)
 {
-    enum { EMPTIED = 2 };
+    enum { WIPED = 2 };
     simulated_propose(&simulated, 50, 100);
     simulated_settle(&simulated);
     simulated_kill_all(&simulated);
-    simulated_empty(&simulated, EMPTIED);
-    return EMPTIED;
+    simulated_wipe(&simulated, WIPED);
+    return WIPED;
 }
 
-static void knows_what_was_there(unsigned node, uint64_t committed)
+static void assert_joins_after_applying(unsigned node, uint64_t committed)
 {
     await_joined(node);
     assert_int_equal(cluster->nodes[node].groups[0].joins, 1);
     assert_true(cluster->nodes[node].groups[0].joined_at >= committed);
-    assert_false(simulated_is_damaged(&simulated, node));
+    assert_false(simulated_is_corrupt(&simulated, node));
     simulated_settle(&simulated);
 }
 
-/* A new leader does not know yet what its predecessor had committed. What it announces must not pass for
- * everything that there was before a newcomer came, or the newcomer would take old partitions for new. */
-static void test_believes_ready_leaders_only(void **state)
+/* A new leader does not yet know which entries its predecessor committed. A wiped node that trusted its
+ * commit index would join too early, and would mistake old partitions for new ones. */
+static void test_wiped_replica_trusts_only_ready_leader(void **state)
 {
     (void)state;
-    unsigned emptied = lose_a_disk();
+    unsigned wiped = lose_a_disk();
     uint64_t committed = cluster->committed;
     simulated_start_all(&simulated);
-    knows_what_was_there(emptied, committed);
+    assert_joins_after_applying(wiped, committed);
 }
 
-/* It has heard of terms, from candidates, but of nothing that is committed: it is as new as before. */
-static void starts_again_before_any_leader(bool harmed)
+/* The node has learned a term from candidates but has received no committed entry, so it is still
+ * uninitialized after a restart. */
+static void starts_again_before_any_leader(bool is_corrupt)
 {
-    unsigned emptied = lose_a_disk();
+    unsigned wiped = lose_a_disk();
     uint64_t committed = cluster->committed;
-    simulated_start(&simulated, emptied);
-    simulated_await_open(&simulated, emptied);
-    journal_put_hard_state(cluster->nodes[emptied].journal, GROUP_ID, 9, 0);
-    if (harmed)
-        journal_put_damaged(cluster->nodes[emptied].journal, GROUP_ID, true);
+    simulated_start(&simulated, wiped);
+    simulated_await_open(&simulated, wiped);
+    journal_put_hard_state(cluster->nodes[wiped].journal, GROUP_ID, 9, 0);
+    if (is_corrupt)
+        journal_put_damaged(cluster->nodes[wiped].journal, GROUP_ID, true);
     sim_run_for(simulated.sim, 100ull * MS);
-    simulated_kill(&simulated, emptied);
-    simulated_start(&simulated, emptied);
-    simulated_await_open(&simulated, emptied);
-    assert_false(raft_group_joined(group_of(emptied)));
-    simulated_start_all_but(&simulated, emptied);
-    knows_what_was_there(emptied, committed);
+    simulated_kill(&simulated, wiped);
+    simulated_start(&simulated, wiped);
+    simulated_await_open(&simulated, wiped);
+    assert_false(raft_group_joined(group_of(wiped)));
+    simulated_start_all_but(&simulated, wiped);
+    assert_joins_after_applying(wiped, committed);
 }
 
-static void test_starts_again_before_any_leader(void **state)
+static void test_wiped_replica_restarted_before_election_stays_uninitialized(void **state)
 {
     (void)state;
     starts_again_before_any_leader(false);
 }
 
-static void test_starts_again_harmed_before_any_leader(void **state)
+static void test_wiped_corrupt_replica_restarted_before_election_stays_unjoined(void **state)
 {
     (void)state;
     starts_again_before_any_leader(true);
 }
 
-/* One lags, one has lost its disk and dies again while the leader fills it, and then the leader dies. The
- * laggard lacks what the other two had acknowledged. */
+/* One follower lags. The other one is wiped and dies during its repair, and then the leader dies. The lagging
+ * follower lacks committed entries, and must not be elected. */
 static void dies_while_it_joins(bool after_a_restart)
 {
     unsigned leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
-             emptied = NODES - leader - laggard;
+             wiped = NODES - leader - laggard;
     uint64_t committed;
-    if (after_a_restart) { /* the leader is none that founded the group */
+    if (after_a_restart) { /* the leader is then not the bootstrap leader */
         simulated_kill_all(&simulated);
         simulated_start_all(&simulated);
-        assert_true(simulated_run_until(&simulated, 20000, simulated_is_led, &simulated));
+        assert_true(simulated_run_until(&simulated, 20000, simulated_has_leader, &simulated));
         leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
-        emptied = NODES - leader - laggard;
+        wiped = NODES - leader - laggard;
     }
     simulated_propose(&simulated, 100, 1000);
     simulated_settle(&simulated);
     cut_off(laggard);
     simulated_propose(&simulated, 1000, 10000);
     committed = cluster->committed;
-    sim_disk_latency(simulated.hosts[emptied], 10ull * MS, 20ull * MS);
-    replace_disk(emptied);
-    assert_true(simulated_run_until(&simulated, 5000, is_on_its_way, &emptied));
-    assert_true(log_last_index(raft_group_log(group_of(emptied))) < committed);
+    sim_disk_latency(simulated.hosts[wiped], 10ull * MS, 20ull * MS);
+    replace_disk(wiped);
+    assert_true(simulated_run_until(&simulated, 5000, has_stored_entries, &wiped));
+    assert_true(log_last_index(raft_group_log(group_of(wiped))) < committed);
     simulated_kill(&simulated, leader);
-    simulated_kill(&simulated, emptied);
+    simulated_kill(&simulated, wiped);
     sim_heal_all(simulated.sim);
-    simulated_start(&simulated, emptied);
-    simulated_await_open(&simulated, emptied);
-    assert_false(raft_group_joined(group_of(emptied)));
+    simulated_start(&simulated, wiped);
+    simulated_await_open(&simulated, wiped);
+    assert_false(raft_group_joined(group_of(wiped)));
     stays_without_leader();
-    assert_true(is_emptied(emptied));
+    assert_true(is_wiped(wiped));
     simulated_start(&simulated, leader);
-    knows_what_was_there(emptied, committed);
-    assert_false(is_emptied(emptied));
+    assert_joins_after_applying(wiped, committed);
+    assert_false(is_wiped(wiped));
 }
 
-static void test_dies_while_it_joins(void **state)
+static void test_wiped_replica_killed_during_repair_does_not_vote(void **state)
 {
     (void)state;
     dies_while_it_joins(true);
 }
 
-/* The group's first leader leads still, and remembers that this one was no stranger. */
-static void test_dies_while_it_joins_the_founder(void **state)
+/* The bootstrap leader still leads, and remembers that this follower had acknowledged entries before. */
+static void test_wiped_replica_killed_under_bootstrap_leader_does_not_vote(void **state)
 {
     (void)state;
     dies_while_it_joins(false);
 }
 
-static void test_votes_once_it_has_joined(void **state)
+static void test_wiped_replica_votes_after_joining(void **state)
 {
     (void)state;
-    unsigned leader = simulated_leader(&simulated), emptied = simulated_follower(&simulated);
+    unsigned leader = simulated_leader(&simulated), wiped = simulated_follower(&simulated);
     simulated_propose(&simulated, 50, 100);
-    replace_disk(emptied);
-    await_joined(emptied);
+    replace_disk(wiped);
+    await_joined(wiped);
     simulated_settle(&simulated);
     simulated_kill(&simulated, leader);
     simulated_propose(&simulated, 50, 100);
@@ -218,9 +219,9 @@ static bool propose_all(struct test_node *node)
     return taken;
 }
 
-/* A leader stood still while the others elected another one. One of the two has lost its disk since, and
- * hears the old one first, which is cut off from the new one, and believes in itself still. */
-static unsigned depose(unsigned *emptied)
+/* Freezes the leader until the others have elected a new one, and then wipes the third node. That node can
+ * reach only the old leader, which does not know that it was replaced. Returns the old leader. */
+static unsigned depose(unsigned *wiped)
 {
     unsigned old = simulated_leader(&simulated), leader;
     simulated_propose(&simulated, 50, 100);
@@ -230,27 +231,27 @@ static unsigned depose(unsigned *emptied)
     for (leader = old; leader == old; leader = simulated_leader(&simulated))
         sim_run_for(simulated.sim, MS);
     simulated_propose(&simulated, 50, 100);
-    *emptied = NODES - old - leader;
+    *wiped = NODES - old - leader;
     cut_off(leader);
-    sim_link_heal(simulated.hosts[old], simulated.hosts[*emptied]);
-    sim_link_heal(simulated.hosts[*emptied], simulated.hosts[old]);
-    replace_disk(*emptied);
+    sim_link_heal(simulated.hosts[old], simulated.hosts[*wiped]);
+    sim_link_heal(simulated.hosts[*wiped], simulated.hosts[old]);
+    replace_disk(*wiped);
     sim_host_thaw(simulated.hosts[old]);
     return old;
 }
 
-static void test_helps_no_deposed_leader(void **state)
+static void test_wiped_replica_does_not_help_deposed_leader_commit(void **state)
 {
-    unsigned emptied, old = depose(&emptied);
+    unsigned wiped, old = depose(&wiped);
     uint64_t acked = cluster->acked, committed = cluster->committed;
     (void)state;
     assert_true(propose_all(&cluster->nodes[old]));
-    assert_true(simulated_run_until(&simulated, 1000, is_on_its_way, &emptied));
+    assert_true(simulated_run_until(&simulated, 1000, has_stored_entries, &wiped));
     sim_run_for(simulated.sim, 2000ull * MS);
     assert_int_equal(cluster->acked, acked);
-    assert_false(raft_group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(wiped)));
     sim_heal_all(simulated.sim);
-    knows_what_was_there(emptied, committed);
+    assert_joins_after_applying(wiped, committed);
 }
 
 static void on_read(struct read_index_req *req, int status)
@@ -258,53 +259,53 @@ static void on_read(struct read_index_req *req, int status)
     *(int *)req->data = status;
 }
 
-/* Nor does it confirm to it that it leads. */
-static void test_confirms_no_deposed_leader(void **state)
+/* A wiped replica must not confirm the old leader's ReadIndex round either. */
+static void test_wiped_replica_does_not_confirm_reads_of_deposed_leader(void **state)
 {
-    unsigned emptied, old = depose(&emptied);
+    unsigned wiped, old = depose(&wiped);
     int status = 1;
     struct read_index_req req = {.data = &status};
     (void)state;
     assert_true(propose_all(&cluster->nodes[old]));
-    assert_true(simulated_run_until(&simulated, 1000, is_on_its_way, &emptied));
+    assert_true(simulated_run_until(&simulated, 1000, has_stored_entries, &wiped));
     assert_int_equal(raft_group_read_index((struct raft_group *)group_of(old), &req, on_read), 0);
     sim_run_for(simulated.sim, 2000ull * MS);
     assert_int_equal(status, ERR_NOT_LEADER);
 }
 
-/* Nothing is written, so that the leader must have an entry of its own to prove that it leads. */
-static void test_joins_an_idle_group(void **state)
+/* No client writes, so the leader must append its own entry to prove that it still leads. */
+static void test_wiped_replica_joins_idle_group(void **state)
 {
-    unsigned emptied = simulated_follower(&simulated);
+    unsigned wiped = simulated_follower(&simulated);
     (void)state;
     simulated_propose(&simulated, 50, 100);
     simulated_settle(&simulated);
     uint64_t committed = cluster->committed;
-    replace_disk(emptied);
-    knows_what_was_there(emptied, committed);
+    replace_disk(wiped);
+    assert_joins_after_applying(wiped, committed);
 }
 
-/* Without the others' word there is none. */
-static void test_does_not_join_without_a_majority(void **state)
+/* The leader cannot commit its proof entry without the other follower. */
+static void test_wiped_replica_does_not_join_without_majority(void **state)
 {
     unsigned leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
-             emptied = NODES - leader - laggard;
+             wiped = NODES - leader - laggard;
     (void)state;
     simulated_propose(&simulated, 50, 100);
     simulated_settle(&simulated);
     cut_off(laggard);
-    replace_disk(emptied);
-    assert_true(simulated_run_until(&simulated, 5000, is_on_its_way, &emptied));
+    replace_disk(wiped);
+    assert_true(simulated_run_until(&simulated, 5000, has_stored_entries, &wiped));
     sim_run_for(simulated.sim, 2000ull * MS);
-    assert_false(raft_group_joined(group_of(emptied)));
+    assert_false(raft_group_joined(group_of(wiped)));
     sim_heal_all(simulated.sim);
-    await_joined(emptied);
+    await_joined(wiped);
 }
 
-/* ---- forming ---- */
+/* ---- bootstrap ---- */
 
-/* It was never there: there is nothing that it could have forgotten. */
-static void test_a_founder_may_come_late(void **state)
+/* The late node was never a member before, so it cannot have lost anything. */
+static void test_late_bootstrap_member_is_not_marked_wiped(void **state)
 {
     enum { LATE = 2 };
     init(state);
@@ -317,11 +318,12 @@ static void test_a_founder_may_come_late(void **state)
     await_joined(LATE);
     simulated_settle(&simulated);
     assert_int_equal(cluster->nodes[LATE].groups[0].joins, 0);
-    assert_false(is_emptied(LATE));
+    assert_false(is_wiped(LATE));
 }
 
-/* In all moments of the first half second, and one of them at another moment than the others. */
-static void test_dying_while_it_forms_leaves_no_deadlock(void **state)
+/* All nodes lose power during the first half second, at a different time in each round, and one before the
+ * others. */
+static void test_power_loss_during_bootstrap_does_not_deadlock(void **state)
 {
     enum { ROUNDS = 60 };
     for (uint64_t round = 0; round < ROUNDS; round++) {
@@ -346,18 +348,18 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_believes_ready_leaders_only),
-        TEST(test_starts_again_before_any_leader),
-        TEST(test_starts_again_harmed_before_any_leader),
-        TEST(test_dies_while_it_joins),
-        TEST(test_dies_while_it_joins_the_founder),
-        TEST(test_votes_once_it_has_joined),
-        TEST(test_helps_no_deposed_leader),
-        TEST(test_confirms_no_deposed_leader),
-        TEST(test_joins_an_idle_group),
-        TEST(test_does_not_join_without_a_majority),
-        cmocka_unit_test_teardown(test_a_founder_may_come_late, simulated_tear_down),
-        cmocka_unit_test(test_dying_while_it_forms_leaves_no_deadlock),
+        TEST(test_wiped_replica_trusts_only_ready_leader),
+        TEST(test_wiped_replica_restarted_before_election_stays_uninitialized),
+        TEST(test_wiped_corrupt_replica_restarted_before_election_stays_unjoined),
+        TEST(test_wiped_replica_killed_during_repair_does_not_vote),
+        TEST(test_wiped_replica_killed_under_bootstrap_leader_does_not_vote),
+        TEST(test_wiped_replica_votes_after_joining),
+        TEST(test_wiped_replica_does_not_help_deposed_leader_commit),
+        TEST(test_wiped_replica_does_not_confirm_reads_of_deposed_leader),
+        TEST(test_wiped_replica_joins_idle_group),
+        TEST(test_wiped_replica_does_not_join_without_majority),
+        cmocka_unit_test_teardown(test_late_bootstrap_member_is_not_marked_wiped, simulated_tear_down),
+        cmocka_unit_test(test_power_loss_during_bootstrap_does_not_deadlock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

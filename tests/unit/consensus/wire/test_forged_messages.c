@@ -1,5 +1,5 @@
-/* One forged frame from a peer, field by field: the node rejects it, and the Raft group can still elect and
- * commit. On simulated hosts. */
+/* Sends forged frames with one invalid field each. The node must reject them, and the Raft group must still
+ * be able to elect and commit. These tests run on simulated hosts. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include "node/consensus/wire/heartbeat.h"
@@ -105,11 +105,11 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
 
 static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
 {
-    struct message beat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
-    unsigned char encoded[BEAT_MAX_SIZE];
+    struct message heartbeat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
+    unsigned char encoded[HEARTBEAT_MAX_SIZE];
     (void)state;
-    beat.term = UINT64_MAX;
-    const struct bytes header = {.data = encoded, .size = beat_encode(&beat, encoded)};
+    heartbeat.term = UINT64_MAX;
+    const struct bytes header = {.data = encoded, .size = heartbeat_encode(&heartbeat, encoded)};
     assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_BEATS}, &header));
     assert_int_equal(raft_group_term(group_of(follower)), term);
 }
@@ -172,7 +172,8 @@ static void test_append_field_out_of_range_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-/* Appends one entry at the end of the follower's log, and releases `bytes`. */
+/* Sends one entry for the end of the follower's log, and releases `bytes`. Returns true if it was
+ * rejected. */
 static bool rejects_entry(uint64_t entry_term, unsigned kind, struct slice bytes)
 {
     Flotilla__RaftEntryMeta meta = FLOTILLA__RAFT_ENTRY_META__INIT, *metas = &meta;
@@ -289,7 +290,8 @@ static void test_snapshot_field_out_of_range_is_rejected(void **state)
     assert_true(rejects_install(follower, (struct install){100, term, 1, 3, INT64_MAX, 0}));
     assert_true(rejects_install(follower, (struct install){100, term, 1, 3, 50, -1}));
     assert_true(rejects_install(leader, (struct install){100, term, 1, 3, 50, 0}));
-    /* In range, but the leader does not have it: the catch-up fails and the follower goes on. */
+    /* This snapshot is in range, but the leader does not have it. The catch-up fails, and the follower
+     * continues. */
     assert_false(rejects_install(follower, (struct install){100, term, 1, 3, 50, 0}));
     assert_elects_and_commits();
 }

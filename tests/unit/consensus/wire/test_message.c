@@ -1,3 +1,4 @@
+/* Tests of encoding and decoding Raft messages, including corrupt ones. */
 #include "node/base/prng.h"
 #include "node/consensus/libraft/configuration.h"
 #include "tests/unit/consensus/helper_message.h"
@@ -44,7 +45,7 @@ static void test_append_round_trip(void **state)
     (void)state;
     size_t live = heap_live_blocks();
     struct log_entry *entries = helper_entries(3, 5, 100, 5000);
-    /* One of the core's own in the middle: takes no offset. */
+    /* The middle entry is a barrier, which consumes no offset. */
     slice_unref(&entries[1].bytes);
     entries[1].kind = LOG_BARRIER;
     entries[1].bytes = slice_copy("barrier!", 8);
@@ -132,8 +133,8 @@ static void test_install_round_trip(void **state)
     assert_int_equal(heap_live_blocks(), live);
 }
 
-/* Each way in which a batch can be wrong is refused. */
-static int decode_damaged(void (*damage)(struct slice *payload, size_t first))
+/* Encodes two batches, lets `corrupt` modify the payload, and returns the decoder's result. */
+static int decode_corrupted(void (*corrupt)(struct slice *payload, size_t first))
 {
     struct log_entry *entries = helper_entries(2, 5, 100, 100);
     struct message message = append_message(entries, 2), decoded;
@@ -141,7 +142,7 @@ static int decode_damaged(void (*damage)(struct slice *payload, size_t first))
     struct slice payload;
     bytes_init(&header);
     helper_pack(&message, &header, &payload);
-    damage(&payload, entries[0].bytes.size);
+    corrupt(&payload, entries[0].bytes.size);
     int rv = helper_unpack(&header, &payload, &decoded);
     if (rv == 0)
         message_clear(&decoded);
@@ -151,52 +152,53 @@ static int decode_damaged(void (*damage)(struct slice *payload, size_t first))
     return rv;
 }
 
-static void damage_nothing(struct slice *payload, size_t first)
+static void corrupt_nothing(struct slice *payload, size_t first)
 {
     (void)payload;
     (void)first;
 }
-static void damage_record(struct slice *payload, size_t first)
+static void corrupt_record(struct slice *payload, size_t first)
 {
     payload->data[first - 1] ^= 1;
 }
-static void damage_epoch(struct slice *payload, size_t first)
+static void corrupt_epoch(struct slice *payload, size_t first)
 {
     batch_stamp(payload->data + first, 101, 4);
 }
-static void damage_offset(struct slice *payload, size_t first)
+static void corrupt_offset(struct slice *payload, size_t first)
 {
     batch_stamp(payload->data + first, 102, 5);
 }
-static void damage_magic(struct slice *payload, size_t first)
+static void corrupt_magic(struct slice *payload, size_t first)
 {
     payload->data[first + 16] = 1;
 }
-static void damage_length(struct slice *payload, size_t first)
+static void corrupt_length(struct slice *payload, size_t first)
 {
     payload->data[first + 11] ^= 1;
 }
-static void damage_payload_size(struct slice *payload, size_t first)
+static void corrupt_payload_size(struct slice *payload, size_t first)
 {
     (void)first;
     payload->size--;
 }
 
-static void test_damaged_batches_are_refused(void **state)
+static void test_corrupt_batch_is_rejected(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
-    assert_int_equal(decode_damaged(damage_nothing), 0);
-    assert_int_equal(decode_damaged(damage_record), ERR_CORRUPT);
-    assert_int_equal(decode_damaged(damage_epoch), ERR_CORRUPT);
-    assert_int_equal(decode_damaged(damage_offset), ERR_CORRUPT);
-    assert_int_equal(decode_damaged(damage_magic), ERR_CORRUPT);
-    assert_int_equal(decode_damaged(damage_length), ERR_CORRUPT);
-    assert_int_equal(decode_damaged(damage_payload_size), ERR_PROTOCOL);
+    assert_int_equal(decode_corrupted(corrupt_nothing), 0);
+    assert_int_equal(decode_corrupted(corrupt_record), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_epoch), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_offset), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_magic), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_length), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_payload_size), ERR_PROTOCOL);
     assert_int_equal(heap_live_blocks(), live);
 }
 
-/* A start in the middle, which takes no offset; the entries begin at index 10. */
+/* Decodes entries 10 to 12, of which the middle one is `control` and consumes no offset. Returns the
+ * decoder's result. */
 static int decode_start(struct batch_control control)
 {
     struct log_entry *entries = helper_entries(3, 5, 100, 500);
@@ -228,7 +230,7 @@ static int decode_start(struct batch_control control)
     return rv;
 }
 
-static void test_starts_are_checked(void **state)
+static void test_inconsistent_log_start_command_is_rejected(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
@@ -250,8 +252,8 @@ static void test_starts_are_checked(void **state)
     assert_int_equal(heap_live_blocks(), live);
 }
 
-/* Random bytes in header and payload: an error or a message, never more. */
-static void test_random_bytes(void **state)
+/* With random bytes in the header and payload, the decoder must neither crash nor leak. */
+static void test_decoding_random_bytes_does_not_leak(void **state)
 {
     (void)state;
     uint64_t seed = 20240601;
@@ -304,9 +306,9 @@ int main(void)
         cmocka_unit_test(test_append_round_trip),
         cmocka_unit_test(test_small_messages_round_trip),
         cmocka_unit_test(test_install_round_trip),
-        cmocka_unit_test(test_damaged_batches_are_refused),
-        cmocka_unit_test(test_starts_are_checked),
-        cmocka_unit_test(test_random_bytes),
+        cmocka_unit_test(test_corrupt_batch_is_rejected),
+        cmocka_unit_test(test_inconsistent_log_start_command_is_rejected),
+        cmocka_unit_test(test_decoding_random_bytes_does_not_leak),
         cmocka_unit_test(test_drop_entries_keeps_the_rest_and_releases_each_slice_once),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);

@@ -1,0 +1,29 @@
+/* Fault scenarios. Each one repeatedly creates a situation that random faults rarely produce. They test the
+ * guards that depend on a particular order of events, or that affect only latency. */
+#ifndef SIM_CONSENSUS_SCENARIOS_H
+#define SIM_CONSENSUS_SCENARIOS_H
+
+#include "tests/sim/consensus/one_group.h"
+
+enum raft_scenario {
+    RAFT_SCENARIO_STEADY_LOAD,  /* Under continuous load, every proposal must commit promptly. */
+    RAFT_SCENARIO_FIRST_COMMIT, /* A leader is killed under load. Its successor must become ready promptly. */
+    /* An old leader returns with entries that no other node has. Its log must match again promptly. */
+    RAFT_SCENARIO_LONG_SUFFIX,
+    /* The leader starts a transfer to a frozen follower, and then one to the other follower. */
+    RAFT_SCENARIO_CROSSED_TRANSFERS,
+    /* The replica with the longest log was down for several terms, and must still be elected. */
+    RAFT_SCENARIO_OLD_TERM,
+    RAFT_SCENARIO_ONE_REPLICA, /* The only replica of a Raft group loses power. */
+    RAFT_SCENARIO_LATE_VOTE,   /* A node votes in a term that it already knew, and then loses power. */
+    RAFT_SCENARIO_ROLLED_BACK, /* A configuration is rolled back after the previous one was compacted. */
+    /* A follower's response is lost, and the follower compacts the entries before they are resent. */
+    RAFT_SCENARIO_LOST_RESPONSE,
+    RAFT_SCENARIOS
+};
+
+unsigned raft_scenario_nodes(enum raft_scenario scenario);
+/* Runs the scenario. Returns NULL, or a description of the failure. */
+const char *raft_scenario_run(struct one_group *r, enum raft_scenario scenario);
+
+#endif
