@@ -15,7 +15,7 @@ step() {
         "$source/docker/README.md" | grep '^    '
 }
 settings() { awk '/^```/ { on = $0 == "```yaml"; next } on' "$source/docker/README.md"; }
-upgrade() { awk '/^##/ { on = /^## Restart a node, upgrade$/ } on' "$source/docs/how-to/upgrade.md" | grep '^    '; }
+upgrade() { awk '/^##/ { on = /^## Restart a node$/ } on' "$source/docs/how-to/upgrade.md" | grep '^    '; }
 
 type_on() { on "$1" bash -euo pipefail -c "$(cat)" </dev/null; }
 tool() { on client flotilla "$@" --bootstrap ten:9192,eleven:9192,twelve:9192; }
