@@ -1,3 +1,4 @@
+/* Reports failed assertions and tracks the loggers whose recent lines are dumped. */
 #include "node/base/assert.h"
 #include "node/base/logger.h"
 #include <stdatomic.h>
@@ -6,8 +7,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The one process-wide table: an assertion has no context that could lead it to the loggers. Slots are atomic
- * so that a failure on a worker thread needs no lock. A logger that finds no free slot is left out of the
+/* This table is global because an assertion has no context through which to find the loggers. The slots are
+ * atomic, so a failure on a worker thread needs no lock. A logger that finds no free slot is omitted from the
  * dump. */
 enum { MAX_LOGGERS = 64 };
 static _Atomic(const struct logger *) loggers[MAX_LOGGERS];

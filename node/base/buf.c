@@ -1,3 +1,4 @@
+/* Implements reference-counted buffers and slices. */
 #include "node/base/buf.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"

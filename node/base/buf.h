@@ -1,8 +1,8 @@
-/* Reference-counted buffers and slices of them: what is read from a socket is the same memory that goes to
- * the file, to the followers and to waiting fetches.
+/* Reference-counted buffers and slices of them. They let the bytes read from a socket go to the segment file,
+ * to the followers and to waiting fetches without a copy.
  *
- * Thread rule: reference counts are plain integers and belong to the loop. A worker thread may read (or fill)
- * the bytes of a slice whose reference the loop holds for it. */
+ * Reference counts are not atomic and may only be changed on the event loop. A worker thread may read or fill
+ * the bytes of a slice while the loop holds a reference on its behalf. */
 #ifndef BASE_BUF_H
 #define BASE_BUF_H
 
@@ -15,10 +15,10 @@ struct buf {
     unsigned char data[];
 };
 
-/* One reference, owned by the caller. Aborts on out-of-memory. */
+/* Returns a buffer with one reference, which the caller owns. Aborts if memory is exhausted. */
 struct buf *buf_create(size_t capacity);
 struct buf *buf_ref(struct buf *b);
-void buf_unref(struct buf *b); /* NULL is fine */
+void buf_unref(struct buf *b); /* Accepts NULL. */
 
 /* A view that holds one reference on `owner`. `owner` may be NULL for static bytes, which need no reference.
  */
@@ -32,12 +32,12 @@ static inline struct slice slice_none(void)
 {
     return (struct slice){NULL, NULL, 0};
 }
-/* A new reference to [data, data + size) within b. */
+/* Returns a slice of [data, data + size) within `b` that holds a new reference. */
 struct slice slice_of(struct buf *b, unsigned char *data, size_t size);
-/* A new slice with a reference of its own. */
+/* Returns a copy of the slice that holds a new reference. */
 struct slice slice_ref(struct slice s);
 struct slice slice_sub(struct slice s, size_t from, size_t size);
-/* A copy in a fresh buffer. */
+/* Copies the bytes into a new buffer and returns a slice that holds its only reference. */
 struct slice slice_copy(const void *data, size_t size);
 /* Drops the reference and empties the slice. */
 void slice_unref(struct slice *s);

@@ -21,9 +21,9 @@ enum feature_level {
     FEATURE_BASE = 1,
 
     /* Level 2. */
-    FEATURE_NODE_LEVEL_RANGES = 2, /* node records hold the range of levels that the node supports */
-    FEATURE_LISTENER_LISTS = 2,    /* node records hold a list of listeners */
-    FEATURE_METADATA_TRIMMING = 2, /* the metadata log is trimmed behind its snapshot */
+    FEATURE_NODE_LEVEL_RANGES = 2, /* Node records hold the range of levels that the node supports. */
+    FEATURE_LISTENER_LISTS = 2,    /* Node records hold a list of listeners. */
+    FEATURE_METADATA_TRIMMING = 2, /* The metadata log is trimmed up to its snapshot. */
 
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,

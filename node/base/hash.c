@@ -1,3 +1,4 @@
+/* Implements the keyed hash function for uthash. */
 #include "node/base/hash.h"
 #include "proto/bytes.h"
 #include <sodium/crypto_shorthash_siphash24.h>
@@ -5,7 +6,7 @@
 
 unsigned hash_bytes(const void *key, size_t size)
 {
-    /* The sixteen random bytes that the kernel gives each process. */
+    /* The secret is the sixteen random bytes that the kernel gives each process. */
     const unsigned char *secret = (const unsigned char *)getauxval(AT_RANDOM);
     unsigned char hash[crypto_shorthash_siphash24_BYTES];
     crypto_shorthash_siphash24(hash, key, size, secret);

@@ -1,3 +1,4 @@
+/* Measures and releases unused heap memory through glibc's malloc interface. */
 #include "node/base/heap_trim.h"
 #include <malloc.h>
 #include <stdio.h>

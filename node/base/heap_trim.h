@@ -1,5 +1,8 @@
-/* Memory that malloc keeps although it has been freed. Taken again soon, it saves a page fault for every
- * page; what nobody has taken again for some seconds only makes the process large. */
+/* Decides when to return unused heap memory to the operating system.
+ *
+ * malloc keeps freed memory. That saves page faults if the memory is reused soon, but otherwise only inflates
+ * the process. `struct heap_trim` holds the last few samples of the unused amount, and requests a trim only
+ * if all of them were large. */
 #ifndef BASE_HEAP_TRIM_H
 #define BASE_HEAP_TRIM_H
 
@@ -8,24 +11,25 @@
 
 enum { SLACK_LOOKS = 4 };
 
-/* The last looks at it. Zeroed to begin with. */
+/* The most recent samples of unused heap memory. Must be zero-initialized. */
 struct slack {
     size_t bytes[SLACK_LOOKS];
     unsigned looks;
-    size_t left; /* between blocks in use, so that it cannot be given back */
+    size_t left; /* Unused bytes that the last trim could not release because of fragmentation. */
 };
 
-/* Returns the resident memory of the process that is not backed by a file. 0: not known. */
+/* Returns the resident memory of the process that is not backed by a file, or 0 if that is unknown. */
 size_t slack_anonymous_bytes(void);
-/* In pages that the process has, but nobody uses. 0: not known. */
+/* Returns the resident memory that is not allocated, in bytes, or 0 if that is unknown. */
 size_t slack_bytes(void);
-/* To be told at even intervals how much there is. True: so much has lain idle for SLACK_LOOKS of them that it
- * should be given back; it counts anew from then on. */
+/* Records a sample of the unused bytes; call it at regular intervals. Returns true if the last
+ * HEAP_TRIM_SAMPLES samples were all large enough to justify a trim, and then restarts the count. */
 bool slack_look(struct slack *s, size_t bytes);
-/* Gives it back to the system. Takes some milliseconds for a hundred megabytes, and more where it lies in
- * small pieces, which stay. */
+/* Returns unused heap memory to the operating system. This takes a few milliseconds per 100 MB, and longer if
+ * the heap is fragmented. Small free blocks are not returned. */
 void slack_release(void);
-/* How much there was still right after that: none of it is worth another try. */
+/* Records how many bytes were still unused right after a trim. That amount does not count toward the next
+ * trim. */
 void slack_note_left(struct slack *s, size_t bytes);
 
 #endif

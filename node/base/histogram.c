@@ -1,7 +1,8 @@
+/* Implements the latency histogram that metrics.h declares. */
 #include "node/base/metrics.h"
 
-/* Bucket 0 holds all below 1024 ns; then each power of two up to 2^36 ns is cut into 8 equal parts; the last
- * bucket holds the rest. */
+/* Bucket 0 holds all values below 1024 ns. Each power of two from there to 2^36 ns is divided into 8 equal
+ * buckets. The last bucket holds all larger values. */
 enum { FIRST_BITS = 10, PARTS_BITS = 3, PARTS = 1 << PARTS_BITS, LAST = HISTOGRAM_BUCKETS - 1 };
 
 unsigned histogram_bucket_of(uint64_t ns)
@@ -14,7 +15,7 @@ unsigned histogram_bucket_of(uint64_t ns)
     return bucket < LAST ? bucket : LAST;
 }
 
-/* One past the largest value of a bucket that is not the last. */
+/* Returns the exclusive upper bound of a bucket. Not valid for the last bucket. */
 static uint64_t bucket_end(unsigned bucket)
 {
     if (bucket == 0)
@@ -33,7 +34,7 @@ void histogram_record(struct histogram *h, uint64_t ns)
         h->max_ns = ns;
 }
 
-/* The rank, counted from 1, of the quantile. */
+/* Returns the 1-based rank of the sample at the given quantile. */
 static uint64_t rank_of(const struct histogram *h, double quantile)
 {
     if (quantile <= 0)

@@ -1,7 +1,8 @@
+/* Implements the per-host rate limit for log lines. */
 #include "node/base/log_limit.h"
 #include <string.h>
 
-/* FNV-1a. */
+/* Returns the FNV-1a hash of the text, starting from `seed`. */
 static uint64_t hash(uint64_t seed, const char *text, size_t size)
 {
     for (size_t i = 0; i < size; i++)
@@ -17,7 +18,7 @@ static uint64_t key_of(const char *message, const char *peer)
     return key != 0 ? key : 1;
 }
 
-/* The one of this key, else one that is free or over, else the shared one. */
+/* Returns the slot of this key, or else a free or expired slot, or else the overflow slot. */
 static struct log_limit_slot *find(struct log_limit *l, uint64_t key, uint64_t now_ms)
 {
     struct log_limit_slot *usable = NULL;

@@ -1,6 +1,8 @@
-/* Bounds the log lines that strangers can cause: of each message, one line per host and interval, with the
- * number of lines that were held back since the last one. Memory is bounded too: when more hosts take part
- * than there are slots, the rest share one. Loop only, as the logger. */
+/* Rate-limits log lines that remote hosts can trigger. Each message is logged at most once per host and
+ * interval, together with the number of lines suppressed since the previous one.
+ *
+ * The table has a fixed number of slots. When they are all in use, the remaining hosts share one overflow
+ * slot. Like the logger, it may only be used on the event loop. */
 #ifndef BASE_LOG_LIMIT_H
 #define BASE_LOG_LIMIT_H
 
@@ -8,20 +10,20 @@
 
 enum { LOG_LIMIT_HOSTS = 64, LOG_LIMIT_INTERVAL_MS = 10000 };
 
-/* All zeros is a fresh one. */
+/* A zero-initialized struct is ready for use. */
 struct log_limit {
     struct log_limit_slot {
-        uint64_t key; /* of message and host; 0: free */
+        uint64_t key; /* Hash of the message and host; 0 if the slot is free. */
         uint64_t until_ms;
         uint64_t held_back;
-    } slots[LOG_LIMIT_HOSTS + 1]; /* private; the last is shared */
+    } slots[LOG_LIMIT_HOSTS + 1]; /* Private. The last slot is the shared overflow slot. */
 };
 
-/* Whether the line may be written: -1 no; else how many were held back since the last one. `peer` is
- * "host:port": the port does not count. */
+/* Returns -1 if the line must be suppressed, and otherwise the number of lines suppressed since the previous
+ * one. `peer` is "host:port"; the port is ignored. */
 int64_t log_limit_pass(struct log_limit *l, uint64_t now_ms, const char *message, const char *peer);
 
-/* LOG with a limit; `fields` is a literal. */
+/* Calls LOG subject to the rate limit. `fields` must be a string literal. */
 #define LOG_LIMITED(limit, now_ms, peer, logger, level, message, fields, ...)                                \
     do {                                                                                                     \
         int64_t held_back_ = log_limit_pass((limit), (now_ms), (message), (peer));                           \

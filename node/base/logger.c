@@ -1,3 +1,4 @@
+/* Formats log lines and maintains the ring buffer of recent lines. */
 #include "node/base/logger.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -12,26 +13,25 @@
 #include <unistd.h>
 
 enum {
-    LINE_SIZE = 2048, /* longer lines are cut */
+    LINE_SIZE = 2048, /* Longer lines are truncated. */
     MESSAGE_SIZE = 512,
     RING_SIZE = 128 * 1024,
 };
 
-/* The ring holds whole lines back to back; a new line overwrites the oldest bytes:
+/* The ring buffer holds lines back to back. A new line overwrites the oldest bytes:
  *
- *   ring: |...newest line\n|est line, first half gone\n|second oldest line\n|... |
- *                           ^ at
- */
+ *    ring: |...newest line\n|est line, first half gone\n|second oldest line\n|... |
+ *                            ^ at */
 struct logger {
     int fd;
     uint32_t node_id;
     enum log_level level;
     int64_t (*wall_ms)(void *data);
     void *data;
-    time_t date_of; /* the second that `date` says */
+    time_t date_of; /* The second that is formatted in `date`. */
     char date[32];
-    size_t at;    /* where the next byte goes */
-    bool wrapped; /* the bytes from `at` on are old lines, the first of them cut */
+    size_t at;    /* Position in the ring of the next byte to write. */
+    bool wrapped; /* True if the bytes from `at` on hold old lines, the first of which is incomplete. */
     char ring[RING_SIZE];
 };
 
@@ -78,7 +78,8 @@ int log_level_parse(const char *name)
     return -1;
 }
 
-/* The escaped form of one byte in `out`; returns its length. Bytes of UTF-8 sequences pass. */
+/* Writes the escaped form of one byte to `out` and returns its length. Bytes of UTF-8 sequences are not
+ * escaped. */
 static unsigned long escape(unsigned char c, char out[5])
 {
     const char *short_form = NULL;
@@ -110,7 +111,7 @@ static unsigned long escape(unsigned char c, char out[5])
 
 char *logger_quote(char *out, unsigned long out_size, const char *text)
 {
-    ASSERT(out_size >= 3); /* two quotes and the final zero */
+    ASSERT(out_size >= 3); /* Two quotes and the terminating NUL must fit. */
     unsigned long at = 0;
     out[at++] = '"';
     for (; *text != '\0'; text++) {
@@ -145,13 +146,14 @@ static void write_all(int fd, const char *data, size_t size)
         if (n < 0 && errno == EINTR)
             continue;
         if (n <= 0)
-            return; /* a log that cannot be written must not stop the node */
+            return; /* A failure to write the log must not stop the node. */
         data += n;
         size -= (size_t)n;
     }
 }
 
-/* Appends to `line`, cutting what does not fit; one byte stays free for the newline. */
+/* Appends to `line`, truncating if necessary, and returns the new length. One byte is reserved for the
+ * newline. */
 static size_t __attribute__((format(printf, 3, 0)))
 line_append(char line[LINE_SIZE], size_t at, const char *format, va_list args)
 {
@@ -172,7 +174,8 @@ line_print(char line[LINE_SIZE], size_t at, const char *format, ...)
     return at;
 }
 
-/* Most lines come in the same second as the one before. */
+/* Returns the formatted date. It is cached because most lines fall in the same second as the previous
+ * line. */
 static const char *date_of(struct logger *l, time_t second)
 {
     struct tm utc;
@@ -191,7 +194,7 @@ static size_t line_begin(struct logger *l, char line[LINE_SIZE], enum log_level 
                       (int)(now_ms % 1000), level_names[level], l->node_id);
 }
 
-/* A line must stay one line, whatever the values hold. */
+/* Replaces line breaks with spaces, so a field value cannot split a log line. */
 static void line_flatten(char *from, const char *end)
 {
     for (; from < end; from++) {
@@ -232,7 +235,7 @@ void logger_dump_recent(const struct logger *l, int fd)
         const char *cut = memchr(old, '\n', size);
         if (cut != NULL) {
             write_all(fd, cut + 1, size - (size_t)(cut + 1 - old));
-        } else { /* the cut line continues at the ring's start */
+        } else { /* The incomplete line continues at the start of the ring. */
             cut = memchr(l->ring, '\n', l->at);
             const char *begin = cut == NULL ? l->ring : cut + 1;
             write_all(fd, begin, l->at - (size_t)(begin - l->ring));

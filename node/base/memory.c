@@ -1,3 +1,4 @@
+/* Implements the allocation functions that abort on failure. */
 #include "node/base/memory.h"
 #include "node/base/assert.h"
 #include <stdlib.h>
@@ -10,7 +11,7 @@ static void *checked(void *p)
     return p;
 }
 
-/* malloc(0) may return NULL, which must not look like a failure. */
+/* Rounds 0 up to 1, because malloc(0) may return NULL, which would be mistaken for a failure. */
 static size_t at_least_one(size_t size)
 {
     return size == 0 ? 1 : size;

@@ -1,12 +1,12 @@
-/* Small internal allocations abort on out-of-memory. Sizes that a peer controls are bounded before they get
- * here. */
+/* Allocation functions that abort when memory is exhausted. Callers must limit any size that a peer controls
+ * before they allocate. Release the results with free(). */
 #ifndef BASE_MEMORY_H
 #define BASE_MEMORY_H
 
 #include <stddef.h>
 
-void *memory_alloc(size_t size);  /* uninitialised */
-void *memory_zalloc(size_t size); /* zeroed */
+void *memory_alloc(size_t size);  /* The memory is uninitialized. */
+void *memory_zalloc(size_t size); /* The memory is zeroed. */
 void *memory_realloc(void *p, size_t size);
 char *memory_strdup(const char *text);
 void *memory_dup(const void *data, size_t size);

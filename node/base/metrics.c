@@ -1,3 +1,4 @@
+/* Implements the metrics registry and its Prometheus output. */
 #include "node/base/metrics.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -7,14 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Takes some 100 us. */
+/* One step takes about 100 us. */
 enum { PRINTED_AT_A_TIME = 500 };
 
-/* Printed histograms are cut at every power of two from 2^15 ns (33 us) to 2^34 ns (17 s). */
+/* Printed histograms have a bucket boundary at every power of two from 2^15 ns (33 us) to 2^34 ns (17 s). */
 enum { PRINTED_FIRST_BITS = 15, PRINTED_LAST_BITS = 34 };
 
-/* The Prometheus escape of one byte of a label's value (or of a help text, which has the same but for the
- * quote). */
+/* Writes the Prometheus escape of one byte of a label value and returns its length. Help texts use the same
+ * escapes, except for the quote. */
 static size_t escape(char c, char out[2])
 {
     if (c != '"' && c != '\\' && c != '\n') {
@@ -130,7 +131,8 @@ static void print_whole(struct bytes *out, uint64_t value)
 static void print_double(struct bytes *out, double value)
 {
     if (value >= 0 && value < 1e15 && value == (double)(uint64_t)value)
-        print_whole(out, (uint64_t)value); /* most are, and it is much faster */
+        /* Most values are integers, which are much faster to print. */
+        print_whole(out, (uint64_t)value);
     else if (isnan(value))
         print_text(out, "NaN");
     else if (isinf(value))
@@ -139,7 +141,7 @@ static void print_double(struct bytes *out, double value)
         print(out, "%.15g", value);
 }
 
-/* name_suffix{labels,extra} and the space before the value. */
+/* Prints name_suffix{labels,extra} and the space before the value. */
 static void print_series(struct bytes *out, const struct metric_family *family, const struct metric *metric,
                          const char *suffix, const char *extra)
 {
@@ -219,7 +221,7 @@ static void print_head(struct bytes *out, const struct metric_family *family)
     print(out, " %s\n", kinds[family->kind]);
 }
 
-/* ---- some at a time ---- */
+/* ---- incremental printing ---- */
 
 static void begin_family(struct metrics_printer *p, struct metric_family *family)
 {
@@ -249,7 +251,7 @@ static void print_next(struct metrics_printer *p, struct bytes *out)
         begin_family(p, p->family->hh.next);
         return;
     }
-    queue_push_front(node, &p->mark.node); /* behind it */
+    queue_push_front(node, &p->mark.node); /* Move the cursor past this metric. */
     const struct metric *metric = QUEUE_ENTRY(node, struct metric, node);
     if (!p->has_head && metric->kind != METRIC_MARK) {
         print_head(out, p->family);

@@ -1,7 +1,7 @@
-/* Counters, gauges and latency histograms, and their Prometheus text form. Loop only.
+/* Counters, gauges and latency histograms, and their Prometheus text format. For use on the event loop only.
  *
- * A metric is a plain struct embedded in its owner, so that counting costs one addition; a `struct metrics`
- * registry knows where they stand and prints them. The owner unregisters before it goes. */
+ * A metric is a plain struct embedded in its owner, so counting costs one addition. The `struct metrics`
+ * registry links the metrics by name and prints them. An owner must remove its metrics before it is freed. */
 #ifndef BASE_METRICS_H
 #define BASE_METRICS_H
 
@@ -10,9 +10,14 @@
 #include "proto/bytes.h"
 #include <stdint.h>
 
-enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM, METRIC_MARK /* of a printer */ };
+enum metric_kind {
+    METRIC_COUNTER,
+    METRIC_GAUGE,
+    METRIC_HISTOGRAM,
+    METRIC_MARK /* A printer's position in a list. */
+};
 
-/* Log-linear buckets over nanoseconds: 8 per power of two from 1 us to 64 s (HdrHistogram's idea, Tene). */
+/* Log-linear buckets of nanoseconds: 8 per power of two from 1 us to 64 s, as in Gil Tene's HdrHistogram. */
 enum { HISTOGRAM_BUCKETS = 26 * 8 + 2 };
 struct histogram {
     uint64_t counts[HISTOGRAM_BUCKETS];
@@ -22,21 +27,21 @@ struct histogram {
 };
 
 void histogram_record(struct histogram *h, uint64_t ns);
-/* quantile in [0, 1]; upper bound of the bucket it falls in, but never above the maximum seen; 0 when empty.
- */
+/* Returns the upper bound of the bucket that contains the quantile (0 to 1), capped at the largest recorded
+ * value. Returns 0 for an empty histogram. */
 uint64_t histogram_quantile(const struct histogram *h, double quantile);
-/* The index in `counts` of the bucket that `ns` falls in. */
+/* Returns the index in `counts` of the bucket that contains `ns`. */
 unsigned histogram_bucket_of(uint64_t ns);
 
 struct metric {
     struct queue node;     /* private */
     enum metric_kind kind; /* private from here */
-    char *labels;          /* e.g. topic="orders",partition="3", escaped; or empty */
+    char *labels;          /* Escaped labels, such as topic="orders",partition="3". May be empty. */
     union {
         const uint64_t *counter;
         const struct histogram *histogram;
         struct {
-            double (*read)(void *data); /* a gauge is asked when it is printed */
+            double (*read)(void *data); /* Called whenever the gauge is printed. */
             void *data;
         } gauge;
     };
@@ -47,17 +52,18 @@ struct metric_family {
     const char *name;
     const char *help;
     enum metric_kind kind;
-    struct queue metrics; /* and the marks of printers */
+    struct queue metrics; /* Also contains the cursors of active printers. */
     UT_hash_handle hh;
 };
 
 struct metrics {
-    struct metric_family *families; /* in the order of their names */
+    struct metric_family *families; /* Sorted by name. */
 };
 
 void metrics_init(struct metrics *m);
-void metrics_close(struct metrics *m); /* every metric must have been removed */
-/* `name` ("flotilla_produce_acks_total") and `help` are static; `labels` is copied; NULL: none. */
+void metrics_close(struct metrics *m); /* All metrics must have been removed. */
+/* Register a metric. `name` (such as "flotilla_produce_acks_total") and `help` must be static strings.
+ * `labels` is copied and may be NULL. */
 void metrics_add_counter(struct metrics *m, struct metric *metric, const char *name, const char *help,
                          const char *labels, const uint64_t *value);
 void metrics_add_gauge(struct metrics *m, struct metric *metric, const char *name, const char *help,
@@ -66,19 +72,20 @@ void metrics_add_histogram(struct metrics *m, struct metric *metric, const char 
                            const char *labels, const struct histogram *h);
 void metrics_remove(struct metric *metric);
 
-/* Prometheus text exposition format 0.0.4; histograms as cumulative le buckets in seconds (coarsened to a
- * few), with _sum and _count. Metrics of one name are printed together.
+/* Prints the registry in the Prometheus text exposition format 0.0.4. Metrics of one name are printed
+ * together. A histogram is printed as a reduced set of cumulative `le` buckets in seconds, with _sum and
+ * _count.
  *
- * A node has ten metrics for each of its thousands of partitions: they are printed some at a time, and may
- * come and go meanwhile. */
+ * A node has about ten metrics for each of thousands of partitions, so printing is incremental. Metrics may
+ * be added and removed between steps. */
 struct metrics_printer {
-    struct metric mark;           /* private: behind the last one printed */
-    struct metric_family *family; /* NULL at the end */
+    struct metric mark;           /* Private. Linked into the family's list after the last metric printed. */
+    struct metric_family *family; /* The family being printed; NULL when printing is complete. */
     bool has_head;
 };
 void metrics_print_start(const struct metrics *m, struct metrics_printer *p);
-/* Whether there are more. */
+/* Appends the next metrics to `out`. Returns true if more remain. */
 bool metrics_print_some(struct metrics_printer *p, struct bytes *out);
-void metrics_print_stop(struct metrics_printer *p); /* needless at the end */
+void metrics_print_stop(struct metrics_printer *p); /* Needed only to stop before the end. */
 
 #endif

@@ -1,7 +1,9 @@
+/* Implements the pseudorandom number generator. */
 #include "node/base/prng.h"
 #include "node/base/assert.h"
 
-/* splitmix64 (Steele, Lea, Flood): spreads a seed of any quality, also 0, over the whole state. */
+/* Returns the next splitmix64 value (Steele, Lea and Flood). It expands any seed, including 0, into a
+ * well-mixed state. */
 static uint64_t splitmix64(uint64_t *state)
 {
     uint64_t z = *state += 0x9e3779b97f4a7c15u;
@@ -36,12 +38,12 @@ uint64_t prng_next(struct prng *p)
     return result;
 }
 
-/* Multiply-shift with rejection (Lemire 2019), so that no value is favoured. */
+/* Uses multiply-shift with rejection (Lemire 2019) to avoid modulo bias. */
 uint64_t prng_below(struct prng *p, uint64_t bound)
 {
     ASSERT(bound > 0);
     unsigned __int128 product = (unsigned __int128)prng_next(p) * bound;
-    if ((uint64_t)product < bound) { /* else it is not rejected, and the division is saved */
+    if ((uint64_t)product < bound) { /* Larger values are never rejected, so they skip the division. */
         uint64_t rejected = -bound % bound;
         while ((uint64_t)product < rejected)
             product = (unsigned __int128)prng_next(p) * bound;

@@ -1,4 +1,5 @@
-/* xoshiro256** (Blackman, Vigna): fast, seedable, not for secrets. */
+/* The xoshiro256** pseudorandom number generator (Blackman and Vigna). It is fast and seedable, but not
+ * cryptographically secure. */
 #ifndef BASE_PRNG_H
 #define BASE_PRNG_H
 
@@ -10,7 +11,7 @@ struct prng {
 
 void prng_init(struct prng *p, uint64_t seed);
 uint64_t prng_next(struct prng *p);
-/* Uniform in [0, bound); bound > 0. */
+/* Returns a uniformly distributed number in [0, bound). `bound` must be positive. */
 uint64_t prng_below(struct prng *p, uint64_t bound);
 
 #endif

@@ -1,4 +1,5 @@
-/* Intrusive doubly-linked list. An element embeds a `struct queue` node. */
+/* An intrusive circular doubly-linked list. Each element embeds a `struct queue` node, and the list head is a
+ * node that points to itself when the list is empty. */
 #ifndef BASE_QUEUE_H
 #define BASE_QUEUE_H
 
@@ -19,7 +20,7 @@ static inline bool queue_empty(const struct queue *q)
 {
     return q->next == q;
 }
-static inline void queue_push(struct queue *head, struct queue *node) /* at the tail */
+static inline void queue_push(struct queue *head, struct queue *node) /* Appends at the tail. */
 {
     node->prev = head->prev;
     node->next = head;
@@ -33,7 +34,7 @@ static inline void queue_push_front(struct queue *head, struct queue *node)
     head->next->prev = node;
     head->next = node;
 }
-/* Leaves the node initialised, so that removing twice is harmless. */
+/* Unlinks the node and reinitializes it, so removing it twice is harmless. */
 static inline void queue_remove(struct queue *node)
 {
     node->prev->next = node->next;
@@ -48,7 +49,7 @@ static inline struct queue *queue_last(const struct queue *head)
 {
     return head->prev;
 }
-/* Moves all nodes of `from` to the (empty, initialised) `to`. */
+/* Moves all nodes from `from` to `to`, which must not contain any nodes. */
 static inline void queue_move(struct queue *from, struct queue *to)
 {
     if (queue_empty(from)) {

@@ -1,3 +1,4 @@
+/* Dispatches the env functions to the implementation, and runs timers and deferred tasks. */
 #include "node/base/assert.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
@@ -319,7 +320,7 @@ void env_stream_close(struct env_stream *stream, void (*cb)(void *data), void *d
     stream->ops->close(stream, cb, data);
 }
 
-/* ---- the loop ---- */
+/* ---- event loop ---- */
 
 void env_run(struct env *env)
 {

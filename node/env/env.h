@@ -1,14 +1,15 @@
-/* The environment: clock, randomness, timers, deferred work, worker threads, files and streams, as one
- * vtable. All of the node above this room compiles against it, so that a whole cluster can run in one process
- * on a simulated clock, disk and network. env_uv.c is the real one (libuv, pread/pwritev, fdatasync).
+/* The environment: clock, randomness, timers, deferred tasks, worker threads, files and streams behind one
+ * vtable. All higher layers use only this interface, so an entire cluster can run in one process on a
+ * simulated clock, disk and network. env_uv.c is the production implementation (libuv, pread/pwritev,
+ * fdatasync).
  *
- * Thread rule: an env belongs to one loop thread; every function is called there and every callback fires
- * there. The only exceptions are the functions marked [worker]: they may also be called from inside an
- * env_work function; and env_post.
+ * Threads: an env belongs to one event loop thread. All functions are called on that thread and all callbacks
+ * run on it. The exceptions are env_post and the functions marked [worker], which may also be called from an
+ * env_work function.
  *
- * Callback rule: the caller owns request and handle structs, which must stay in place until the callback. A
- * nonzero return means that the callback will never fire; 0 means exactly once, never from inside the
- * submitting call. */
+ * Callbacks: the caller owns the request and handle structs, which must stay valid until the callback. A
+ * nonzero return value means that the callback will never be called. Zero means that it will be called
+ * exactly once, and never from inside the submitting call. */
 #ifndef ENV_ENV_H
 #define ENV_ENV_H
 
@@ -20,82 +21,84 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct env; /* begins with a pointer to its implementation's operations: see env_ops.h */
+struct env; /* Defined in env_ops.h. */
 
 /* ---- clock and randomness ---- */
 
-/* Monotonic; the time at the start of this loop turn (cheap). */
+/* Returns the monotonic time, cached for the current loop iteration, which makes the call cheap. */
 uint64_t env_now_ns(struct env *env);
 static inline uint64_t env_now_ms(struct env *env)
 {
     return env_now_ns(env) / 1000000u;
 }
-/* Monotonic, read now: for measuring latencies inside a turn. [worker] */
+/* Reads the monotonic clock without caching, for measuring latencies within a loop iteration. [worker] */
 uint64_t env_clock_ns(struct env *env);
-/* Monotonic, read now, and including the time in which the machine was suspended: it advances as a correct
- * wall clock does. */
+/* Reads a monotonic clock that includes the time in which the machine was suspended, so it advances like a
+ * correct wall clock. */
 int64_t env_uptime_ms(struct env *env);
-/* Milliseconds since the epoch; may jump, or be wrong. Prefer cluster_time_ms. */
+/* Returns milliseconds since the epoch. This clock may jump or be wrong; prefer cluster_time_ms. */
 int64_t env_wall_ms(struct env *env);
 uint64_t env_random(struct env *env);
-/* Cryptographically strong, for identifiers (UUIDs, sessions). */
+/* Fills `out` with cryptographically strong random bytes, for identifiers such as UUIDs and sessions. */
 void env_random_bytes(struct env *env, void *out, size_t size);
 
 /* ---- timers and deferred work ---- */
 
 struct env_timer {
     uint64_t deadline_ns; /* private from here */
-    uint64_t sequence;    /* equal deadlines fire in the order in which they were started */
-    size_t position;      /* in the heap, + 1; 0: not running */
+    uint64_t sequence;    /* Start order, which breaks ties between equal deadlines. */
+    size_t position;      /* Heap index plus 1; 0 if the timer is not running. */
     void (*cb)(struct env_timer *timer);
 };
 
-/* A zeroed timer is stopped. Needs no closing; stop it before its memory goes. */
+/* Starts or restarts the timer. A zeroed timer is stopped. A timer needs no closing, but must be stopped
+ * before it is freed. */
 void env_timer_start(struct env *env, struct env_timer *timer, uint64_t delay_ns,
                      void (*cb)(struct env_timer *timer));
-void env_timer_stop(struct env *env, struct env_timer *timer); /* stopped already: no effect */
+void env_timer_stop(struct env *env, struct env_timer *timer); /* Has no effect on a stopped timer. */
 static inline bool env_timer_running(const struct env_timer *timer)
 {
     return timer->position != 0;
 }
 
-/* Runs `cb` once, after the callbacks of this loop turn and before the loop waits for I/O: the place to send
- * what a turn has gathered in one system call. Deferring a task that is already waiting has no effect. */
+/* A deferred task. env_defer runs `cb` once, after the callbacks of this loop iteration and before the loop
+ * waits for I/O. Use it to send the output of one iteration in a single system call. Deferring a task that is
+ * already queued has no effect. */
 struct env_task {
-    struct queue node; /* private; a zeroed task is idle */
+    struct queue node; /* Private. A zeroed task is idle. */
     void (*cb)(struct env_task *task);
 };
 void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task));
 void env_task_cancel(struct env *env, struct env_task *task);
 
-/* Runs `work` on a worker thread, then `done` on the loop. `work` touches only what the job owns and the
- * functions marked [worker]. No order is promised between jobs. */
+/* A background job. env_work runs `work` on a worker thread and then `done` on the loop. `work` may only
+ * access data that the job owns and call functions marked [worker]. Jobs run in no particular order. */
 struct env_work {
     void (*work)(struct env_work *job);
     void (*done)(struct env_work *job);
-    void *private_; /* of the implementation */
+    void *private_; /* Reserved for the implementation. */
 };
 void env_work(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
               void (*done)(struct env_work *job));
 
-/* Runs `cb` on the loop: the one way in for a thread that is neither the loop nor a worker of ours, such as a
- * library's own. May be called on any thread. The post stays in place until `cb`; posts of one thread arrive
- * in their order. */
+/* A callback posted from another thread. env_post runs `cb` on the loop and may be called on any thread. It
+ * is the only entry point for threads other than the loop and our workers, such as those of a library. The
+ * struct must stay valid until `cb`. Posts from one thread are delivered in order. */
 struct env_post {
     void (*cb)(struct env_post *post); /* private from here */
     struct env_post *next;
 };
 void env_post(struct env *env, struct env_post *post, void (*cb)(struct env_post *post));
 
-/* ---- files: synchronous; called from a worker, or from the loop where blocking is meant (start-up) ---- */
+/* ---- files (blocking: call from a worker, or from the loop during start-up) ---- */
 
 struct env_file;
 
 enum env_open_flag {
     ENV_READ = 1,
-    ENV_WRITE = 2, /* implies reading */
+    ENV_WRITE = 2, /* Implies ENV_READ. */
     ENV_CREATE = 4,
-    ENV_EXCLUSIVE = 8, /* with CREATE: ERR_EXISTS when there */
+    ENV_EXCLUSIVE = 8, /* With ENV_CREATE, fail with ERR_EXISTS if the file exists. */
     ENV_TRUNCATE = 16,
 };
 
@@ -104,60 +107,64 @@ struct env_iovec {
     size_t size;
 };
 
-/* All return 0 (or a count) or an error code. Short reads happen at the end of the file only; short writes
- * never. [worker] */
-/* ERR_NOT_A_FILE: a directory, a pipe or the like. */
+/* The file functions return 0 (or a byte count) on success and an error code on failure. A read is short only
+ * at the end of the file, and a write is never short. [worker] */
+/* Opens a regular file. Returns ERR_NOT_A_FILE for a directory, pipe or other special file. */
 int env_file_open(struct env *env, const char *path, int flags, struct env_file **file);
-void env_file_close(struct env *env, struct env_file *file); /* does not sync */
+void env_file_close(struct env *env, struct env_file *file); /* Does not sync. */
 ssize_t env_file_read(struct env_file *file, void *data, size_t size, uint64_t position);
 /* Returns true if the page cache holds the entire range, and false if it does not or that is unknown. Causes
  * no disk I/O. */
 bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size);
-/* Takes these bytes out of the page cache, as far as the disk has them: they are read from there next. For
- * what nobody will read, and for a wrong bit that may be in memory only. */
-enum { ENV_TO_THE_END = 0 }; /* as a size */
+/* Evicts the clean pages of a range from the page cache, so the next read goes to the disk. Use it for data
+ * that will not be read again, and to check whether corruption exists only in memory. */
+enum { ENV_TO_THE_END = 0 }; /* As `size`, selects the rest of the file. */
 void env_file_forget(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
-/* fdatasync. After an error the file's un-synced state is unknown: it must never be retried as if it had
- * worked. */
+/* Calls fdatasync. After an error the state of the unsynced data is unknown, so the caller must not retry and
+ * trust a later success. */
 int env_file_sync(struct env_file *file);
-/* Gives the range space, extending the size, zero-filled (fallocate). ERR_NO_SPACE leaves the file as it was.
- */
+/* Allocates zero-filled space for the range and extends the file size (fallocate). On ERR_NO_SPACE the file
+ * is unchanged. */
 int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_truncate(struct env_file *file, uint64_t size);
 int env_file_size(struct env_file *file, uint64_t *size);
-/* Exclusive advisory lock for the process's life: ERR_LOCKED when another has it. */
+/* Takes an exclusive advisory lock that lasts until the file is closed. Returns ERR_LOCKED if the file is
+ * already locked. */
 int env_file_lock(struct env_file *file);
 
-int env_dir_create(struct env *env, const char *path); /* one level; 0 when it is there already */
+/* Creates one level only. Returns 0 if the directory exists. */
+int env_dir_create(struct env *env, const char *path);
 /* Makes entries created, renamed or removed in the directory durable. */
 int env_dir_sync(struct env *env, const char *path);
-/* Calls `each` per entry ("." and ".." left out), in name order. */
+/* Calls `each` for every entry except "." and "..", in name order. */
 int env_dir_list(struct env *env, const char *path, void (*each)(void *data, const char *name), void *data);
 int env_rename(struct env *env, const char *from, const char *to);
-/* The names are gone after it; the space of large files follows piece by piece, since a disk may keep
- * everybody's syncs waiting while it frees much. Who has such a file open can still read it. */
-int env_remove(struct env *env, const char *path); /* a file; ERR_NOT_FOUND */
+/* Removes a file. The name disappears immediately, but the space of a large file is freed gradually, because
+ * freeing much space in one step can stall all syncs on the disk. Open descriptors of the file remain
+ * readable. */
+/* Returns ERR_NOT_FOUND if the file does not exist. */
+int env_remove(struct env *env, const char *path);
 /* Large files stay open while their space is freed, but use at most 1/N of the limit of open files. */
 enum { ENV_REMOVAL_FILES_PART = 16 };
-int env_dir_remove(struct env *env, const char *path); /* a directory with its files, recursively */
-/* Free bytes of the file system that holds `path`. */
+int env_dir_remove(struct env *env, const char *path); /* Removes a directory recursively. */
+/* Gets the free bytes of the file system that contains `path`. */
 int env_free_space(struct env *env, const char *path, uint64_t *bytes);
 struct env_disk_usage {
-    uint64_t free_bytes; /* available to this process */
+    uint64_t free_bytes; /* Bytes available to this process. */
     uint64_t size_bytes;
 };
-/* Both figures of that file system. */
+/* Gets the free and total bytes of the file system that contains `path`. */
 int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 
 /* ---- memory ---- */
 
-/* Of the machine, or what the process's control group may use of it. 0: not known. */
+/* Returns the machine's memory size or the process's cgroup limit, whichever is smaller, or 0 if unknown. */
 uint64_t env_memory_bytes(struct env *env);
 
-/* What this process uses of the operating system; 0 where a figure is not known, as in the simulator. */
+/* The operating system resources that this process uses. Unknown values are 0, as in the simulator. */
 struct env_process_usage {
-    uint64_t resident_bytes; /* without pages of files, which the kernel can reclaim */
+    uint64_t resident_bytes; /* Excludes file-backed pages, which the kernel can reclaim. */
     uint64_t open_fds;
     uint64_t max_fds;
 };
@@ -168,37 +175,42 @@ void env_process_usage(struct env *env, struct env_process_usage *usage);
 struct env_stream;
 
 struct env_stream_callbacks {
-    /* Where the next bytes go: at least one byte of space. May be asked again without a read in between. */
+    /* Provides a buffer of at least one byte for the next read. May be called again without a read in
+     * between. */
     void (*alloc)(void *data, unsigned char **into, size_t *size);
-    /* n > 0: bytes arrived in the last alloc's space. n < 0: an error code (ERR_CLOSED: the peer closed its
-     * side); no further read callbacks. The owner must close the stream. */
+    /* If n > 0, n bytes were read into the last buffer from `alloc`. If n < 0, it is an error code
+     * (ERR_CLOSED if the peer closed its side): no further read callbacks follow, and the owner must close
+     * the stream. */
     void (*read)(void *data, ssize_t n);
 };
 
-/* Connects a TCP stream (TCP_NODELAY). A name is resolved off the loop, for as long as the system resolver
- * takes; then each of its addresses gets `timeout_ns`. `cb` gets 0, ERR_NOT_FOUND (the name has no address),
- * ERR_CONNECTION_REFUSED, ERR_UNREACHABLE, ERR_TIMED_OUT, ...; on failure the stream must still be closed. */
+/* Connects a TCP stream with TCP_NODELAY. A host name is resolved on another thread, with no timeout except
+ * the system resolver's. Each address then gets `timeout_ns`. `cb` receives 0 or an error such as
+ * ERR_NOT_FOUND (the name has no address), ERR_CONNECTION_REFUSED, ERR_UNREACHABLE or ERR_TIMED_OUT. The
+ * stream must be closed even after a failure. */
 int env_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
                 struct env_stream **stream, void (*cb)(void *data, struct env_stream *stream, int status),
                 void *data);
 
 struct env_listener;
-/* `cb` gets a connected stream that the callee owns. Port 0: any free one, see env_listener_port. */
+/* Starts listening. `cb` receives each accepted stream and takes ownership of it. Port 0 selects a free port,
+ * which env_listener_port returns. */
 int env_listen(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                void (*cb)(void *data, struct env_stream *stream), void *data);
 uint16_t env_listener_port(const struct env_listener *listener);
 void env_listener_close(struct env_listener *listener);
 
-/* Reading is off until started; stopping is how back-pressure reaches the peer. */
+/* Start, stop and resume reading. A new stream does not read until started. Stopping applies back-pressure to
+ * the peer. */
 void env_stream_read_start(struct env_stream *stream, const struct env_stream_callbacks *callbacks,
                            void *data);
 void env_stream_read_stop(struct env_stream *stream);
 void env_stream_read_resume(struct env_stream *stream);
 
-/* Writes all slices in order with one system call where the socket takes them, without copying. The request
- * takes over the references of `slices` (not the array) and drops them before `cb`; after a nonzero return
- * they stay the caller's. Callbacks fire in the order of the writes. `cb` gets 0 or an error; after an error
- * the stream is broken. */
+/* A write request. env_stream_write writes the slices in order without copying, in one system call if the
+ * socket has enough buffer space. The request takes over the slices' references (but not the array) and drops
+ * them before `cb`. After a nonzero return the caller still owns them. Callbacks run in the order of the
+ * writes and receive 0 or an error. After an error the stream is unusable. */
 struct env_write {
     void *data;                                    /* public */
     void (*cb)(struct env_write *req, int status); /* private from here */
@@ -210,30 +222,33 @@ struct env_write {
 };
 int env_stream_write(struct env_stream *stream, struct env_write *req, const struct slice *slices, unsigned n,
                      void (*cb)(struct env_write *req, int status));
-/* Bytes accepted by env_stream_write that the kernel has not taken yet. */
+/* Returns the number of bytes that env_stream_write has accepted but not yet passed to the kernel. */
 size_t env_stream_pending(const struct env_stream *stream);
-/* "127.0.0.1:4711" of the other end, for log lines; and whether it is on this machine. */
+/* Returns the peer's address, such as "127.0.0.1:4711", for log lines. */
 const char *env_stream_peer(const struct env_stream *stream);
-/* This end's address without its port, "10.0.0.2": the one that the other end has connected to. "": not
- * known. */
+/* Returns the local address that the peer connected to, without the port (such as "10.0.0.2"), or "" if it is
+ * unknown. */
 const char *env_stream_local_host(const struct env_stream *stream);
 bool env_stream_is_loopback(const struct env_stream *stream);
-/* Outstanding writes complete with ERR_CANCELED, no read callback fires any more, then `cb` (may be NULL)
- * does: the stream is gone after it. */
+/* Closes the stream. No more read callbacks run, and outstanding writes complete with ERR_CANCELED. Then `cb`
+ * (which may be NULL) is called and the stream is freed. */
 void env_stream_close(struct env_stream *stream, void (*cb)(void *data), void *data);
 
-/* ---- the loop ---- */
+/* ---- event loop ---- */
 
-/* The real environment on a libuv loop of its own. `seed` 0: from the system. */
+/* Creates the production environment with its own libuv loop. If `seed` is 0, the system supplies a random
+ * seed. */
 struct env *env_uv_create(uint64_t seed);
-/* Runs until env_stop, or until nothing is left to wait for. */
+/* Runs the loop until env_stop is called or no events can occur any more. */
 void env_run(struct env *env);
-/* One turn; blocks for events only when `wait`. For tests, and for work outside of env_run. */
+/* Runs one loop iteration, which blocks for events only if `wait` is true. For tests and for work outside
+ * env_run. */
 void env_run_once(struct env *env, bool wait);
 void env_stop(struct env *env);
 /* Calls `cb` on the loop when the process gets the signal. */
 int env_on_signal(struct env *env, int signal, void (*cb)(void *data, int signal), void *data);
-/* All streams and listeners must be closed; runs the loop until their close callbacks have fired. */
+/* Runs the loop until pending close callbacks and jobs have completed, then frees the environment. All
+ * streams and listeners must have been closed. */
 void env_destroy(struct env *env);
 
 #endif

@@ -1,5 +1,6 @@
-/* What an implementation of the environment provides; for implementations only. env.c dispatches to it and
- * keeps what they share: the timer heap and the list of deferred tasks. */
+/* The operations that an environment implementation provides. Only implementations include this header. env.c
+ * dispatches to these operations and manages the shared parts: the timer heap and the queue of deferred
+ * tasks. */
 #ifndef ENV_ENV_OPS_H
 #define ENV_ENV_OPS_H
 
@@ -15,9 +16,9 @@ struct env_ops {
     uint64_t (*random)(struct env *env);
     void (*random_bytes)(struct env *env, void *out, size_t size);
     uint64_t (*memory_bytes)(struct env *env);
-    /* job->work and job->done are set. */
+    /* Submits a job whose `work` and `done` fields are already set. */
     void (*work)(struct env *env, struct env_work *job);
-    /* post->cb is set. Any thread. */
+    /* Submits a post whose `cb` field is already set. May be called on any thread. */
     void (*post)(struct env *env, struct env_post *post);
 
     int (*file_open)(struct env *env, const char *path, int flags, struct env_file **file);
@@ -29,7 +30,7 @@ struct env_ops {
     int (*remove)(struct env *env, const char *path);
     int (*dir_remove)(struct env *env, const char *path);
     int (*disk_usage)(struct env *env, const char *path, struct env_disk_usage *usage);
-    void (*process_usage)(struct env *env, struct env_process_usage *usage); /* may be NULL */
+    void (*process_usage)(struct env *env, struct env_process_usage *usage); /* May be NULL. */
 
     int (*connect)(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
                    struct env_stream **stream, void (*cb)(void *data, struct env_stream *stream, int status),
@@ -48,15 +49,17 @@ struct env_ops {
 struct env {
     const struct env_ops *ops;
     struct timer_heap timers;
-    struct queue deferred; /* struct env_task */
-    uint64_t sabotage;     /* a mask of 1 << enum sabotage; 0 but in the simulator */
-    unsigned small_bounds; /* a mask of 1 << enum bound; likewise */
+    struct queue deferred; /* Queue of struct env_task. */
+    uint64_t sabotage;     /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
+    /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
+    unsigned small_bounds;
     uint64_t bounds_passed[BOUNDS];
 };
 
 void env_init(struct env *env, const struct env_ops *ops);
 void env_close(struct env *env);
-/* Runs the deferred tasks; those that they defer too, up to a bound, so that I/O gets its turn. */
+/* Runs the deferred tasks, including those that they defer. The number of passes is limited to avoid starving
+ * I/O. */
 void env_run_deferred(struct env *env);
 static inline bool env_has_deferred(const struct env *env)
 {
@@ -88,7 +91,8 @@ struct env_stream_ops {
                  void (*cb)(struct env_write *req, int status));
     size_t (*pending)(const struct env_stream *stream);
     const char *(*peer)(const struct env_stream *stream);
-    const char *(*local_host)(const struct env_stream *stream); /* may be NULL: not known */
+    /* May be NULL if the address is unknown. */
+    const char *(*local_host)(const struct env_stream *stream);
     bool (*is_loopback)(const struct env_stream *stream);
     void (*close)(struct env_stream *stream, void (*cb)(void *data), void *data);
 };

@@ -1,4 +1,5 @@
-/* Files of the real environment: blocking POSIX calls, usable from any thread. */
+/* File and process operations of the production environment. They are blocking POSIX calls and may be used
+ * from any thread. */
 #ifndef ENV_ENV_POSIX_H
 #define ENV_ENV_POSIX_H
 
@@ -13,7 +14,7 @@ int posix_rename(struct env *env, const char *from, const char *to);
  * Threads started afterwards inherit it. Has no effect before Linux 6.12. */
 void posix_shorten_time_slice(void);
 
-uint64_t posix_clock_ns(void); /* monotonic */
+uint64_t posix_clock_ns(void); /* Reads CLOCK_MONOTONIC. */
 int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);
 void posix_process_usage(struct env *env, struct env_process_usage *usage);
 

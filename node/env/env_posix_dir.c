@@ -1,3 +1,4 @@
+/* Directory operations of the production environment. */
 #include "node/env/env_posix.h"
 #include <dirent.h>
 #include <errno.h>

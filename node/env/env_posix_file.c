@@ -1,3 +1,4 @@
+/* File operations of the production environment. */
 #include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/env/env_posix.h"
@@ -69,7 +70,7 @@ static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
     (void)posix_fadvise(fd_of(file), (off_t)position, (off_t)size, POSIX_FADV_DONTNEED);
 }
 
-/* pwritev until all of `iov` (which is used up) is written. */
+/* Calls pwritev until all of `iov` is written, modifying `iov` as it goes. Returns 0 or an error. */
 static int write_all(int fd, struct iovec *iov, int n, uint64_t position)
 {
     while (n > 0) {
@@ -79,7 +80,8 @@ static int write_all(int fd, struct iovec *iov, int n, uint64_t position)
         if (written < 0)
             return error_from_errno(errno);
         if (written == 0 && iov->iov_len > 0)
-            return ERR_IO; /* no error and no progress: never seen, and must not spin */
+            /* A write without progress or error should not happen, but must not cause an endless loop. */
+            return ERR_IO;
         position += (uint64_t)written;
         size_t left = (size_t)written;
         for (; n > 0 && left >= iov->iov_len; iov++, n--)
@@ -140,7 +142,7 @@ static int file_truncate(struct env_file *file, uint64_t size)
     return rv == 0 ? 0 : error_from_errno(errno);
 }
 
-/* For file systems without fallocate: writes the zeros behind the present end. */
+/* Extends the file by writing zeros, for file systems without fallocate. */
 static int allocate_by_writing(struct env_file *file, uint64_t from, uint64_t end)
 {
     static const char zeros[64 * 1024];
@@ -169,7 +171,7 @@ static int file_allocate(struct env_file *file, uint64_t position, uint64_t size
         rv = allocate_by_writing(file, before > position ? before : position, position + size);
     else
         rv = error_from_errno(errno);
-    if (rv != 0) /* a full file system may have given a part */
+    if (rv != 0) /* A full file system may have allocated part of the range. */
         (void)file_truncate(file, before);
     return rv;
 }
@@ -196,7 +198,7 @@ static const struct env_file_ops file_ops = {
 
 static int open_flags(int flags)
 {
-    /* Not to wait for the other end of what turns out to be a pipe; files do not care. */
+    /* O_NONBLOCK keeps open() from blocking if the path is a pipe. It has no effect on regular files. */
     int result = O_CLOEXEC | O_NONBLOCK | ((flags & ENV_WRITE) != 0 ? O_RDWR : O_RDONLY);
     if ((flags & ENV_CREATE) != 0)
         result |= O_CREAT;

@@ -1,4 +1,4 @@
-/* The resources that this process uses, from /proc. */
+/* Reads this process's resource usage from /proc. */
 #include "node/base/heap_trim.h"
 #include "node/env/env_posix.h"
 #include <sys/resource.h>
@@ -10,7 +10,8 @@ static void count_entry(void *data, const char *name)
     ++*(uint64_t *)data;
 }
 
-/* Since Linux 6.2 the directory's size is the count, which saves listing every descriptor. */
+/* Returns the number of open descriptors. Since Linux 6.2 the directory's size is that number, which avoids
+ * listing it. */
 static uint64_t count_fds(struct env *env, uint64_t max_fds)
 {
     static const char directory[] = "/proc/self/fd";
@@ -20,7 +21,7 @@ static uint64_t count_fds(struct env *env, uint64_t max_fds)
         return 0;
     if (status.st_size > 0)
         return (uint64_t)status.st_size;
-    /* Listing needs a descriptor itself, and fails when none is left. */
+    /* Listing the directory needs a descriptor itself, so it fails when none is free. */
     return posix_dir_list(env, directory, count_entry, &count) == 0 ? count - 1 : max_fds;
 }
 

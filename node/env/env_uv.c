@@ -1,4 +1,4 @@
-/* The real environment: a libuv loop of its own, timers on a timerfd, deferred tasks, signals. */
+/* The production environment: a libuv loop, timers on a timerfd, deferred tasks and signals. */
 #include "node/env/env_uv.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -28,7 +28,7 @@ static uint64_t clock_ns(struct env *env)
 static uint64_t now_ns(struct env *env)
 {
     struct env_uv *e = env_uv_of(env);
-    if (!e->turning) /* start-up may take long */
+    if (!e->turning) /* Do not cache the time outside the loop, because start-up may take long. */
         return posix_clock_ns();
     if (e->now_ns == 0)
         e->now_ns = posix_clock_ns();
@@ -67,7 +67,7 @@ static void random_bytes(struct env *env, void *out, size_t size)
         ssize_t n = getrandom(at, size, 0);
         if (n < 0 && errno == EINTR)
             continue;
-        ASSERT(n > 0); /* identifiers that might repeat are worse than no node */
+        ASSERT(n > 0); /* Abort rather than risk duplicate identifiers. */
         at += n;
         size -= (size_t)n;
     }
@@ -75,8 +75,8 @@ static void random_bytes(struct env *env, void *out, size_t size)
 
 /* ---- timers ---- */
 
-/* The timer is relative, because tools that shift a process's wall clock (libfaketime) also shift absolute
- * deadlines on the monotonic clock. `delay_ns` must not be 0, which would disarm it. */
+/* Arms the timerfd with a relative time, because tools that shift a process's wall clock (libfaketime) also
+ * shift absolute deadlines on the monotonic clock. `delay_ns` must not be 0, which would disarm the timer. */
 static void timer_fd_arm(struct env_uv *e, uint64_t deadline_ns, uint64_t delay_ns)
 {
     struct itimerspec when = {.it_value = {(time_t)(delay_ns / NS_PER_S), (long)(delay_ns % NS_PER_S)}};
@@ -96,8 +96,8 @@ static void on_timer_fd(uv_poll_t *poll, int status, int events)
         e->armed_ns = 0;
 }
 
-/* Whether the loop may block: no timer is due yet. The descriptor is armed only when the soonest deadline has
- * moved forward; waking once in vain costs less than a system call per restarted timer. */
+/* Returns true if no timer is due, so the loop may block. The timerfd is re-armed only when the earliest
+ * deadline has moved closer: a spurious wake-up costs less than a system call for each restarted timer. */
 static bool timers_prepare(struct env_uv *e)
 {
     uint64_t next_ns = timer_heap_next(&e->base.timers);
@@ -123,7 +123,7 @@ static void timers_init(struct env_uv *e)
     uv_unref((uv_handle_t *)&e->timer_poll);
 }
 
-/* ---- work ---- */
+/* ---- worker jobs ---- */
 
 static void work(struct env *env, struct env_work *job)
 {
@@ -135,9 +135,10 @@ static void post(struct env *env, struct env_post *request)
     post_box_put(env_uv_of(env)->posts, request);
 }
 
-/* ---- the loop ---- */
+/* ---- event loop ---- */
 
-/* All handles of our own are unreferenced, so the loop is alive by what the owner has open. */
+/* Returns true if an event can still occur. Our internal handles are unreferenced, so only the owner's
+ * handles, timers, tasks and jobs keep the loop alive. */
 static bool alive(struct env_uv *e)
 {
     return timer_heap_next(&e->base.timers) != UINT64_MAX || env_has_deferred(&e->base) ||
@@ -148,10 +149,11 @@ static void turn(struct env_uv *e, bool wait)
 {
     e->turning = true;
     env_run_deferred(&e->base);
-    /* The deferred tasks may have closed the last thing that could end a wait. */
+    /* The deferred tasks may have closed the last event source, in which case waiting would block forever. */
     wait = wait && alive(e) && timers_prepare(e) && !env_has_deferred(&e->base);
     e->now_ns = 0;
-    uv_ref((uv_handle_t *)&e->timer_poll); /* uv_run does not even look at a loop without references */
+    /* uv_run returns without polling if the loop has no referenced handle. */
+    uv_ref((uv_handle_t *)&e->timer_poll);
     uv_run(&e->loop, wait ? UV_RUN_ONCE : UV_RUN_NOWAIT);
     uv_unref((uv_handle_t *)&e->timer_poll);
     timer_heap_run(&e->base.timers, now_ns(&e->base));
@@ -288,7 +290,7 @@ static const struct env_ops ops = {
 
 struct env *env_uv_create(uint64_t seed)
 {
-    signal(SIGPIPE, SIG_IGN); /* a peer that went away is an error of the write, not the end of the process */
+    signal(SIGPIPE, SIG_IGN); /* A closed peer must fail the write instead of killing the process. */
     struct env_uv *e = memory_zalloc(sizeof(*e));
     env_init(&e->base, &ops);
     int rv = uv_loop_init(&e->loop);

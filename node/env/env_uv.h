@@ -1,4 +1,4 @@
-/* Inside of the real environment, shared by the env_uv_*.c files. */
+/* Internals of the production environment, shared by the env_uv_*.c files. */
 #ifndef ENV_ENV_UV_H
 #define ENV_ENV_UV_H
 
@@ -15,18 +15,18 @@ struct env_uv {
     struct env base;
     uv_loop_t loop;
     bool turning;
-    uint64_t now_ns; /* of this turn; 0 until somebody asks */
+    uint64_t now_ns; /* Cached time of this loop iteration; 0 until first requested. */
     bool stopping;
     struct prng prng;
-    int timer_fd; /* a timerfd keeps deadlines to the microsecond, where epoll_wait would round them to
-                     milliseconds */
+    /* A timerfd gives microsecond precision, whereas epoll_wait rounds timeouts to milliseconds. */
+    int timer_fd;
     uv_poll_t timer_poll;
-    uint64_t armed_ns; /* what timer_fd will fire at; 0: nothing */
+    uint64_t armed_ns; /* Deadline for which timer_fd is armed; 0 if it is not armed. */
     struct work_pool *pool;
     struct post_box *posts;
     struct remover *remover;
-    struct queue signals; /* struct signal_watch */
-    unsigned open;        /* streams and listeners that nobody has closed yet */
+    struct queue signals; /* Queue of struct signal_watch. */
+    unsigned open;        /* Number of streams and listeners that are not closed yet. */
 };
 
 static inline struct env_uv *env_uv_of(struct env *env)
@@ -34,7 +34,7 @@ static inline struct env_uv *env_uv_of(struct env *env)
     return (struct env_uv *)env;
 }
 
-/* libuv's codes, those without an errno too, in our table. */
+/* Translates a libuv status, including those without an errno, to one of our error codes. */
 int env_uv_error(int status);
 
 /* ---- waking the loop (env_uv_wake.c) ---- */
@@ -46,43 +46,44 @@ struct loop_wake {
     void (*closed)(struct loop_wake *wake);
 };
 
-/* Does not keep the loop alive. */
+/* Initializes the handle. It does not keep the loop alive. */
 void loop_wake_init(struct loop_wake *wake, uv_loop_t *loop, void (*cb)(struct loop_wake *wake));
-/* Any thread. `cb` follows on the loop, once for all sends before it. */
+/* Schedules `cb` on the loop. May be called on any thread. Several calls may be coalesced into one
+ * callback. */
 void loop_wake_send(struct loop_wake *wake);
-/* Nobody may send any more. */
+/* Closes the handle. No thread may call loop_wake_send afterwards. */
 void loop_wake_close(struct loop_wake *wake, void (*closed)(struct loop_wake *wake));
 
 /* ---- worker threads (env_uv_work.c) ---- */
 
 struct work_pool *work_pool_create(uv_loop_t *loop);
 void work_pool_submit(struct work_pool *pool, struct env_work *job);
-/* Jobs whose `done` has not run. */
+/* Returns the number of jobs whose `done` callback has not run yet. */
 size_t work_pool_outstanding(const struct work_pool *pool);
-/* Nothing may be outstanding. Ends the threads; the memory goes when the loop has run the close callback. */
+/* Joins the threads. No job may be outstanding. The pool is freed when the loop runs its close callback. */
 void work_pool_destroy(struct work_pool *pool);
 
-/* ---- posts of other threads (env_uv_post.c) ---- */
+/* ---- posts from other threads (env_uv_post.c) ---- */
 
 struct post_box *post_box_create(uv_loop_t *loop);
-void post_box_put(struct post_box *box, struct env_post *post); /* any thread */
-/* Nobody may post any more. The memory goes when the loop has run the close callback. */
+void post_box_put(struct post_box *box, struct env_post *post); /* May be called on any thread. */
+/* Closes the box; no thread may post afterwards. It is freed when the loop runs its close callback. */
 void post_box_destroy(struct post_box *box);
 
 /* ---- removing files (env_uv_remove.c) ---- */
 
 struct remover *remover_create(void);
-/* Nobody may remove any more. */
+/* Stops the thread and frees the remover. No removal may be in progress or follow. */
 void remover_destroy(struct remover *r);
 int uv_remove(struct env *env, const char *path);
 int uv_dir_remove(struct env *env, const char *path);
 
 /* ---- streams (env_uv_stream.c, env_uv_connect.c, env_uv_listener.c) ---- */
 
-/* One socket. A stream that connects may use up several, one per address of the host. */
+/* One socket. A connecting stream may create several, one for each address of the host. */
 struct uv_socket {
-    uv_tcp_t tcp;         /* data: the stream, or NULL once it has no more interest */
-    uv_connect_t connect; /* in use while connecting */
+    uv_tcp_t tcp; /* `data` points to the stream, or is NULL once the stream has dropped the socket. */
+    uv_connect_t connect; /* Used only while connecting. */
 };
 
 struct uv_connecting;
@@ -90,20 +91,22 @@ struct uv_connecting;
 struct uv_stream {
     struct env_stream base;
     struct env_uv *env;
-    struct uv_socket *socket;         /* NULL: none at the moment */
-    struct uv_connecting *connecting; /* NULL once the attempt has ended, and in accepted streams */
+    struct uv_socket *socket; /* NULL while the stream has no socket. */
+    /* NULL in accepted streams and after the connection attempt has ended. */
+    struct uv_connecting *connecting;
     bool connected;
     bool closing;
 
     struct env_stream_callbacks callbacks;
     void *data;
     bool reading;
-    bool read_ended; /* an error or the end was delivered */
-    int read_status; /* what read_task will deliver */
+    bool read_ended; /* True once an error or end of file has been delivered. */
+    int read_status; /* The error that read_task will deliver. */
     struct env_task read_task;
 
-    unsigned queued;             /* writes that libuv holds */
-    struct env_write *completed; /* writes whose callbacks are due, in order; linked by private_ */
+    unsigned queued; /* Number of writes queued in libuv. */
+    /* Completed writes that await their callback, in order, linked through private_. */
+    struct env_write *completed;
     struct env_write **completed_tail;
     struct env_task completed_task;
 
@@ -116,29 +119,29 @@ struct uv_stream {
     char local_host[48];
 };
 
-/* Without a socket. */
+/* Creates a stream that has no socket yet. */
 struct uv_stream *uv_stream_create(struct env_uv *env);
-/* Wraps a connected descriptor; on failure it is closed. */
+/* Creates a stream for a connected descriptor. Closes the descriptor on failure. */
 int uv_stream_accepted(struct env_uv *env, int fd, struct uv_stream **stream);
-/* Takes the peer's address from the connected socket. */
+/* Marks the stream as connected and records the socket's addresses. */
 void uv_stream_connected(struct uv_stream *s);
 int uv_stream_socket_create(struct uv_stream *s);
-/* Closes the socket, if there is one; the stream hears no more of it. */
+/* Closes the socket, if there is one. The stream receives no more callbacks from it. */
 void uv_stream_socket_drop(struct uv_stream *s);
 
 int uv_stream_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,
                       struct env_stream **stream,
                       void (*cb)(void *data, struct env_stream *stream, int status), void *data);
-/* The stream is being closed: ends an attempt that is still going on with ERR_CANCELED. */
+/* Completes a pending connection attempt with ERR_CANCELED. Called while the stream is closing. */
 void uv_stream_connect_cancel(struct uv_stream *s);
-/* The same in two steps: lets go of timer and look-up at once, so that only the callback remains to be
- * called. */
+/* Stops the timer and name lookup of a pending attempt immediately. uv_stream_connect_cancel invokes the
+ * callback later. */
 void uv_stream_connect_abandon(struct uv_stream *s);
 
 int uv_listener_listen(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                        void (*cb)(void *data, struct env_stream *stream), void *data);
 
-/* Parses a numeric IPv4 or IPv6 address; false when `host` is a name. */
+/* Parses a numeric IPv4 or IPv6 address. Returns false if `host` is a name. */
 bool uv_address_numeric(const char *host, uint16_t port, struct sockaddr_storage *address);
 
 #endif

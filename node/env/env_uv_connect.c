@@ -1,5 +1,5 @@
-/* Connecting: the lookup of the name, which has no timeout of ours, then each of its addresses in turn, each
- * with the full timeout. */
+/* Outgoing connections. The name is resolved first, without a timeout of ours. Then the addresses are tried
+ * one after another, each with the full timeout. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
@@ -14,18 +14,18 @@ struct uv_connecting {
     struct uv_stream *stream;
     void (*cb)(void *data, struct env_stream *stream, int status);
     void *data;
-    uint64_t timeout_ns; /* of each address */
+    uint64_t timeout_ns; /* Timeout for each address. */
     struct env_timer timer;
-    bool timed_out;        /* at any address */
-    struct lookup *lookup; /* NULL: not running */
+    bool timed_out;        /* True if any address has timed out. */
+    struct lookup *lookup; /* NULL if no lookup is running. */
     struct env_task first_attempt;
-    struct sockaddr_storage numeric; /* of a host that is no name; else ss_family is 0 */
-    struct addrinfo *addresses;      /* all that the name has */
-    struct addrinfo *next;           /* the one to try next */
-    int status;                      /* of the last attempt */
+    struct sockaddr_storage numeric; /* The address if the host is numeric; otherwise ss_family is 0. */
+    struct addrinfo *addresses;      /* All addresses that the name resolved to. */
+    struct addrinfo *next;           /* The next address to try. */
+    int status;                      /* Result of the last attempt. */
 };
 
-/* Outlives the attempt until its handle is closed. */
+/* A name lookup. It outlives the connection attempt until its handle is closed. */
 struct lookup {
     uv_async_t finished;
     struct name_lookup *names;
@@ -51,7 +51,7 @@ bool uv_address_numeric(const char *host, uint16_t port, struct sockaddr_storage
            uv_ip6_addr(host, port, (struct sockaddr_in6 *)address) == 0;
 }
 
-/* Lets go of everything but the callback. */
+/* Releases the attempt's timer, task, lookup and addresses, without invoking the callback. */
 static void release(struct uv_connecting *c)
 {
     struct env *env = &c->stream->env->base;
@@ -65,7 +65,7 @@ static void release(struct uv_connecting *c)
     c->next = NULL;
 }
 
-/* Frees `c` and calls back. */
+/* Frees `c` and invokes its callback. */
 static void finish(struct uv_connecting *c, int status)
 {
     struct uv_stream *s = c->stream;
@@ -77,8 +77,8 @@ static void finish(struct uv_connecting *c, int status)
     cb(data, &s->base, status);
 }
 
-/* On one host, a connect to a port of the ephemeral range where nobody listens may pick that very port for
- * its own end and connect to itself. */
+/* Returns true for a TCP self-connection. When connecting to an unused local port in the ephemeral range, the
+ * kernel may choose that same port as the source port. */
 static bool connected_to_itself(const uv_tcp_t *tcp)
 {
     struct sockaddr_storage own = {0};
@@ -126,8 +126,8 @@ static int attempt(struct uv_connecting *c, const struct sockaddr *address)
     return env_uv_error(uv_tcp_connect(&s->socket->connect, &s->socket->tcp, address, on_connect));
 }
 
-/* Goes on to the next address that takes an attempt; reports the last failure when there is none. A timeout
- * takes precedence: a refusal at another address does not prove that the process is dead. */
+/* Tries the next address, or reports the last failure if none remains. A timeout takes precedence, because
+ * ECONNREFUSED at another address does not prove that the process is dead. */
 static void attempt_next(struct uv_connecting *c)
 {
     for (;;) {

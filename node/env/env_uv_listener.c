@@ -1,5 +1,5 @@
-/* Listening: our own accept loop on a plain socket. libuv's cannot be paused, and out of file descriptors it
- * would either spin or throw waiting connections away. */
+/* Listeners, with their own accept loop on a plain socket. libuv's accept loop cannot be paused: when file
+ * descriptors run out, it would either spin or drop waiting connections. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
@@ -13,7 +13,7 @@
 
 enum {
     BACKLOG = 1024,
-    ACCEPTS_PER_EVENT = 64, /* then others get their turn */
+    ACCEPTS_PER_EVENT = 64, /* Limited to avoid starving other events. */
 };
 static const uint64_t PAUSE_NS = 50 * NS_PER_MS;
 
@@ -23,7 +23,7 @@ struct uv_listener {
     int fd;
     uint16_t port;
     uv_poll_t poll;
-    struct env_timer pause; /* runs while we are out of file descriptors */
+    struct env_timer pause; /* Runs while the process is out of file descriptors. */
     bool closing;
     void (*cb)(void *data, struct env_stream *stream);
     void *data;
@@ -63,7 +63,7 @@ static void on_pause_over(struct env_timer *timer)
     uv_poll_start(&l->poll, UV_READABLE, on_poll);
 }
 
-/* Connections wait in the backlog meanwhile. */
+/* Stops accepting for PAUSE_NS. New connections wait in the kernel's backlog. */
 static void pause_accepting(struct uv_listener *l)
 {
     uv_poll_stop(&l->poll);
@@ -91,13 +91,14 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         struct uv_stream *stream;
         if (fd >= 0 && uv_stream_accepted(l->env, fd, &stream) == 0)
             l->cb(l->data, &stream->base);
-        /* any other error belongs to that one connection, which is gone */
+        /* Any other error affects only that one connection, which is already closed. */
     }
 }
 
 /* ---- open ---- */
 
-/* Blocks for a name; listeners are opened at start-up. */
+/* Resolves the listen address. This blocks for a host name, which is acceptable because listeners are opened
+ * at start-up. */
 static int resolve(const char *host, uint16_t port, struct sockaddr_storage *address)
 {
     if (uv_address_numeric(host, port, address))
@@ -126,7 +127,7 @@ static int bind_and_listen(int fd, const struct sockaddr_storage *address)
     int off = 0;
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0)
         return error_from_errno(errno);
-    if (address->ss_family == AF_INET6) /* "::" takes IPv4 too */
+    if (address->ss_family == AF_INET6) /* Make "::" accept IPv4 too. */
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
     if (bind(fd, (const struct sockaddr *)address, address_size(address)) != 0 || listen(fd, BACKLOG) != 0)
         return error_from_errno(errno);

@@ -1,16 +1,16 @@
-/* Posts of other threads: a locked list, and what wakes the loop. */
+/* Posts from other threads: a mutex-protected list and a handle that wakes the loop. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
 #include <pthread.h>
 #include <stdlib.h>
 
-/* Of a loop turn: sockets and timers want theirs, however fast more is posted. */
+/* Time budget for posts in one loop iteration, so a fast poster cannot starve sockets and timers. */
 enum { POSTS_TURN_NS = 10 * 1000 * 1000 };
 
 struct post_box {
     struct loop_wake wake;
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* Protects the following fields. */
     struct env_post *first;
     struct env_post **end;
 };
@@ -33,7 +33,7 @@ static void on_wake(struct loop_wake *wake)
     uint64_t end_ns = uv_hrtime() + POSTS_TURN_NS;
     struct env_post *post;
     while ((post = take_first(box)) != NULL) {
-        post->cb(post); /* the post's memory may go here */
+        post->cb(post); /* The callback may free the post. */
         if (uv_hrtime() > end_ns) {
             loop_wake_send(wake);
             return;

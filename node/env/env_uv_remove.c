@@ -1,9 +1,9 @@
-/* Removing files, and giving their space back.
+/* Removes files and frees their space gradually.
  *
- * Where the file system tells its disk what has become free (mount option `discard`), a gigabyte that is
- * freed at once keeps every sync on that disk waiting for half a second and more. So a large file loses only
- * its name at once. A thread then shortens it piece by piece, with pauses that follow from how long the
- * pieces take, as RocksDB's DeleteScheduler does. What is left when the process ends, the kernel frees. */
+ * On a file system mounted with `discard`, freeing a gigabyte in one step stalls every sync on that disk for
+ * half a second or more. A large file is therefore only unlinked immediately. A thread then truncates it in
+ * chunks, with pauses proportional to the time that each chunk takes, as RocksDB's DeleteScheduler does. The
+ * kernel frees any remainder when the process exits. */
 #include "node/base/memory.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
@@ -22,13 +22,13 @@
 
 enum {
     PIECE_BYTES = 1024 * 1024,
-    PAUSE_FACTOR = 50, /* times as long as a piece took, at most */
+    PAUSE_FACTOR = 50, /* The longest pause, as a multiple of the time that the last chunk took. */
 };
-/* When much waits to be freed, the pauses are shortened so that all of it is gone after about this time. */
+/* With a large backlog, the pauses are shortened to free all of it in about this time. */
 static const uint64_t spread_ns = 60 * NS_PER_S;
 static const uint64_t in_use_pause_ns = 50 * NS_PER_MS;
 
-/* A file without a name. */
+/* An unlinked file that is still open and holds disk space. */
 struct remnant {
     struct queue node;
     int fd;
@@ -37,19 +37,20 @@ struct remnant {
 
 struct remover {
     pthread_t thread;
-    bool started; /* guarded by the lock, as is what follows */
+    bool started; /* This and the following fields are protected by `lock`. */
     bool ending;
-    unsigned count; /* of remnants, the one that is being cut included */
+    unsigned count; /* Number of unlinked files, including the one being truncated. */
     uint64_t bytes;
     struct queue remnants;
     pthread_cond_t changed;
     pthread_mutex_t lock;
 };
 
-/* ---- the thread ---- */
+/* ---- background thread ---- */
 
-/* Whoever has it open, a reader of ours or another process, must find its bytes: the kernel gives a write
- * lease only when nobody has. 0, EAGAIN, or another errno value where it cannot tell. */
+/* Checks whether the file is open elsewhere, in this or another process; such a reader must still find its
+ * data. The kernel grants a write lease only if it is not. Returns 0 if the file is unused, EAGAIN if it is
+ * in use, or another errno value if the check failed. */
 static int look_for_readers(int fd)
 {
     if (fcntl(fd, F_SETLEASE, F_WRLCK) != 0)
@@ -58,7 +59,8 @@ static int look_for_readers(int fd)
     return 0;
 }
 
-/* How long to leave the disk alone after it; 0: there is nothing left to cut. */
+/* Truncates the file by one chunk. Returns the time to pause afterwards, or 0 if the file should be closed
+ * now. */
 static uint64_t cut_piece(struct remnant *f)
 {
     uint64_t left = f->size > PIECE_BYTES ? f->size - PIECE_BYTES : 0;
@@ -72,7 +74,7 @@ static uint64_t cut_piece(struct remnant *f)
     return PAUSE_FACTOR * (posix_clock_ns() - began_ns);
 }
 
-/* With the lock held. */
+/* Sleeps for `ns` or until shutdown. The caller holds the lock. */
 static void wait_for(struct remover *r, uint64_t ns)
 {
     uint64_t end_ns = posix_clock_ns() + ns;
@@ -81,7 +83,7 @@ static void wait_for(struct remover *r, uint64_t ns)
         pthread_cond_timedwait(&r->changed, &r->lock, &end);
 }
 
-/* With the lock held, but not while the disk works. */
+/* Processes the next file. The caller holds the lock, which is released during the disk operation. */
 static void cut_next(struct remover *r)
 {
     struct remnant *f = QUEUE_ENTRY(queue_first(&r->remnants), struct remnant, node);
@@ -119,7 +121,7 @@ static void *remover_main(void *data)
     return NULL;
 }
 
-/* ---- its owner ---- */
+/* ---- create and destroy ---- */
 
 struct remover *remover_create(void)
 {
@@ -155,7 +157,8 @@ void remover_destroy(struct remover *r)
 
 /* ---- removing ---- */
 
-/* With the lock held. Too many remnants would leave too few files to those who store records. */
+/* Returns true if the thread can take another file, and starts the thread if necessary. The count is limited
+ * to leave enough descriptors for the logs. The caller holds the lock. */
 static bool has_room(struct remover *r)
 {
     struct rlimit limit;
@@ -165,7 +168,8 @@ static bool has_room(struct remover *r)
     return r->started;
 }
 
-/* Takes the descriptor. */
+/* Passes the file to the thread, or closes it if the thread is at its limit. Takes ownership of the
+ * descriptor. */
 static void leave_to_thread(struct remover *r, int fd, uint64_t size)
 {
     pthread_mutex_lock(&r->lock);
@@ -184,7 +188,7 @@ static void leave_to_thread(struct remover *r, int fd, uint64_t size)
         close(fd);
 }
 
-/* -1: it is none, or cannot be opened. */
+/* Returns a descriptor, or -1 if the path is not a large regular file or cannot be opened. */
 static int open_large_file(const char *path)
 {
     struct stat status;
@@ -200,7 +204,7 @@ int uv_remove(struct env *env, const char *path)
     struct stat status;
     if (fd < 0)
         return rv;
-    /* A copy made by a hard link is somebody's backup. */
+    /* Never truncate a file that has another hard link, which may be a backup. */
     if (rv == 0 && fstat(fd, &status) == 0 && status.st_nlink == 0)
         leave_to_thread(env_uv_of(env)->remover, fd, (uint64_t)status.st_size);
     else
@@ -211,7 +215,7 @@ int uv_remove(struct env *env, const char *path)
 struct directory_removal {
     struct env *env;
     const char *path;
-    int status; /* the first failure */
+    int status; /* The first error. */
 };
 
 static int remove_entry(struct env *env, const char *path)

@@ -1,4 +1,5 @@
-/* An established TCP stream: reads straight into the owner's memory, writes straight out of the slices. */
+/* Established TCP streams. Reads go directly into the owner's memory, and writes come directly from the
+ * slices. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
@@ -38,7 +39,7 @@ int uv_stream_socket_create(struct uv_stream *s)
         return env_uv_error(rv);
     }
     uv_tcp_nodelay(&socket->tcp, 1);
-    /* The other host may vanish without a word: who is silent for a minute is asked whether it is there. */
+    /* The peer's host may disappear without closing the connection, so probe after a minute of inactivity. */
     uv_tcp_keepalive(&socket->tcp, 1, KEEPALIVE_S);
     socket->tcp.data = s;
     s->socket = socket;
@@ -108,7 +109,7 @@ void uv_stream_connected(struct uv_stream *s)
     if (uv_tcp_getpeername(&s->socket->tcp, (struct sockaddr *)&address, &size) != 0)
         return;
     peer_print(s, &address);
-    /* A machine that talks to itself by its own name does so from that name's address. */
+    /* A connection to this machine's own address has that address as its source, so treat it as loopback. */
     if (uv_tcp_getsockname(&s->socket->tcp, (struct sockaddr *)&own, &own_size) != 0)
         return;
     s->loopback = s->loopback || same_host(&address, &own);
@@ -184,7 +185,7 @@ static void stream_read_resume(struct env_stream *stream)
         return;
     s->reading = true;
     int rv = uv_read_start((uv_stream_t *)&s->socket->tcp, on_alloc, on_read);
-    if (rv != 0) { /* broken by now: the owner hears of it like of any read error */
+    if (rv != 0) { /* The connection is already broken. Report that like any other read error. */
         s->read_status = env_uv_error(rv);
         env_defer(&s->env->base, &s->read_task, on_read_task);
     }
@@ -220,7 +221,7 @@ static void write_release(struct env_write *req)
     req->n = 0;
 }
 
-/* Calls the callbacks of the writes that have ended by now, in order. */
+/* Invokes the callbacks of the completed writes, in order. */
 static void complete_writes(struct uv_stream *s)
 {
     struct env_write *req = s->completed;
@@ -247,7 +248,7 @@ static void complete_later(struct uv_stream *s, struct env_write *req, int statu
     env_defer(&s->env->base, &s->completed_task, on_completed_task);
 }
 
-/* A write of which libuv holds the rest. */
+/* A write whose unsent part is queued in libuv. */
 struct queued_write {
     uv_write_t uv;
     struct uv_stream *stream;
@@ -261,12 +262,12 @@ static void on_written(uv_write_t *uv, int status)
     struct env_write *req = queued->req;
     free(queued);
     s->queued--;
-    complete_writes(s); /* earlier ones, which ended in the submitting call */
+    complete_writes(s); /* Earlier writes that completed synchronously must be reported first. */
     write_release(req);
     req->cb(req, env_uv_error(status));
 }
 
-/* Hands what stands behind the first `sent` bytes to libuv. */
+/* Queues the data after the first `sent` bytes in libuv. */
 static void queue_rest(struct uv_stream *s, struct env_write *req, uv_buf_t *bufs, unsigned n, size_t sent)
 {
     while (sent >= bufs->len) {
@@ -352,7 +353,7 @@ static bool stream_is_loopback(const struct env_stream *stream)
 
 /* ---- close ---- */
 
-/* libuv has ended its writes with UV_ECANCELED by now. */
+/* Completes the close. libuv has already failed its queued writes with UV_ECANCELED. */
 static void close_finish(struct uv_stream *s)
 {
     uv_stream_connect_cancel(s);

@@ -1,6 +1,6 @@
-/* Wakes the loop from another thread, by an eventfd of our own. uv_async of libuv before 1.45 makes the loop
- * spin, and then give up its processor, until the sending thread has come back from the write that woke the
- * loop: tens of microseconds when both share a processor, milliseconds when others want it too. */
+/* Wakes the loop from another thread through an eventfd. Before libuv 1.45, uv_async makes the loop spin and
+ * then yield until the sending thread has returned from its write. That takes tens of microseconds if both
+ * threads share a CPU, and milliseconds if the CPU is contended. */
 #include "node/base/assert.h"
 #include "node/env/env_uv.h"
 #include <errno.h>
@@ -37,7 +37,7 @@ void loop_wake_send(struct loop_wake *wake)
     do {
         n = write(wake->fd, &once, sizeof(once));
     } while (n < 0 && errno == EINTR);
-    ASSERT(n == sizeof(once) || errno == EAGAIN); /* full: it will wake anyway */
+    ASSERT(n == sizeof(once) || errno == EAGAIN); /* EAGAIN means that a wake-up is already pending. */
 }
 
 static void on_closed(uv_handle_t *handle)

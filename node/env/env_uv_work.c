@@ -1,5 +1,5 @@
-/* Worker threads. Our own rather than libuv's, whose number is fixed per process by an environment variable
- * at 4: the fdatasyncs of many files have to wait for the disk side by side. */
+/* The worker thread pool. libuv's pool is not used because it has 4 threads unless an environment variable is
+ * set, and the fdatasync calls of many files must run concurrently. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
@@ -16,16 +16,16 @@ struct job_list {
 };
 
 struct work_pool {
-    struct loop_wake wake; /* loop: some jobs are finished */
-    size_t outstanding;    /* loop only, and what follows */
+    struct loop_wake wake; /* Wakes the loop when jobs have finished. */
+    size_t outstanding;    /* This and the next two fields are accessed only on the loop. */
     unsigned threads;
     pthread_t ids[MAX_THREADS];
 
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* Protects the following fields. */
     pthread_cond_t work_or_end;
     struct job_list waiting;
     unsigned waiting_count;
-    unsigned idle; /* threads that wait, or will before they take a job */
+    unsigned idle; /* Number of threads that are waiting for a job or about to. */
     struct job_list finished;
     bool ending;
 };
@@ -48,7 +48,7 @@ static struct env_work *list_pop(struct job_list *list)
     return job;
 }
 
-/* With the lock held: the next job, or NULL when the pool ends. */
+/* Waits for the next job and returns it, or NULL when the pool shuts down. The caller holds the lock. */
 static struct env_work *next_job(struct work_pool *pool)
 {
     while (pool->waiting.first == NULL && !pool->ending)
@@ -60,10 +60,12 @@ static struct env_work *next_job(struct work_pool *pool)
     return list_pop(&pool->waiting);
 }
 
-/* With the lock held. The loop is woken without it, or it would run right into the lock. */
+/* Queues the job for completion on the loop. The caller holds the lock, which is released around the wake-up
+ * so the loop does not block on it. */
 static void finish_job(struct work_pool *pool, struct env_work *job)
 {
-    bool wake = pool->finished.first == NULL; /* otherwise the loop has been woken and has not come yet */
+    /* If the list is not empty, a wake-up is already pending. */
+    bool wake = pool->finished.first == NULL;
     list_push(&pool->finished, job);
     pool->idle++;
     if (!wake)
@@ -88,7 +90,7 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-/* The job's memory may go here. */
+/* Invokes the `done` callback, which may free the job. */
 static void end_job(struct work_pool *pool, struct env_work *job)
 {
     pool->outstanding--;
@@ -136,10 +138,12 @@ void work_pool_submit(struct work_pool *pool, struct env_work *job)
     if (grow)
         pool->idle++;
     pthread_mutex_unlock(&pool->lock);
-    pthread_cond_signal(&pool->work_or_end); /* a worker that wakes finds the lock free */
+    /* Signal after unlocking, so the woken worker does not block. */
+    pthread_cond_signal(&pool->work_or_end);
 
     if (grow && !start_worker(pool)) {
-        ASSERT(pool->threads > 0); /* with fewer threads it is slower, with none it would hang */
+        /* Fewer threads are only slower, but with none the job would never run. */
+        ASSERT(pool->threads > 0);
         pthread_mutex_lock(&pool->lock);
         pool->idle--;
         pthread_mutex_unlock(&pool->lock);

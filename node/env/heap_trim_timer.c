@@ -1,3 +1,4 @@
+/* Implements the timer that trims the heap. */
 #include "node/env/heap_trim_timer.h"
 #include "node/base/memory.h"
 

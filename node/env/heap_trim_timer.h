@@ -1,5 +1,5 @@
-/* Looks at even intervals how much freed memory lies idle, and gives back what has for some of them: see
- * node/base/heap_trim.h. One for a process, since memory is the process's. */
+/* Periodically samples the unused heap memory and trims the heap when it stays large (see
+ * node/base/heap_trim.h). A process needs only one such timer, because all its threads share the heap. */
 #ifndef ENV_HEAP_TRIM_TIMER_H
 #define ENV_HEAP_TRIM_TIMER_H
 
@@ -13,7 +13,7 @@ struct slack_timer {
     struct slack slack;
 };
 
-/* Its memory must stay until it is stopped. */
+/* Starts the timer. `t` must stay valid until the timer is stopped. */
 void slack_timer_start(struct slack_timer *t, struct env *env, uint64_t interval_ns);
 void slack_timer_stop(struct slack_timer *t);
 

@@ -1,12 +1,13 @@
-/* Bounds so large that a run of some seconds never meets with what happens beyond them. The simulator makes
- * one or the other small in some of its runs, so that this happens often there, and together with every
- * fault. Outside of it each is as large as the place says that asks for it. */
+/* Limits that the simulator can reduce. Their production values are so large that a run of a few seconds
+ * never exceeds them. The simulator reduces some of them in some runs, so the code that handles an exceeded
+ * limit runs often and in combination with every fault. env_limit returns `small` if the limit is reduced and
+ * `usual` otherwise. */
 #ifndef ENV_LIMITS_H
 #define ENV_LIMITS_H
 
 #include "node/env/env.h"
 
-/* X(NAME, "what passes it") */
+/* X(NAME, "name of the counter of times that the limit was exceeded") */
 #define BOUND_TABLE(X)                                                                                       \
     X(APPEND_PIECE, "append_pieces")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
@@ -24,7 +25,8 @@ enum bound {
 };
 
 size_t env_bound(const struct env *env, enum bound bound, size_t usual, size_t small);
-/* Something has passed it: counted, to know that it happens. [loop] */
+/* Counts an event that exceeded the limit, so the simulator can verify its coverage. Call it on the loop
+ * only. */
 void env_bound_passed(struct env *env, enum bound bound);
 
 #endif

@@ -1,12 +1,13 @@
-/* Promises that the simulator can make a node break, one bit each, to prove that it would notice. Only the
- * simulated environment ever sets one; each is asked for in one place, where the promise is kept. The guards
- * around the consensus core have switches of their own (enum consensus_guard). */
+/* A sabotage is a deliberate bug that the simulator can enable in a node to prove that its checkers detect
+ * the broken guarantee. Each has one bit, which only the simulated environment sets, and is tested at the one
+ * place that implements the guarantee. The guards around libraft have separate switches (enum
+ * consensus_guard). */
 #ifndef ENV_SABOTAGE_H
 #define ENV_SABOTAGE_H
 
 #include "node/env/env.h"
 
-/* X(NAME, "what goes wrong") */
+/* X(NAME, "description of the injected bug") */
 #define SABOTAGE_TABLE(X)                                                                                    \
     X(ACK_BEFORE_SYNC, "acknowledged before the sync")                                                       \
     X(SYNC_ERROR_IGNORED, "a failed sync is taken for a good one")                                           \
@@ -54,7 +55,7 @@ enum sabotage {
 
 _Static_assert(SABOTAGES <= 64, "a mask has 64 bits");
 
-/* Always false outside of the simulator. [worker] */
+/* Returns true if the sabotage is enabled, which never happens outside the simulator. [worker] */
 bool env_sabotaged(const struct env *env, enum sabotage sabotage);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the binary heap of timers. */
 #include "node/env/timer_heap.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -54,7 +55,7 @@ static void sift_down(struct timer_heap *h, size_t i, struct timer_place place)
     put(h, i, place);
 }
 
-/* At the free place i, or where it belongs from there. */
+/* Stores the entry in the vacant slot `i` and sifts it up or down to restore the heap order. */
 static void settle(struct timer_heap *h, size_t i, struct timer_place place)
 {
     if (i > 0 && before(&place, &h->places[(i - 1) / 2]))
@@ -104,8 +105,8 @@ uint64_t timer_heap_next(const struct timer_heap *h)
 
 unsigned timer_heap_run(struct timer_heap *h, uint64_t now_ns)
 {
-    /* A timer started by a callback is not due before `now_ns`, so at an equal deadline it stands behind all
-     * older ones. */
+    /* A timer that a callback starts is not due before `now_ns`, so it sorts after all older timers that are
+     * due. */
     uint64_t end = h->next_sequence;
     unsigned fired = 0;
     while (h->size > 0 && h->places[0].deadline_ns <= now_ns && h->places[0].sequence < end) {

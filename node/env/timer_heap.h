@@ -1,13 +1,13 @@
-/* The running timers of one env, soonest first: a binary heap ordered by (deadline, start sequence). Used by
- * the real and the simulated environment, so that both fire equal deadlines in the same order. */
+/* The running timers of one env: a binary min-heap ordered by (deadline, start sequence). The production and
+ * simulated environments share it, so both fire equal deadlines in the same order. */
 #ifndef ENV_TIMER_HEAP_H
 #define ENV_TIMER_HEAP_H
 
 #include "node/env/env.h"
 
 struct timer_heap {
-    struct timer_place { /* with all that orders it: nothing is looked up in the timers, which lie far apart
-                          */
+    /* Holds a copy of the sort key, which avoids a cache miss on each timer during comparisons. */
+    struct timer_place {
         uint64_t deadline_ns;
         uint64_t sequence;
         struct env_timer *timer;
@@ -18,14 +18,15 @@ struct timer_heap {
 };
 
 void timer_heap_init(struct timer_heap *h);
-/* Timers that still run are forgotten. */
+/* Frees the heap. Timers that are still running are stopped without a callback. */
 void timer_heap_close(struct timer_heap *h);
-/* A running timer is moved to its new place. */
+/* Starts the timer, or changes its deadline if it is running. */
 void timer_heap_start(struct timer_heap *h, struct env_timer *timer, uint64_t deadline_ns);
 void timer_heap_stop(struct timer_heap *h, struct env_timer *timer);
-/* The deadline of the soonest timer; UINT64_MAX when none runs. */
+/* Returns the earliest deadline, or UINT64_MAX if no timer is running. */
 uint64_t timer_heap_next(const struct timer_heap *h);
-/* Fires every timer that is due at `now_ns`; not those that the callbacks start. Returns how many. */
+/* Fires every timer that is due at `now_ns`, except those that the callbacks start. Returns the number
+ * fired. */
 unsigned timer_heap_run(struct timer_heap *h, uint64_t now_ns);
 
 #endif

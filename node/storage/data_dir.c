@@ -1,3 +1,4 @@
+/* Opens, locks and validates the data directory, and manages its replica directories. */
 #include "node/storage/data_dir.h"
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
@@ -14,12 +15,12 @@ struct data_dir {
     char *path;
     char journal_path[FORMAT_PATH_MAX];
     char groups_path[FORMAT_PATH_MAX];
-    struct identity identity; /* as it is on disk */
+    struct identity identity; /* The identity as stored on disk. */
     uint64_t owner;
     struct env_file *lock;
 };
 
-/* Where open() says what went wrong. */
+/* The caller's buffer for an error message. */
 struct complaint {
     char *message;
     size_t size;
@@ -44,7 +45,7 @@ static int data_dir_complain_of_file(const struct data_dir *d, int status, const
 /* ---- opening ---- */
 
 struct listing {
-    unsigned foreign; /* entries that an empty directory would not have */
+    unsigned foreign; /* Number of entries that an empty data directory would not have. */
     char example[64];
 };
 
@@ -65,8 +66,8 @@ static void count_entry(void *data, const char *name)
     ++*(unsigned *)data;
 }
 
-/* The directory itself is an entry of its parent: lost with the power, votes and all, until that is synced. A
- * parent that we may not open is the operator's, and so was the making of the directory. */
+/* Syncs the parent directory. Until then, a power loss could delete the data directory with all its votes. A
+ * permission error is ignored: the operator owns such a parent and must have created the directory. */
 static int data_dir_sync_parent(const struct data_dir *d)
 {
     char parent[FORMAT_PATH_MAX];
@@ -129,7 +130,8 @@ static int data_dir_bind(struct data_dir *d, const struct identity *wanted, cons
     return 0;
 }
 
-/* By the header of either copy. What is wrong with them is found when the journal is opened. */
+/* Returns 0 if either journal copy exists, and ERR_NOT_FOUND otherwise. Sets `is_ours` if a header names this
+ * node and cluster. Other problems are detected when the journal is opened. */
 static int data_dir_find_journal(const struct data_dir *d, bool *is_ours)
 {
     char path[FORMAT_PATH_MAX + 8];
@@ -154,7 +156,8 @@ static int data_dir_find_journal(const struct data_dir *d, bool *is_ours)
     return found;
 }
 
-/* Votes are in the journal: without it a node that has replicas could vote twice in a term. */
+/* Rejects a directory that has replicas but no journal. The journal holds the votes, so the node could vote
+ * twice in one term. */
 static int data_dir_check_journal(const struct data_dir *d, const struct complaint *c)
 {
     unsigned groups = 0;
@@ -293,7 +296,8 @@ static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, c
     if (status == 0)
         status = env_dir_sync(d->env, d->path);
     if (status == 0)
-        status = env_dir_sync(d->env, d->groups_path); /* killed before it had synced what it made */
+        /* The previous process may have been killed before it synced new directories. */
+        status = env_dir_sync(d->env, d->groups_path);
     if (status != 0)
         return complain(c, status, "cannot create %s: %s%s", d->groups_path, error_text(status),
                         data_dir_advice(status));
@@ -382,7 +386,7 @@ uint64_t data_dir_owner(const struct data_dir *dir)
     return dir->owner;
 }
 
-/* ---- the feature level ---- */
+/* ---- feature level ---- */
 
 uint32_t data_dir_feature_level(const struct data_dir *dir)
 {
@@ -415,7 +419,7 @@ void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_re
     env_work(dir->env, &req->job, raise_level_work, raise_level_done);
 }
 
-/* ---- groups ---- */
+/* ---- replica directories ---- */
 
 struct group_listing {
     uint64_t *ids;
@@ -440,14 +444,14 @@ int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t 
     struct group_listing l = {0};
     int status = env_dir_list(dir->env, dir->groups_path, group_entry, &l);
 
-    /* Listed first, so that `each` may remove what it is shown. */
+    /* The directory is listed first, so `each` may remove entries. */
     for (size_t i = 0; i < l.n && status == 0; i++)
         each(data, l.ids[i]);
     free(l.ids);
     return status;
 }
 
-/* ---- new groups ---- */
+/* ---- creating replica directories ---- */
 
 static void no_entry(void *data, const char *name)
 {
@@ -464,7 +468,8 @@ static bool make_group(struct data_dir *dir, uint64_t raft_group_id)
            env_dir_create(dir->env, path) == 0;
 }
 
-/* A directory that is there counts as synced: these are not. */
+/* Removes a directory that could not be synced, because later code assumes that an existing directory is
+ * durable. */
 static void unmake_group(struct data_dir *dir, uint64_t raft_group_id)
 {
     char path[FORMAT_PATH_MAX + 32];

@@ -1,9 +1,9 @@
-/* The node's data directory: bound to one node and cluster identity, and locked for the life of the process.
+/* The node's data directory. It belongs to one node of one cluster and is locked while it is open.
  *
- *   <data>/identity            node id, cluster id, feature level (text, CRC)
- *   <data>/lock
- *   <data>/journal             and journal.copy, the same once more
- *   <data>/groups/<16 hex digits of the group id>/   one partition replica's segments */
+ *    <data>/identity            node id, cluster id and feature level (text with a CRC)
+ *    <data>/lock
+ *    <data>/journal             and its identical copy, journal.copy
+ *    <data>/groups/<Raft group id, 16 hex digits>/   the segments of one replica */
 #ifndef STORAGE_DATA_DIR_H
 #define STORAGE_DATA_DIR_H
 
@@ -12,20 +12,21 @@
 
 struct data_dir;
 
-/* Blocking. Creates and binds an empty directory; checks and locks an existing one. Errors: ERR_LOCKED,
- * ERR_NODE_MISMATCH, ERR_CLUSTER_MISMATCH, ERR_PERMISSION, ERR_CORRUPT, ... with a message that says what
- * failed, why, and what to do. After 0, `message` is empty, or says what has been mended. */
+/* Opens and locks the directory, blocking. A missing or empty directory is initialized with this identity; an
+ * existing one is checked against it. On failure, returns an error such as ERR_LOCKED, ERR_NODE_MISMATCH,
+ * ERR_CLUSTER_MISMATCH, ERR_PERMISSION or ERR_CORRUPT, and `message` gives the cause and the remedy. On
+ * success, `message` is empty or describes a repair. */
 int data_dir_open(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
                   struct data_dir **dir, char *message, size_t message_size);
-/* Blocking. Whether data_dir_open would take it for this node's, with the same errors and messages; changes
- * nothing, and a directory in use may be looked at too. */
+/* Checks whether data_dir_open would accept the directory for this node, with the same errors and messages.
+ * It blocks, changes nothing, and also works on a directory that is in use. */
 int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
                    size_t message_size);
 void data_dir_close(struct data_dir *dir);
-/* "<data>/groups/<hex>" into `out`. */
+/* Writes "<data>/groups/<hex id>" to `out`. */
 void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size);
 const char *data_dir_journal_path(const struct data_dir *dir);
-uint64_t data_dir_owner(const struct data_dir *dir); /* for the journal's header */
+uint64_t data_dir_owner(const struct data_dir *dir); /* Returns the owner id for the journal header. */
 
 /* Returns the feature level that a binary must support to open the directory: 1 for a new one. */
 uint32_t data_dir_feature_level(const struct data_dir *dir);
@@ -41,25 +42,27 @@ struct data_dir_level_req {
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
                                   void (*cb)(struct data_dir_level_req *req, int status));
 
-/* Makes the directories of new replicas ahead, on a worker: one sync serves all of them. `cb` on the loop;
- * `req` must live until then. What could not be made is left to the replica's first write. */
+/* Creates the directories of new replicas in advance, on a worker, with a single sync for all of them. `cb`
+ * runs on the loop, and `req` must stay valid until then. A directory that could not be created is created by
+ * the replica's first write. */
 enum { DATA_DIR_MAKE_MAX = 64 };
 struct data_dir_make {
     uint64_t ids[DATA_DIR_MAKE_MAX];
-    bool is_blank[DATA_DIR_MAKE_MAX]; /* answer: there was no directory before; now there is, and it is empty
-                                       */
+    /* Result: true if this request created the directory, which is therefore empty. */
+    bool is_blank[DATA_DIR_MAKE_MAX];
     unsigned n;
-    struct data_dir *dir; /* private, and what follows */
+    struct data_dir *dir; /* private from here */
     struct env_work job;
     void (*cb)(struct data_dir_make *req);
 };
 void data_dir_make_groups(struct data_dir *dir, struct data_dir_make *req,
                           void (*cb)(struct data_dir_make *req));
-/* The directories under groups/, for finding replicas that no longer belong here. */
+/* Calls `each` for every directory under groups/. Used to find replicas that no longer belong on this
+ * node. */
 int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data);
 
-/* What to do about a file or directory there that can't be used, to follow the reason; "" where that says it.
- */
+/* Returns advice to append to the error message about an unusable file or directory, or "" if there is none
+ * for this error. */
 const char *data_dir_advice(int status);
 
 #endif

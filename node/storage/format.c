@@ -1,3 +1,4 @@
+/* Encodes and decodes segment names, index files and the clean shutdown marker. */
 #include "node/storage/format.h"
 #include "node/base/assert.h"
 #include "proto/crc32c.h"
@@ -165,7 +166,7 @@ int format_index_body_decode(const void *data, size_t size, uint32_t version, st
     return 0;
 }
 
-/* ---- marker ---- */
+/* ---- clean shutdown marker ---- */
 
 void format_marker_encode(struct bytes *out, const struct clean_marker *marker)
 {

@@ -1,3 +1,4 @@
+/* Reads and writes the identity file. */
 #include "node/storage/identity.h"
 #include "node/storage/segment/segment.h"
 #include "proto/crc32c.h"
@@ -52,7 +53,8 @@ int identity_read(struct env *env, const char *path, struct identity *id)
     if (status != 0)
         return status;
     status = identity_read_file(file, id);
-    if (status == ERR_CORRUPT) { /* or wrong in memory only */
+    /* The corruption may exist only in the page cache, so read again from the disk. */
+    if (status == ERR_CORRUPT) {
         env_file_forget(file, 0, ENV_TO_THE_END);
         status = identity_read_file(file, id);
     }

@@ -1,4 +1,4 @@
-/* The identity file of a data directory: text that a person can read, with a CRC. */
+/* The identity file of a data directory: human-readable text with a CRC. */
 #ifndef STORAGE_IDENTITY_H
 #define STORAGE_IDENTITY_H
 
@@ -16,11 +16,12 @@ struct identity {
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
 };
 
-/* ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (`id` is filled then too), or the error of the read. */
+/* Reads the file. Returns 0, ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (with `id` filled in) or an
+ * I/O error. */
 int identity_read(struct env *env, const char *path, struct identity *id);
-/* Node and cluster in one number, never 0: it stands in the journal's header as well. */
+/* Returns a nonzero number that combines the node id and cluster id. The journal header stores it too. */
 uint64_t identity_owner(const struct identity *id);
-/* Writes "<directory>/identity", durably and at once or not at all. */
+/* Writes "<directory>/identity" atomically and durably. */
 int identity_write(struct env *env, const char *directory, const struct identity *id);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the rate limit for background I/O. */
 #include "node/storage/throttle.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -11,7 +12,7 @@ static const uint64_t congestion_margin_ns = 10 * NS_PER_MS;
  * throughput. */
 static const uint64_t burst_ns = 5 * NS_PER_MS;
 
-/* ---- the rate ---- */
+/* ---- rate control ---- */
 
 static uint64_t rate_of(const struct throttle *t, enum throttle_priority priority)
 {

@@ -25,22 +25,22 @@ struct throttle_limits {
     uint64_t max;
 };
 
-/* For owners without a configuration. */
+/* Limits for callers that have no configuration. */
 #define THROTTLE_DEFAULT_LIMITS                                                                              \
     ((struct throttle_limits){.min = UINT64_C(32) << 20, .max = UINT64_C(1) << 30})
 
 struct throttle_bucket {
-    struct queue waiting; /* struct throttle_req */
+    struct queue waiting; /* Queue of struct throttle_req. */
     double debt_bytes;
-    uint64_t total_bytes; /* of completed requests */
+    uint64_t total_bytes; /* Bytes of completed requests. */
 };
 
 struct throttle {
     struct throttle_limits limits; /* read-only */
     struct env *env;               /* private from here */
-    uint64_t rate;                 /* of normal I/O, in bytes per second */
+    uint64_t rate;                 /* Rate of normal I/O, in bytes per second. */
     struct throttle_bucket buckets[THROTTLE_PRIORITIES];
-    uint64_t drained_ns; /* when the debts were last brought up to date */
+    uint64_t drained_ns; /* Time of the last update of the debts. */
     struct env_timer timer;
 
     struct {

@@ -1,5 +1,5 @@
-/* Failures that pass by themselves and have harmed nothing: a full disk, no free file descriptor. What they
- * stopped is repeated; any other failure of a write ends the log or the journal. */
+/* Classifies I/O errors. A full disk or a lack of file descriptors is transient and loses no data, so the
+ * operation is retried. Any other write error permanently fails the log or the journal. */
 #ifndef STORAGE_TRANSIENT_H
 #define STORAGE_TRANSIENT_H
 

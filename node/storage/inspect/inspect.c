@@ -1,3 +1,4 @@
+/* Determines the kind of path to inspect, and traverses data and replica directories. */
 #include "node/storage/inspect/inspect.h"
 #include "node/base/memory.h"
 #include "node/storage/identity.h"
@@ -37,13 +38,13 @@ int inspect_failed(struct inspect *in, int status, const char *path)
 /* ---- directories ---- */
 
 struct listing {
-    uint64_t *segments; /* base indexes, ascending as the directory is listed by name */
+    uint64_t *segments; /* Base indexes, ascending because the directory is listed in name order. */
     size_t segment_count;
     uint64_t *groups;
     size_t group_count;
     bool has_identity;
     bool has_groups;
-    unsigned damaged; /* files that a repair has set aside */
+    unsigned damaged; /* Number of *.damaged files left by earlier recoveries. */
 };
 
 static void list_number(uint64_t **numbers, size_t *count, uint64_t number)
@@ -174,7 +175,8 @@ static int inspect_data_directory(struct inspect *in, const char *directory)
     int status = inspect_identity_file(in, directory);
 
     if (status == 0)
-        status = inspect_journals(in, directory); /* first: they tell how far each log had been synced */
+        /* Read the journal first, because it records how far each log was synced. */
+        status = inspect_journals(in, directory);
     return status == 0 ? inspect_groups(in, directory) : status;
 }
 
@@ -227,7 +229,8 @@ static int inspect_file(struct inspect *in, const char *path)
     return ERR_INVALID_ARGUMENT;
 }
 
-/* Without the slashes that a shell's completion leaves at a directory's end. */
+/* Copies the path without trailing slashes, which shell completion adds. Returns false if it is empty or too
+ * long. */
 static bool copy_path(char out[FORMAT_PATH_MAX], const char *path)
 {
     size_t size = strlen(path);

@@ -1,10 +1,10 @@
-/* Reads a node's files offline: for `flotilla log dump | verify` and for tests. It writes nothing and takes
- * no lock; on the files of a running node it may see the last round half written, which it reports as a tail,
- * not as damage.
+/* Reads a node's files offline, for `flotilla log dump`, `flotilla log verify` and tests. It writes nothing
+ * and takes no lock. On a running node it may see a partially written flush, which it reports as a torn tail
+ * and not as corruption.
  *
- * Path may be a data directory, a group's directory, a segment (.log), its index (.idx), or a journal.
- * Everything found is handed to the callbacks in file order; what a callback gets is valid during the call
- * only. */
+ * The path may be a data directory, a replica's directory, a segment (.log), an index (.idx) or a journal.
+ * All findings are passed to the callbacks in file order. Callback arguments are valid only during the
+ * call. */
 #ifndef STORAGE_INSPECT_INSPECT_H
 #define STORAGE_INSPECT_INSPECT_H
 
@@ -20,39 +20,41 @@ struct inspect_identity {
 
 struct inspect_segment {
     const char *path;
-    uint64_t raft_group_id; /* 0 when it cannot be told from the path */
+    uint64_t raft_group_id; /* 0 if the path does not reveal it. */
     uint64_t base_index;
-    int64_t base_offset; /* -1: unknown (no usable index file and nothing in the segment) */
+    int64_t base_offset; /* -1 if unknown, because the segment is empty and has no usable index. */
     uint64_t previous_term;
-    uint64_t file_size; /* with preallocated space */
-    bool has_index;     /* an .idx file with a valid header is there */
-    bool index_final;   /* and it was completed at a roll or clean close */
+    uint64_t file_size; /* Includes preallocated space. */
+    bool has_index;     /* True if an .idx file with a valid header exists. */
+    bool index_final;   /* True if the index was finalized when the segment was rolled or closed. */
 };
 
 struct inspect_batch {
     const struct inspect_segment *segment;
     uint64_t position;
     uint64_t index;
-    uint64_t term; /* in force here, from the last control batch or the segment's header */
+    uint64_t term; /* Current term, from the last control batch or the segment header. */
     struct batch_header header;
     bool crc_ok;
     bool is_control;
-    struct batch_control control; /* when is_control and crc_ok */
-    const unsigned char *bytes;   /* header.size bytes */
+    struct batch_control control; /* Valid if is_control and crc_ok are true. */
+    const unsigned char *bytes;   /* The batch, header.size bytes long. */
 };
 
 struct inspect_index_entry {
     const char *path;
-    uint64_t position; /* in the segment */
+    uint64_t position; /* Byte position in the segment. */
     uint64_t index;
     int64_t offset;
-    uint64_t term;            /* of the entry before */
-    int64_t max_timestamp_ms; /* of all batches before `position` in the segment; -1: none */
+    uint64_t term; /* Term of the preceding entry. */
+    /* Greatest timestamp in the segment before `position`; -1 if there is none. */
+    int64_t max_timestamp_ms;
 };
 
 struct inspect_journal {
     const char *path;
-    const char *same_as; /* the copy that has been shown; NULL: this one's records follow */
+    /* Path of an identical copy that was already reported; NULL if this file's records follow. */
+    const char *same_as;
 };
 
 enum inspect_journal_type {
@@ -68,27 +70,27 @@ enum inspect_journal_type {
 
 struct inspect_journal_record {
     const char *path;
-    uint64_t position; /* of the frame (sync round) that holds it */
+    uint64_t position; /* Byte position of the frame that contains the record. */
     uint64_t round;
     enum inspect_journal_type type;
     uint64_t raft_group_id;
-    uint64_t term, vote;                /* HARD_STATE */
-    uint64_t floor_index;               /* FLOOR */
-    bool damaged;                       /* DAMAGED */
-    bool emptied;                       /* DAMAGED: the disk was replaced */
-    uint64_t known_end_term;            /* DAMAGED */
-    uint64_t known_end_index;           /* DAMAGED; 0: not known */
-    bool at_rest;                       /* DAMAGED: nothing has been appended since */
-    uint64_t fetched_from;              /* FETCHED; 0: nothing any more */
-    uint64_t commit_index, commit_term; /* COMMIT */
-    const char *mark;                   /* MARK: its name */
-    const unsigned char *snapshot;      /* SNAPSHOT: a packed SnapshotRecord */
+    uint64_t term, vote;                /* Set in HARD_STATE records. */
+    uint64_t floor_index;               /* Set in DURABLE_INDEX records. */
+    bool damaged;                       /* Set in CORRUPT records: the replica still needs repair. */
+    bool emptied;                       /* Set in CORRUPT records: the disk was replaced. */
+    uint64_t known_end_term;            /* Set in CORRUPT records. */
+    uint64_t known_end_index;           /* Set in CORRUPT records; 0 if unknown. */
+    bool at_rest;                       /* Set in CORRUPT records: nothing has been appended since. */
+    uint64_t fetched_from;              /* Set in FETCHED records; 0 if no fetched entries remain. */
+    uint64_t commit_index, commit_term; /* Set in COMMIT records. */
+    const char *mark;                   /* Set in MARK records: the name of the mark. */
+    const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */
     size_t snapshot_size;
 };
 
 enum inspect_severity {
-    INSPECT_NOTE,   /* worth knowing: a torn tail that the node will cut, an index that it will rebuild */
-    INSPECT_DAMAGE, /* bytes that were written are wrong or missing */
+    INSPECT_NOTE,   /* A harmless problem, such as a torn tail or an index that the node will rebuild. */
+    INSPECT_DAMAGE, /* Data that was written is wrong or missing. */
 };
 
 struct inspect_problem {
@@ -101,12 +103,14 @@ struct inspect_problem {
 /* Any callback may be NULL. */
 struct inspect_callbacks {
     void (*identity)(void *data, const struct inspect_identity *identity);
-    void (*segment)(void *data, const struct inspect_segment *segment); /* before its batches */
+    /* Called before the segment's batches. */
+    void (*segment)(void *data, const struct inspect_segment *segment);
     void (*batch)(void *data, const struct inspect_batch *batch);
-    /* Only asked for when set: decompresses every data batch whose CRC is right. */
+    /* Called for each record. Setting this callback decompresses every data batch with a valid CRC. */
     void (*record)(void *data, const struct inspect_batch *batch, const struct record *record);
     void (*index_entry)(void *data, const struct inspect_index_entry *entry);
-    void (*journal)(void *data, const struct inspect_journal *journal); /* before its records */
+    /* Called before the file's records. */
+    void (*journal)(void *data, const struct inspect_journal *journal);
     void (*journal_record)(void *data, const struct inspect_journal_record *record);
     void (*problem)(void *data, const struct inspect_problem *problem);
 };
@@ -115,18 +119,19 @@ struct inspect_summary {
     uint64_t segments;
     uint64_t batches;
     uint64_t control_batches;
-    uint64_t records; /* by the batches' own counts */
-    uint64_t bytes;   /* of whole, valid batches and journal frames */
+    uint64_t records; /* Sum of the record counts in the batch headers. */
+    uint64_t bytes;   /* Total size of the valid batches and journal frames. */
     uint64_t journal_records;
     uint64_t notes;
     uint64_t damages;
 };
 
-/* Blocking. Returns 0 when everything could be read, also with problems found (see `summary`); else the error
- * that stopped it, e.g. ERR_NOT_FOUND, ERR_PERMISSION, or ERR_INVALID_ARGUMENT for a path that is none of
- * ours, with a message. */
+/* Inspects the path, blocking. Returns 0 if all files could be read, even if `summary` counts problems.
+ * Otherwise fills in `message` and returns an error such as ERR_NOT_FOUND, ERR_PERMISSION, or
+ * ERR_INVALID_ARGUMENT for a path that is not a Flotilla file or directory. */
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
                  struct inspect_summary *summary, char *message, size_t message_size);
-const char *inspect_journal_type_name(enum inspect_journal_type type); /* "hard_state" */
+/* Returns a name such as "hard_state". */
+const char *inspect_journal_type_name(enum inspect_journal_type type);
 
 #endif

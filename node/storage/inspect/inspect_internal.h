@@ -1,4 +1,4 @@
-/* Private to inspect*.c. */
+/* Declarations shared by the inspect*.c files. */
 #ifndef STORAGE_INSPECT_INSPECT_INTERNAL_H
 #define STORAGE_INSPECT_INSPECT_INTERNAL_H
 
@@ -19,28 +19,30 @@ struct inspect {
     struct inspect_summary *summary;
     char *message;
     size_t message_size;
-    struct inspect_floor *floors; /* from the journal, when a whole data directory is read */
+    /* Durable indexes from the journal, if an entire data directory is inspected. */
+    struct inspect_floor *floors;
     size_t floor_count;
 };
 
 __attribute__((format(printf, 5, 6))) void inspect_problem(struct inspect *in, enum inspect_severity severity,
                                                            const char *path, uint64_t position,
                                                            const char *format, ...);
-/* Leaves a message and returns `status`. */
+/* Stores an error message for `path` and returns `status`. */
 int inspect_failed(struct inspect *in, int status, const char *path);
 
-/* inspect_journal.c */
+/* ---- inspect_journal.c ---- */
 int inspect_journal(struct inspect *in, const char *path);
-int inspect_journals(struct inspect *in, const char *directory); /* both copies of a data directory's */
+/* Inspects both copies in a data directory. */
+int inspect_journals(struct inspect *in, const char *directory);
 uint64_t inspect_floor_of(const struct inspect *in, uint64_t raft_group_id);
 
-/* inspect_segment.c */
+/* ---- inspect_segment.c ---- */
 struct inspect_chain {
     uint64_t raft_group_id;
-    bool known; /* `at` is the place behind the segment before */
-    bool last;  /* no segment follows */
+    bool known; /* True if `at` holds the end of the previous segment. */
+    bool last;  /* True if no segment follows. */
     uint64_t floor_index;
-    struct place at; /* result: behind the last valid batch */
+    struct place at; /* Result: the log position after the last valid batch. */
 };
 int inspect_segment(struct inspect *in, const char *directory, uint64_t base_index,
                     struct inspect_chain *chain);

@@ -1,3 +1,4 @@
+/* Inspects journal files and compares the two copies. */
 #include "node/base/memory.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/journal/journal.h"
@@ -39,7 +40,7 @@ static const char *mark_name(uint64_t mark)
     return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
 }
 
-/* ---- floors ---- */
+/* ---- durable indexes ---- */
 
 static struct inspect_floor *find_floor(const struct inspect *in, uint64_t raft_group_id)
 {
@@ -101,7 +102,8 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
         inspect_note_floor(in, r->raft_group_id, shown.floor_index);
 }
 
-/* The frames that do not end within the first `skip` bytes. */
+/* Reports all frames except those that end within the first `skip` bytes, and then checks the rest of the
+ * file. */
 static void show_frames(struct inspect *in, const char *path, const struct bytes *content,
                         uint64_t next_round, size_t skip)
 {
@@ -139,7 +141,8 @@ static void show_frames(struct inspect *in, const char *path, const struct bytes
 
 /* ---- files ---- */
 
-/* Behind a file's end stands nothing, as in its space for later rounds. */
+/* Returns the position of the first differing byte. Bytes past the end of a file count as zeros, like
+ * preallocated space. */
 static size_t first_difference(const struct bytes *a, const struct bytes *b)
 {
     size_t size = a->size > b->size ? a->size : b->size;
@@ -155,7 +158,8 @@ struct journal_file {
     struct bytes content;
 };
 
-/* Of a second copy, only what the first, which has been shown, has not. */
+/* Reports one journal copy. If `first` was already reported, only the part that differs from it is
+ * reported. */
 static void show_journal(struct inspect *in, const struct journal_file *f, const struct journal_file *first)
 {
     struct journal_header header;

@@ -1,3 +1,4 @@
+/* Inspects segment and index files. */
 #include "node/base/memory.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/recovery/recovery.h"
@@ -6,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The index file beside a segment. */
+/* The contents of a segment's index file. */
 struct index_file {
-    bool present; /* a valid header */
-    bool final;   /* and a valid body */
+    bool present; /* True if the header is valid. */
+    bool final;   /* True if the body is valid too. */
     struct segment_header header;
     struct place end;
     struct segment_witness witness;
@@ -52,7 +53,7 @@ int inspect_index(struct inspect *in, const char *path)
     return status != 0 ? inspect_failed(in, status, path) : 0;
 }
 
-/* ---- the walk ---- */
+/* ---- scanning the batches ---- */
 
 struct segment_walk {
     struct inspect *in;
@@ -106,7 +107,8 @@ static void walk_batch(struct segment_walk *s, const struct place *before, const
         walk_records(s, &batch);
 }
 
-/* A finished index is believed by the node, so each of its entries must be a batch's true place. */
+/* Checks that the index entries up to `at` match the actual batch positions, because the node trusts a
+ * finalized index. */
 static void walk_check_entry(struct segment_walk *s, const struct place *at)
 {
     const struct place *entry;
@@ -121,7 +123,8 @@ static void walk_check_entry(struct segment_walk *s, const struct place *at)
     }
 }
 
-/* Another partition's file, or an older copy of this one, may be intact and fit in every other way. */
+/* Checks the batch against the index's fingerprint. Another partition's file, or an older copy of this one,
+ * could pass all other checks. */
 static void walk_check_witness(struct segment_walk *s, const struct place *at,
                                const struct batch_header *header)
 {
@@ -154,9 +157,9 @@ static int walk_batches(struct segment_walk *s, struct place *at)
     return result == ERR_CORRUPT ? 0 : result;
 }
 
-/* ---- where the walk stopped ---- */
+/* ---- data after the last valid batch ---- */
 
-/* The bad batch itself, as far as its header can be read. */
+/* Reports the invalid batch, if its header can be decoded. */
 static void show_bad_batch(struct segment_walk *s, const struct place *at)
 {
     unsigned char head[BATCH_HEADER_SIZE];

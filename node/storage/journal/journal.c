@@ -1,3 +1,4 @@
+/* Implements the journal's puts, flushes and compaction. */
 #include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -12,14 +13,15 @@ enum {
     COMPACT_LEAST = 1024 * 1024,
     SMALL_COMPACT_LEAST = 4096,
     COMPACT_FACTOR = 4,
-    OUTLIVED_MOST = 256 * 1024 * 1024, /* a start reads all of it into memory */
+    /* Limits obsolete records, because start-up reads the entire file into memory. */
+    OUTLIVED_MOST = 256 * 1024 * 1024,
     ALLOCATE_STEP = 256 * 1024,
-    FRAME_BYTES = 1 << 30, /* its size is told in 32 bits */
+    FRAME_BYTES = 1 << 30, /* The frame size field has 32 bits. */
 };
 static const uint64_t lazy_ns = NS_PER_S;
 static const uint64_t retry_ns = 200 * NS_PER_MS;
 
-/* ---- the workers' part ---- */
+/* ---- worker jobs ---- */
 
 static int journal_reserve(struct journal_copy *copy, uint64_t end)
 {
@@ -62,12 +64,13 @@ static void journal_compact_work(struct env_work *job)
     copy->status = journal_write_new(copy->journal, &copy->journal->round.image);
 }
 
-/* ---- rounds ---- */
+/* ---- starting a flush ---- */
 
 static void journal_job_done(struct env_work *job);
 static void journal_flush(struct env_task *task);
 
-/* By what is live now: groups come while it grows. */
+/* Returns true if the file should be compacted. The threshold follows the current live size, because groups
+ * are added while the file grows. */
 static bool journal_is_outgrown(const struct journal *j)
 {
     uint64_t least = env_bound(j->options.env, BOUND_JOURNAL, COMPACT_LEAST, SMALL_COMPACT_LEAST);
@@ -88,8 +91,9 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
     bytes_close(&frame);
 }
 
-/* The state has what is taken already. Behind several frames stands an empty one: else damage in the last of
- * them would look like a torn tail, and be cut. */
+/* Encodes the entire state, which already includes the records of this flush. If that takes several frames,
+ * an empty frame is appended. Otherwise corruption in the last frame would be mistaken for a torn tail and
+ * discarded. */
 static void journal_encode_file(struct journal *j)
 {
     const struct journal_entry *next = j->groups;
@@ -190,7 +194,7 @@ static void journal_flush(struct env_task *task)
         journal_finish_close(j);
 }
 
-/* ---- completing ---- */
+/* ---- completing a flush ---- */
 
 static void journal_wake(struct journal *j)
 {
@@ -223,7 +227,7 @@ static void journal_round_succeeded(struct journal *j)
         j->options.durable(j->options.data, j->durable);
 }
 
-/* A full disk: the records go back in front, and wait. */
+/* Handles a transient error: returns the records to the head of the pending buffer and schedules a retry. */
 static void journal_round_waits(struct journal *j)
 {
     const char *what = j->round.status == ERR_NO_SPACE
@@ -234,7 +238,8 @@ static void journal_round_waits(struct journal *j)
         LOG(j->options.logger, LOG_ERROR, what, "bytes=%zu", j->round.image.size);
     j->no_room = true;
     if (j->round.compacts)
-        j->compact_after = 2 * (j->position + j->taken.size); /* to append takes less room */
+        /* Postpone compaction, because appending needs less space. */
+        j->compact_after = 2 * (j->position + j->taken.size);
     bytes_append(&j->taken, j->pending.data, j->pending.size);
     struct bytes both = j->taken;
     j->taken = j->pending;
@@ -244,7 +249,7 @@ static void journal_round_waits(struct journal *j)
     if (j->retry_waits)
         env_timer_start(j->options.env, &j->timer, retry_ns, journal_lazy_due);
     else
-        bytes_clear(&j->pending); /* closing: nobody waits for it any more */
+        bytes_clear(&j->pending); /* The journal is closing, so no caller waits for these records. */
 }
 
 static void journal_start_lazy_timer(struct journal *j)
@@ -273,8 +278,8 @@ static void journal_round_done(struct journal *j)
         journal_start_lazy_timer(j);
 }
 
-/* Durable is what both copies have. Where a full disk is told of as late as by a sync (NFS, thin volumes),
- * the kernel may have dropped what was written, and would not write it again: all goes into new files. */
+/* Completes the job of one copy. A record is durable only when both copies have it. If a sync reported ENOSPC
+ * (NFS, thin volumes), the kernel may have dropped the dirty pages, so the next flush writes new files. */
 static void journal_job_done(struct env_work *job)
 {
     struct journal_copy *copy = container_of(job, struct journal_copy, job);

@@ -1,12 +1,15 @@
-/* The per-node hard-state journal: term, vote, snapshot reference and durability floor of every group, in one
- * file with group commit, so that a node failure which moves a thousand leaders costs a few syncs, not two
- * thousand.
+/* The per-node journal. It stores the term, vote, snapshot reference and durable index of every Raft group in
+ * one file (kept in two copies) with group commit. A node failure that moves a thousand leaders therefore
+ * costs a few syncs instead of two thousand. The current state of each group is kept in memory as a `struct
+ * journal_group`.
  *
- * A put returns at once with a sequence number; everything up to a sequence is durable once journal_durable()
- * has reached it. The journal syncs by itself: what is put in one loop turn, and while a sync is running,
- * goes into the next sync. When the file has grown to a multiple of its live content it is rewritten beside
- * itself and renamed. A failed write or sync of the journal is fatal for the node: `failed` is called and
- * nothing becomes durable any more. */
+ * A put returns a sequence number immediately, and is durable once journal_durable() reaches that number. The
+ * journal flushes automatically: the puts of one loop iteration, and those that arrive during a flush, share
+ * the next flush. When the file has grown to a multiple of its live content, it is compacted into a new file,
+ * which is renamed over it.
+ *
+ * A write or sync error other than a transient one (transient.h) is fatal for the node: `failed` is called,
+ * and no later put becomes durable. */
 #ifndef STORAGE_JOURNAL_JOURNAL_H
 #define STORAGE_JOURNAL_JOURNAL_H
 
@@ -20,97 +23,105 @@ struct journal_options {
     struct env *env;
     struct logger *logger;
     const char *path;   /* "<data>/journal" */
-    uint64_t owner;     /* data_dir_owner; 0: not told */
-    size_t frame_bytes; /* a frame ends with the group that fills it; 0: 1 GiB */
-    /* On the loop, after durable() has moved. */
+    uint64_t owner;     /* Result of data_dir_owner; 0 disables the ownership check. */
+    size_t frame_bytes; /* A frame ends after the group that reaches this size; 0 means 1 GiB. */
+    /* Called on the loop after journal_durable() has advanced. */
     void (*durable)(void *data, uint64_t sequence);
-    /* On the loop, once. */
+    /* Called on the loop, at most once, when the journal fails. */
     void (*failed)(void *data, int status);
     void *data;
 };
 
-/* Blocking: reads and checks the whole file (a torn tail is cut; damage before it is ERR_CORRUPT with a
- * message that names the position and says what to do). */
+/* Opens the journal, blocking while it reads and checks both copies. A torn tail is discarded, and a corrupt
+ * copy is restored from the other. If neither is usable, returns an error such as ERR_CORRUPT, and `message`
+ * gives the position and the remedy. */
 int journal_open(const struct journal_options *options, struct journal **journal, char *message,
                  size_t message_size);
-/* The largest file that is read, by the memory there is; a larger one is ERR_TOO_LARGE. */
+/* Returns the size of the largest journal that fits in this machine's memory. Opening a larger one fails with
+ * ERR_TOO_LARGE. */
 size_t journal_read_max(struct env *env);
-/* Waits for a running sync, then calls `closed`. */
+/* Flushes the pending puts unless the disk is full, frees the journal, and calls `closed`. */
 void journal_close(struct journal *j, void (*closed)(void *data), void *data);
 
-/* A condition that only the operator can end, or the operator's decision (decision 28). The values are on
- * disk. */
+/* Marks a condition that only the operator can clear, or an override by the operator (decision 28). The
+ * values are stored on disk. */
 enum journal_mark {
     JOURNAL_MARK_NONE = 0,
-    JOURNAL_MARK_CONTRADICTED = 1, /* a leader contradicted committed entries: the replica is not opened */
-    JOURNAL_MARK_BOOTSTRAP = 2,    /* may bootstrap a cluster although some peers do not respond */
-    JOURNAL_MARK_RECOVER = 3,      /* may be elected by wiped and corrupt replicas */
+    /* A leader contradicted committed entries, so the replica is not opened. */
+    JOURNAL_MARK_CONTRADICTED = 1,
+    /* The node may bootstrap a cluster although some peers do not respond. */
+    JOURNAL_MARK_BOOTSTRAP = 2,
+    JOURNAL_MARK_RECOVER = 3, /* Wiped and corrupt replicas may elect this replica. */
 };
 
-/* What is known of a group; zeros and an empty snapshot for an unknown one. */
+/* The journal's state for one Raft group. All fields are zero or empty for an unknown group. */
 struct journal_group {
     uint64_t term;
     uint64_t vote;
-    /* Everything in the group's log up to this index was synced when this was written: a bad batch at or
-     * below it is damage, not a torn tail. Written lazily, so it lags. */
+    /* The log was synced up to this index when the record was written, so an invalid batch at or below it is
+     * corruption and not a torn tail. It is written lazily and lags behind the log's actual durable index. */
     uint64_t floor_index;
-    /* Set while the replica must not vote, because it may have lost entries that it had acknowledged. */
+    /* True while the replica may have lost entries that it acknowledged, which restricts its voting. */
     bool damaged;
-    /* Damaged, and with it everything that its node knew of terms and votes: the disk was replaced. */
+    /* True if the disk was replaced, so the replica has also lost its terms and votes. Implies the previous
+     * flag. */
     bool emptied;
-    /* While damaged: the end of what it may have acknowledged, though parts before it are lost. Index 0: not
-     * known. */
+    /* The known end of a corrupt replica: the last entry that it may have acknowledged, even though earlier
+     * entries are lost. The index is 0 if the end is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
-    /* While the end is known: nothing has been appended since it was noted. Whatever else turns out to be
-     * missing is no news then. */
+    /* True if nothing has been appended since the known end was recorded. The known end then stays valid even
+     * if more data is found to be missing. */
     bool at_rest;
-    /* The log's entries from here on were fetched by a catch-up and are not the replica's own yet: never
-     * acknowledged, and not to be loaded. 0: all are its own. And the term of the entry before. */
+    /* The entries from this index on were fetched by a catch-up. The replica has never acknowledged them and
+     * must not load them. 0 if there are none. fetched_after_term is the term of the preceding entry. */
     uint64_t fetched_from;
     uint64_t fetched_after_term;
     /* An entry that is committed and was durable in this replica's log. Written lazily, so it lags. */
     uint64_t commit_index;
     uint64_t commit_term;
     enum journal_mark mark;
-    struct slice
-        snapshot; /* SnapshotRecord, packed; a view owned by the journal until the next put for the group */
+    /* A packed SnapshotRecord, owned by the journal and valid until the next put for the group. */
+    struct slice snapshot;
 };
 void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal_group *state);
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data);
 
-/* Each returns the sequence number to wait for; what is put in one turn of the loop becomes durable together.
- * The *_lazy ones do not start a sync of their own: they become durable with the next one that somebody
- * needs, at the latest after a second. */
+/* The put functions return the sequence number to wait for. Puts from one loop iteration become durable
+ * together. The *_lazy variants do not trigger a flush: they are included in the next one, which starts
+ * within a second. */
 uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
 void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
 uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
 uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
 void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
-/* Damaged: with an end that is not known. An emptied replica stays one until it is not damaged any more. */
+/* Sets or clears the corrupt flag, with an unknown end. A wiped replica stays wiped until the flag is
+ * cleared. */
 uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged);
 uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id);
-/* Damaged, and all that was ever acknowledged is at or before this entry (index 0: not known). What is on
- * record counts as well: an end that was lost stays lost until the replica is repaired, and of two ends the
- * later one holds. */
+/* Marks the replica as corrupt with this known end (index 0 if unknown). The end is merged with the recorded
+ * state: an unknown end stays unknown until the replica is repaired, and of two known ends the later one is
+ * kept. */
 uint64_t journal_put_damaged_before(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                     uint64_t end_index);
-/* Likewise, and nothing will be appended to the log before journal_put_damaged_before has been called again
- * and is durable: until then a known end stays known, and is never earlier than this one. */
+/* Like journal_put_corrupt_with_end, but also freezes the log: the caller must not append until a later
+ * journal_put_corrupt_with_end is durable. Until then a known end stays known and never moves backwards. */
 uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                      uint64_t end_index);
 uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
-uint64_t journal_forget(struct journal *j, uint64_t raft_group_id); /* a deleted group */
+uint64_t journal_forget(struct journal *j, uint64_t raft_group_id); /* Deletes all state of the group. */
 uint64_t journal_durable(const struct journal *j);
-/* The disk is full: what has been put becomes durable when there is room again. */
+/* Returns true while the disk is full. Pending puts become durable when space is available again. */
 bool journal_waits_for_room(const struct journal *j);
 
-/* Puts the floor and starts a sync: for lowering it before a log is cut below it. */
+/* Records the durable index and triggers a flush. Used to lower the index before the log is truncated below
+ * it. */
 uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
-/* Calls `cb` once `sequence` is durable, or with an error once the journal has failed; from inside the call
- * when it is so already. The caller owns the struct; cancel it before its memory goes. */
+/* A wait for durability. journal_wait calls `cb` when `sequence` is durable, or with an error when the
+ * journal has failed. If either is already the case, `cb` is called from inside the call. The caller owns the
+ * struct and must cancel a pending wait before freeing it. */
 struct journal_wait {
     void *data;
     void (*cb)(struct journal_wait *wait, int status); /* private from here */

@@ -1,3 +1,4 @@
+/* Encodes and decodes the journal's header, records and frames. */
 #include "node/storage/journal/journal_format.h"
 #include "node/base/assert.h"
 #include "proto/crc32c.h"

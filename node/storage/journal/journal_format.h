@@ -1,5 +1,5 @@
-/* The journal's bytes (docs/reference/disk-format.md). A frame is what one sync made durable; its CRC covers all of it,
- * so a frame that was torn is the last one, and any valid frame behind a bad one proves damage. */
+/* The journal's on-disk format (docs/disk-format.md). A frame holds the records of one flush and is covered
+ * by one CRC. Only the last frame can be torn, so a valid frame after an invalid one proves corruption. */
 #ifndef STORAGE_JOURNAL_JOURNAL_FORMAT_H
 #define STORAGE_JOURNAL_JOURNAL_FORMAT_H
 
@@ -8,30 +8,33 @@
 enum {
     JOURNAL_VERSION = 5,
     JOURNAL_VERSION_WITH_COPY = 4,
-    JOURNAL_VERSION_LEAST = 1, /* that is read: it lacks what is marked below */
+    JOURNAL_VERSION_LEAST = 1, /* The oldest readable version. Later additions are marked below. */
     JOURNAL_HEADER_SIZE = 32,
     JOURNAL_FRAME_HEADER_SIZE = 20,
     JOURNAL_RECORD_HEADER_SIZE = 13,
-    JOURNAL_COPIES = 2, /* since version 4 */
+    JOURNAL_COPIES = 2, /* Since version 4. */
 };
 
-/* What their files' names end with. */
+/* The file name suffix of each copy. */
 extern const char *const journal_copy_suffix[JOURNAL_COPIES];
 
-enum { JOURNAL_DAMAGED_SIZE = 1, JOURNAL_KNOWN_END_SIZE = 1 + 16 }; /* of the payload */
+/* Payload sizes of a CORRUPT record. */
+enum { JOURNAL_DAMAGED_SIZE = 1, JOURNAL_KNOWN_END_SIZE = 1 + 16 };
 
-enum { JOURNAL_IS_DAMAGED = 1, JOURNAL_IS_EMPTIED = 2, JOURNAL_IS_AT_REST = 4 }; /* the flags in it */
+/* Flags of a CORRUPT record. */
+enum { JOURNAL_IS_DAMAGED = 1, JOURNAL_IS_EMPTIED = 2, JOURNAL_IS_AT_REST = 4 };
 
 enum journal_record_type {
-    JOURNAL_HARD_STATE = 1, /* term, vote */
-    JOURNAL_SNAPSHOT = 2,   /* a packed SnapshotRecord */
-    JOURNAL_FLOOR = 3,      /* index */
-    JOURNAL_DAMAGED = 4,    /* one byte of flags; since version 2, term and index of the known end may follow,
-                               and since version 3 it may be at rest */
-    JOURNAL_FORGET = 5,     /* nothing */
-    JOURNAL_FETCHED = 6,    /* index, term of the entry before; since version 2 */
-    JOURNAL_COMMIT = 7,     /* index, term; since version 5 */
-    JOURNAL_MARK = 8,       /* enum journal_mark as u64; since version 5 */
+    JOURNAL_HARD_STATE = 1, /* Payload: term and vote. */
+    JOURNAL_SNAPSHOT = 2,   /* Payload: a packed SnapshotRecord. */
+    JOURNAL_FLOOR = 3,      /* Payload: the durable index. */
+    /* Payload: one byte of flags. Since version 2, the term and index of the known end may follow. The frozen
+     * flag exists since version 3. */
+    JOURNAL_DAMAGED = 4,
+    JOURNAL_FORGET = 5,  /* No payload. */
+    JOURNAL_FETCHED = 6, /* Payload: index and term of the preceding entry. Since version 2. */
+    JOURNAL_COMMIT = 7,  /* Payload: index and term. Since version 5. */
+    JOURNAL_MARK = 8,    /* Payload: enum journal_mark as u64. Since version 5. */
 };
 
 struct journal_record {
@@ -39,28 +42,29 @@ struct journal_record {
     uint64_t raft_group_id;
     const unsigned char *payload;
     size_t payload_size;
-    uint64_t numbers[3]; /* as they stand there */
+    uint64_t numbers[3]; /* The payload's integers, in order. */
 };
 
 struct journal_header {
     uint32_t version;
     uint64_t first_round;
-    uint64_t owner; /* identity_owner of its data directory; 0: not known */
+    uint64_t owner; /* identity_owner of the data directory; 0 if unknown. */
 };
 void journal_header_encode(struct bytes *out, uint64_t first_round, uint64_t owner);
-/* 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
+/* Decodes a file header. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int journal_header_decode(const void *data, size_t size, struct journal_header *header);
 
 void journal_record_encode(struct bytes *out, enum journal_record_type type, uint64_t raft_group_id,
                            const void *payload, size_t payload_size);
-/* 1: filled; 0: end; ERR_CORRUPT. */
+/* Decodes the next record. Returns 1 on success, 0 at the end of the frame, or ERR_CORRUPT. */
 int journal_record_decode(struct reader *r, struct journal_record *record);
 
-/* Puts the frame's header in front of a body: `frame` is cleared first. */
+/* Replaces the contents of `frame` with a frame header followed by `body`. */
 void journal_frame_encode(struct bytes *frame, uint64_t round, const struct bytes *body);
-/* The frame that begins at `data`: 0 and its round and body, or ERR_CORRUPT. */
+/* Decodes the frame at `data`. Returns 0 and sets its number and body, or returns ERR_CORRUPT. */
 int journal_frame_decode(const void *data, size_t size, uint64_t *round, struct reader *body);
-/* Position at or behind `from` of a valid frame of `round` or a later one; -1: none. */
+/* Returns the first position at or after `from` that holds a valid frame with at least the given number, or
+ * -1 if there is none. */
 int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t round);
 
 #endif

@@ -1,4 +1,4 @@
-/* Private to journal*.c. */
+/* Declarations shared by the journal*.c files. */
 #ifndef STORAGE_JOURNAL_JOURNAL_INTERNAL_H
 #define STORAGE_JOURNAL_JOURNAL_INTERNAL_H
 
@@ -8,30 +8,31 @@
 
 struct journal_entry {
     uint64_t raft_group_id;
-    struct journal_group state; /* owns a reference of its snapshot */
+    struct journal_group state; /* Holds a reference to its snapshot. */
     UT_hash_handle hh;
 };
 
-/* One of the two files, which are the same to the byte. */
+/* One of the two identical journal files. */
 struct journal_copy {
     struct journal *journal;
     char *path;
     char *new_path;
-    struct env_file *file; /* a worker's while a round runs, as is what follows; NULL: it is to be written */
+    /* NULL if the file must be created. During a flush, a worker owns this and the following fields. */
+    struct env_file *file;
     uint64_t allocated;
     int status;
-    bool is_doubtful; /* a sync found no room: what the file holds is not known */
+    bool is_doubtful; /* True if a sync failed with ENOSPC, which leaves the file's contents unknown. */
     struct env_work job;
 };
 
-/* What the workers do for one sync. */
+/* One flush, as passed to the workers. */
 struct journal_round {
-    bool compacts;      /* writes the whole state to new files instead of appending */
-    struct bytes image; /* what to write */
-    unsigned frames;    /* in it: each has a round's number */
+    bool compacts;      /* True if the entire state is written to new files instead of being appended. */
+    struct bytes image; /* The bytes to write. */
+    unsigned frames;    /* Number of frames in `image`. */
     uint64_t position;
-    uint64_t sequence; /* durable when it is done */
-    unsigned jobs;     /* that run */
+    uint64_t sequence; /* The sequence number that is durable after this flush. */
+    unsigned jobs;     /* Number of running worker jobs. */
     int status;
 };
 
@@ -39,41 +40,44 @@ struct journal {
     struct journal_options options;
     char *directory;
     struct journal_copy copies[JOURNAL_COPIES];
-    uint64_t position; /* end of the valid frames */
+    uint64_t position; /* End of the valid frames in the file. */
     uint64_t next_round;
     struct journal_entry *groups;
-    uint64_t live_bytes;    /* what a rewritten file would need */
-    uint64_t compact_after; /* file size, since there was no room for a new file; 0: there was */
-    bool outdated; /* the next round writes new files: they are of an older version, or not the same */
+    uint64_t live_bytes; /* Size that a compacted file would have. */
+    /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
+    uint64_t compact_after;
+    /* True if the next flush must write new files, because they have an older version or may differ. */
+    bool outdated;
 
     uint64_t sequence;
     uint64_t durable;
-    struct bytes pending; /* records that no round has taken yet */
-    struct bytes taken;   /* records of the running round */
+    struct bytes pending; /* Records that wait for the next flush. */
+    struct bytes taken;   /* Records of the running flush. */
     struct journal_round round;
-    bool urgent; /* somebody waits for what is pending */
+    bool urgent; /* True if a pending record is not lazy. */
     bool no_room;
     bool retry_waits;
-    int status;           /* 0, or why it failed */
-    struct queue waiting; /* struct journal_wait, by sequence */
+    int status;           /* 0, or the error that failed the journal. */
+    struct queue waiting; /* Queue of struct journal_wait, sorted by sequence. */
     struct env_task task;
-    struct env_timer timer; /* lazy records, or a retry */
+    struct env_timer timer; /* Triggers the flush of lazy records, or a retry. */
 
     bool closing;
     void (*closed)(void *data);
     void *closed_data;
 };
 
-/* journal_state.c: the table of groups. */
+/* ---- journal_state.c ---- */
 void journal_apply(struct journal *j, const struct journal_record *record);
-/* From `e` on, until `out` has `enough` bytes. Returns the group to go on with; NULL: that was all. */
+/* Encodes groups, starting with `e`, until `out` holds `enough` bytes. Returns the next group to encode, or
+ * NULL if all are done. */
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
                                                   struct bytes *out);
 void journal_free_state(struct journal *j);
 
-/* journal_open.c */
+/* ---- journal_open.c ---- */
 int journal_recover(struct journal *j, char *message, size_t message_size);
-/* Both copies. Without room they stay as they were. [worker] */
+/* Replaces both copies with `image`. If the disk is full, both stay unchanged. [worker] */
 int journal_write_new(struct journal *j, const struct bytes *image);
 
 #endif

@@ -1,3 +1,4 @@
+/* Recovers the journal from its two copies at start-up, and writes new journal files. */
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
@@ -11,8 +12,8 @@
 enum {
     MIB = 1 << 20,
     ALWAYS_READ_BYTES = 1 << 30,
-    /* A start holds both copies, and the state made of one. A rewrite takes more than that, so a journal that
-     * a machine has written is not too large for it. */
+    /* Start-up holds both copies and the decoded state in memory. Compaction needs more than that, so a
+     * machine can always read a journal that it wrote. */
     MEMORY_PER_BYTE = JOURNAL_COPIES + 1,
 };
 
@@ -36,7 +37,8 @@ static int copy_replace(struct env *env, const char *directory, struct journal_c
                         struct env_file *file, uint64_t size)
 {
     if (env_rename(env, copy->new_path, copy->path) != 0 || env_dir_sync(env, directory) != 0)
-        return ERR_IO; /* it may or may not be the journal now: nothing to wait for and repeat */
+        /* The rename may or may not be durable, so the error must not be treated as transient. */
+        return ERR_IO;
     if (copy->file != NULL)
         env_file_close(env, copy->file);
     copy->file = file;
@@ -57,7 +59,8 @@ int journal_write_new(struct journal *j, const struct bytes *image)
             status = copy_replace(env, j->directory, &j->copies[i], files[i], image->size);
         if (files[i] != NULL && files[i] != j->copies[i].file) {
             env_file_close(env, files[i]);
-            (void)env_remove(env, j->copies[i].new_path); /* it would take the room that others wait for */
+            /* Free the space, which other writers may be waiting for. */
+            (void)env_remove(env, j->copies[i].new_path);
         }
     }
     return status;
@@ -84,15 +87,15 @@ size_t journal_read_max(struct env *env)
     return fits > ALWAYS_READ_BYTES ? (size_t)fits : ALWAYS_READ_BYTES;
 }
 
-/* What a copy holds. */
+/* The result of reading one journal copy. */
 struct found {
     struct journal_copy *copy;
     struct bytes content;
     struct journal_header header;
-    uint64_t end; /* of the valid frames */
+    uint64_t end; /* End of the valid frames. */
     uint64_t next_round;
-    bool torn;  /* behind them stands a part of another */
-    int status; /* not 0: it can't be used, and the problem says why */
+    bool torn;  /* True if nonzero bytes follow the valid frames. */
+    int status; /* If nonzero, the copy is unusable and `problem` gives the reason. */
     char problem[128];
 };
 
@@ -170,8 +173,9 @@ static bool is_foreign(const struct journal *j, uint64_t owner)
            !env_sabotaged(j->options.env, SABOTAGE_IDENTITY_IGNORED);
 }
 
-/* A bad frame with nothing valid behind it is the round that was being written when the node stopped: nothing
- * in it had been relied on. But a rewritten file got its name when its first frame was on the disk. */
+/* Returns true if durable frames are corrupt. An invalid frame with no valid one after it is an interrupted
+ * flush, which was never acknowledged. The exception is the first frame of a compacted file, which was synced
+ * before the rename. */
 static bool has_lost_frames(const struct found *f)
 {
     if (f->next_round == f->header.first_round && f->header.first_round > 1)
@@ -199,8 +203,8 @@ static int found_check(struct found *f)
     return 0;
 }
 
-/* What fails its check may be right on the disk, and wrong on the way from it or in memory: before it is
- * refused, or a vote is cut off with it, it is read once more. */
+/* Opens, reads and checks one copy. If the check fails, the file is read again from the disk before it is
+ * rejected or a vote is discarded, because the error may have occurred in transfer or in memory. */
 static int found_load(struct found *f)
 {
     const struct journal *j = f->copy->journal;
@@ -229,10 +233,11 @@ static int found_load(struct found *f)
     return status;
 }
 
-/* ---- which one counts ---- */
+/* ---- choosing a copy ---- */
 
-/* Frames that only the damaged copy has. One can be missing after a power loss, and was not relied on; more
- * are missing from a copy that was put back from a backup, say. */
+/* Appends to `f` the later frames that only the corrupt copy has. Returns ERR_CORRUPT if they do not continue
+ * `f`. A power loss can leave a copy one unacknowledged frame short; a larger gap means that it is stale, for
+ * example restored from a backup. */
 static int found_take_later(struct found *f, const struct found *damaged)
 {
     const struct bytes *from = &damaged->content;
@@ -254,7 +259,7 @@ static int found_take_later(struct found *f, const struct found *damaged)
     return 0;
 }
 
-/* The whole one that has the most; NULL: neither can be used. */
+/* Returns the intact copy with the most frames, or NULL if neither is usable. */
 static struct found *choose(struct found found[JOURNAL_COPIES])
 {
     bool second = found[1].status == 0 && (found[0].status != 0 || found[1].next_round > found[0].next_round);
@@ -293,9 +298,10 @@ static int refuse(const struct found found[JOURNAL_COPIES], char *message, size_
     return found[found[0].status == ERR_NOT_FOUND].status;
 }
 
-/* ---- going on from it ---- */
+/* ---- resuming from the chosen copy ---- */
 
-/* With zeros to the file's end, which is not cut: a full disk would not give the space again. */
+/* Overwrites the copy in place and zeroes the rest of the file. It is not truncated, because a full disk
+ * might not grant the space again. */
 static int copy_overwrite(struct journal_copy *copy, const struct bytes *content, uint64_t end)
 {
     size_t rest = copy->allocated > end ? (size_t)(copy->allocated - end) : 0;
@@ -310,8 +316,8 @@ static int copy_overwrite(struct journal_copy *copy, const struct bytes *content
     return env_file_sync(copy->file);
 }
 
-/* What a process that died had written may still be in the page cache only; and after a sync that failed, the
- * kernel takes it for clean although it never reached the disk. So all of it is written once more. */
+/* Rewrites and syncs the copy. The writes of a killed process may exist only in the page cache, and after a
+ * failed sync the kernel treats pages as clean although they never reached the disk. */
 static int found_write_again(const struct found *f)
 {
     if (f->torn)
@@ -326,7 +332,8 @@ static bool is_same(const struct found *a, const struct found *b)
            memcmp(a->content.data, b->content.data, a->end) == 0;
 }
 
-/* While the good one is safe, and there is no room for new files, the other is overwritten. */
+/* Replaces both files with the contents of `best`. If there is no space for new files, overwrites `other` in
+ * place, which is safe because `best` is already synced. */
 static int found_replace(struct journal *j, struct found *best, const struct found *other)
 {
     best->content.size = best->end;
@@ -336,8 +343,8 @@ static int found_replace(struct journal *j, struct found *best, const struct fou
                : status;
 }
 
-/* What is known from now on must be in both. Without room for that, nothing becomes durable before there is
- * some, and then all goes into new files. */
+/* Makes both copies identical and durable. If the disk is too full for that, the next flush writes new files,
+ * and no put becomes durable until it succeeds. */
 static int journal_even_out(struct journal *j, struct found *best, const struct found *other)
 {
     int status = found_write_again(best);

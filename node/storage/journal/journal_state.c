@@ -1,9 +1,10 @@
+/* Maintains the journal's in-memory table of Raft groups. */
 #include "node/base/memory.h"
 #include "node/storage/journal/journal_internal.h"
 #include <stdlib.h>
 
-/* What a group needs at most in a rewritten file, besides its snapshot: hard state, snapshot, floor, damaged,
- * fetched, commit, mark. */
+/* The maximum size of one group in a compacted file, excluding its snapshot payload. The records are hard
+ * state, snapshot, durable index, corrupt, fetched, commit and mark. */
 enum { GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 7 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 };
 
 static struct journal_entry *journal_find(const struct journal *j, uint64_t raft_group_id)
@@ -14,7 +15,7 @@ static struct journal_entry *journal_find(const struct journal *j, uint64_t raft
     return e;
 }
 
-/* Made when missing. */
+/* Returns the group's entry, creating it if necessary. */
 static struct journal_entry *journal_entry(struct journal *j, uint64_t raft_group_id)
 {
     struct journal_entry *e = journal_find(j, raft_group_id);
@@ -39,7 +40,8 @@ static void journal_drop(struct journal *j, struct journal_entry *e)
 static void journal_set_snapshot(struct journal *j, struct journal_entry *e, const unsigned char *data,
                                  size_t size)
 {
-    struct slice copy = slice_copy(data, size); /* first: `data` may be the view that was handed out */
+    /* Copy first, because `data` may point into the old snapshot. */
+    struct slice copy = slice_copy(data, size);
 
     j->live_bytes += size - e->state.snapshot.size;
     slice_unref(&e->state.snapshot);

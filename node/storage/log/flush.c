@@ -1,3 +1,4 @@
+/* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
 #include "node/base/memory.h"
 #include "node/storage/transient.h"
@@ -7,7 +8,7 @@
 
 enum {
     ROUND_IOV_MAX = 1024,
-    SMALL_ROUND_BYTES = 16 * 1024, /* below it, zeros behind the records are worth their writing */
+    SMALL_ROUND_BYTES = 16 * 1024, /* A flush up to this size also writes zeros after its records. */
 };
 
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity)
@@ -34,17 +35,18 @@ bool round_may_be_repeated(const struct round *r, int status)
     return error_is_transient(status) && !r->sync_failed;
 }
 
-/* Slices gathered for one pwritev. */
+/* Collects slices for one pwritev call. */
 struct gather {
     struct round *round;
-    struct segment *segment; /* written and not synced, or NULL */
-    uint64_t begin;          /* of what is not synced */
-    uint64_t position;       /* of iov[0] */
+    struct segment *segment; /* The segment with unsynced writes, or NULL. */
+    uint64_t begin;          /* Start of the unsynced range. */
+    uint64_t position;       /* File position of iov[0]. */
     uint64_t end;
     unsigned n;
-    bool drop_behind;                    /* as the last operation says */
-    unsigned written;                    /* operations whose bytes are in the file, durably */
-    struct env_iovec iov[ROUND_IOV_MAX]; /* the first n; many more than most rounds have */
+    bool drop_behind; /* Copied from the last operation. */
+    unsigned written; /* Number of operations that are durable. */
+    /* Only the first `n` elements are initialized, because most flushes need few. */
+    struct env_iovec iov[ROUND_IOV_MAX];
 };
 
 static int gather_write(struct gather *g)
@@ -79,7 +81,7 @@ static int gather_sync(struct gather *g)
     return 0;
 }
 
-/* The next rounds' space, so that they need not change the file's metadata. */
+/* Appends zeros to a small write, so the next flushes do not need to update the file's metadata. */
 static void gather_zeros(struct gather *g)
 {
     static const unsigned char zeros[4096];
@@ -130,7 +132,8 @@ static int gather_add(struct gather *g, const struct operation *op, unsigned bef
     int status = gather_prepare(g, op, before);
 
     if (round_may_be_repeated(g->round, status)) {
-        /* What has its space already is worth its acknowledgement. */
+        /* After a transient error such as ENOSPC, flush the earlier appends, which already have disk space,
+         * so they can be acknowledged. */
         int finished = gather_finish(g, before);
         return finished != 0 ? finished : status;
     }

@@ -1,5 +1,5 @@
-/* What a log wants done to its files, in order, and the worker that does one round of it: writes gathered
- * into as few system calls as there are runs of bytes, and one sync at the end. */
+/* A log's ordered file operations, and the worker function that executes one flush of them. Contiguous writes
+ * are combined into one system call and followed by one sync per file. */
 #ifndef STORAGE_LOG_FLUSH_H
 #define STORAGE_LOG_FLUSH_H
 
@@ -8,53 +8,56 @@
 #include "node/storage/segment/segment.h"
 
 enum operation_kind {
-    OPERATION_WRITE,    /* batches at a position of a segment */
-    OPERATION_CREATE,   /* the segment's files */
-    OPERATION_SEAL,     /* finish a segment at its present size */
-    OPERATION_TRUNCATE, /* cut a segment */
-    OPERATION_REMOVE,   /* the segment's files */
+    OPERATION_WRITE,    /* Writes batches at a position in a segment. */
+    OPERATION_CREATE,   /* Creates a segment's files. */
+    OPERATION_SEAL,     /* Seals a segment at its current size and finalizes its index. */
+    OPERATION_TRUNCATE, /* Truncates a segment. */
+    OPERATION_REMOVE,   /* Removes a segment's files. */
 };
 
 struct operation {
     struct queue node;
     enum operation_kind kind;
-    struct segment *segment;   /* one reference */
-    uint64_t position;         /* WRITE: of the first slice; SEAL, TRUNCATE: the size */
-    uint64_t bytes;            /* WRITE */
-    uint64_t limit;            /* WRITE: the segment's size to allocate for */
-    bool drop_behind;          /* WRITE: see segment_file_drop_behind */
-    uint64_t journal_sequence; /* what must be durable in the journal before */
-    /* Loop only, lowered when a truncation is submitted after it: */
-    uint64_t last_index;        /* WRITE: durable when done */
-    uint64_t written_end;       /* WRITE: bytes of the segment that may be read from the file when done */
-    struct log_append_req *req; /* completes with it, or NULL */
-    struct bytes image;         /* SEAL: of the index */
+    struct segment *segment; /* Holds one reference. */
+    /* For WRITE, the position of the first slice. For SEAL and TRUNCATE, the file size. */
+    uint64_t position;
+    uint64_t bytes;   /* For WRITE, the total size of the slices. */
+    uint64_t limit;   /* For WRITE, the segment size limit, which caps preallocation. */
+    bool drop_behind; /* For WRITE, whether to call segment_file_drop_behind. */
+    /* The journal sequence that must be durable before the operation starts. */
+    uint64_t journal_sequence;
+    /* The next two fields are accessed only on the loop. A later truncation lowers them. */
+    uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
+    uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */
+    struct log_append_req *req; /* The append that completes with this operation, or NULL. */
+    struct bytes image;         /* For SEAL, the encoded index file. */
     unsigned n;
     unsigned capacity;
-    struct slice slices[]; /* WRITE */
+    struct slice slices[]; /* For WRITE, the batches. */
 };
 
-/* Takes a reference of `segment`; room for `capacity` slices. */
+/* Creates an operation that can hold `capacity` slices and takes a reference to `segment`. */
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity);
-void operation_destroy(struct operation *op); /* drops its references: loop only */
+void operation_destroy(struct operation *op); /* Drops references, so it must be called on the loop. */
 
 struct round {
-    struct env *env; /* set before the run */
+    struct env *env; /* This and the next three fields are inputs. */
     const char *directory;
     struct queue operations;
-    bool directory_missing; /* made with the next segment; false then */
-    int status;             /* results: of the operation that stopped it */
-    unsigned done;          /* how many of the first operations are durable */
+    /* True if the directory must be created with the next segment. Cleared once it exists. */
+    bool directory_missing;
+    int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
+    unsigned done; /* Number of operations, from the first, that are durable. */
     uint64_t bytes;
     uint64_t write_ns;
     uint64_t sync_ns;
     bool sync_failed;
 };
 
-/* What stopped it passes by itself. Not after a sync that failed, be it for want of room: the kernel may have
- * dropped what it could not write, and would not write it again. */
+/* Returns true if the error is transient and the flush may be retried. A failed sync is never retried, even
+ * for ENOSPC, because the kernel may have dropped the dirty pages. */
 bool round_may_be_repeated(const struct round *r, int status);
-/* [worker] */
+/* Executes the operations and stores the results in `r`. [worker] */
 void round_run(struct round *r);
 
 #endif

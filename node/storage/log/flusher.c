@@ -1,3 +1,4 @@
+/* Schedules the flushes of all logs on a node. */
 #include "node/storage/log/flusher.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -5,8 +6,8 @@
 
 enum {
     OTHERS_PER_NEWCOMER = 4,
-    BACKLOG_PER_ROUND = 16, /* so many that wait are worth one more round at a time */
-    WIDEST = 12,            /* which leaves workers for the journal and for reads */
+    BACKLOG_PER_ROUND = 16, /* Each multiple of this backlog allows one more concurrent flush. */
+    WIDEST = 12,            /* Leaves some workers free for the journal and for reads. */
 };
 
 struct flusher {
@@ -14,10 +15,11 @@ struct flusher {
     unsigned parallel;
     unsigned running;
     struct queue waiting;
-    struct queue newcomers; /* have had no turn yet */
-    unsigned backlog;       /* in both of them */
-    unsigned passed_over;   /* turns of others since the last one of a newcomer, while some wait */
-    struct queue patient;   /* started one at a time */
+    struct queue newcomers; /* Waiting clients that have never flushed. */
+    unsigned backlog;       /* Number of clients in the two queues above. */
+    /* Consecutive flushes of established clients while new clients were waiting. */
+    unsigned passed_over;
+    struct queue patient; /* Low-priority clients, which start one at a time. */
     bool patient_runs;
     struct env_task task;
     struct flusher_stats stats;
@@ -57,8 +59,9 @@ static void flusher_start_first(struct queue *clients)
     client->start(client);
 }
 
-/* With few logs, fewer rounds at a time make each of them larger. With hundreds, as after a node's death,
- * each has one entry whenever its turn comes, and syncs that wait together share a flush of the disk. */
+/* Returns the current concurrency limit. With few logs, low concurrency makes each flush larger. With
+ * hundreds, as after a node failure, each flush has only one entry anyway, and concurrent syncs share one
+ * flush of the disk's cache. */
 static unsigned flusher_width(const struct flusher *f)
 {
     unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_ROUND;
@@ -67,8 +70,9 @@ static unsigned flusher_width(const struct flusher *f)
     return wanted < most ? wanted : most;
 }
 
-/* A topic of a thousand partitions that is being created must not make those wait that are written to: it
- * gets half of the turns while nobody else wants one, and one in five while they all do. */
+/* Returns the queue to serve next, or NULL if no flush may start. Creating a topic with a thousand partitions
+ * must not delay active logs, so new clients get at most half of the slots on an idle flusher and one flush
+ * in five on a busy one. */
 static struct queue *flusher_next(struct flusher *f)
 {
     bool overdue = f->passed_over >= OTHERS_PER_NEWCOMER;

@@ -1,4 +1,6 @@
-/* Private to storage: how a log gets its turns. */
+/* The flusher's interface for logs, private to storage. The flusher limits the number of concurrent flushes
+ * and decides which log flushes next. Each log is one `struct flusher_client`, which is in at most one queue
+ * at a time. */
 #ifndef STORAGE_LOG_FLUSHER_H
 #define STORAGE_LOG_FLUSHER_H
 
@@ -18,16 +20,17 @@ struct flusher_round {
 };
 
 void flusher_client_init(struct flusher_client *client, void (*start)(struct flusher_client *client));
-/* `start` is called at the end of this loop turn, or later when enough rounds are running; the first time
- * mostly after those that have had a turn before. No effect when it waits already. */
+/* Queues the client, unless it is already queued. `start` is called at the end of this loop iteration, or
+ * later if the concurrency limit is reached. A client's first flush has lower priority than those of
+ * established clients. */
 void flusher_submit(struct flusher *f, struct flusher_client *client);
-/* Undoes flusher_submit, if it still waits. */
+/* Removes the client from the queue, if flusher_submit put it there and it has not started yet. */
 void flusher_withdraw(struct flusher *f, struct flusher_client *client);
-/* Ends the round that `start` began; `result` NULL when it began none. */
+/* Reports the end of the flush that `start` began. `result` is NULL if `start` had nothing to flush. */
 void flusher_finished(struct flusher *f, const struct flusher_round *result);
 
-/* For work that can wait and would hurt others if many did it at once, such as giving space back: `start` is
- * called when no other such work is running, which flusher_patient_finished ends. */
+/* Queues low-priority work that would slow down other I/O if run concurrently, such as releasing disk space.
+ * These clients start one at a time, and each must call flusher_serial_finished when it is done. */
 void flusher_submit_patient(struct flusher *f, struct flusher_client *client);
 void flusher_patient_finished(struct flusher *f);
 

@@ -1,3 +1,4 @@
+/* Implements a log's segment list, state queries, failure and closing. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
@@ -146,11 +147,11 @@ static void log_close_work(struct env_work *job)
     struct bytes image;
 
     if (s == NULL || log->status != 0 || log->marker_holds)
-        return; /* nothing to finish: never written to, or broken */
+        return; /* The log is empty, has failed, or is unchanged since its last clean shutdown. */
     bytes_init(&image);
     segment_index_image(s, &image);
-    /* Every entry is durable. What is written here only saves the next start a scan, and vouches for itself:
-     * no syncs, which would stand in the way of everybody else on the disk. */
+    /* All entries are durable. The index and marker only save a scan at the next start and have their own
+     * checksums, so they are not synced, which would delay other I/O. */
     int status = segment_file_leave(s, log->directory, &image);
     bytes_close(&image);
     if (status == 0 && log->close_clean)
@@ -185,8 +186,8 @@ static void log_close_begin(struct flusher_client *client)
     env_work(log->options.env, &log->close_job, log_close_work, log_close_done);
 }
 
-/* A node closes all its logs at the same time. Where freed space is discarded, a disk that gets all of that
- * at once keeps everybody else waiting for a tenth of a second. */
+/* Queues the final close job. A node closes all its logs together, so these jobs run one at a time: with
+ * `discard`, releasing all the space concurrently would stall the disk for about 100 ms. */
 static void log_close_start(struct log *log)
 {
     struct env *env = log->options.env;
@@ -197,7 +198,8 @@ static void log_close_start(struct log *log)
     env_task_cancel(env, &log->reject_task);
     env_task_cancel(env, &log->abandon_task);
     env_task_cancel(env, &log->wake_task);
-    env_task_cancel(env, &log->close_task); /* a read that has just been ended has asked for another look */
+    /* A read that was just canceled may have deferred this task again. */
+    env_task_cancel(env, &log->close_task);
     journal_wait_cancel(&log->journal_wait);
     log_forget_cursors(log);
     flusher_withdraw(log->options.flusher, &log->flush);
@@ -223,7 +225,7 @@ static void log_close_check(struct env_task *task)
     log_wake_waiting(log);
     if (log->round_runs || log->reads > 0)
         return;
-    /* A disk that stays full would keep a closing log waiting for ever. */
+    /* Do not wait for disk space, or the close might never complete. */
     if (!queue_empty(&log->operations) && log_waits_for_room(log))
         log_abandon_operations(log, ERR_NO_SPACE);
     if (queue_empty(&log->operations) && queue_empty(&log->rejected) && log->reads == 0)

@@ -1,16 +1,18 @@
-/* The log of one partition replica: Raft entries as record batches in segment files (docs/reference/disk-format.md).
+/* The log of one replica: Raft entries stored as record batches in segment files (docs/disk-format.md). A log
+ * consists of a list of segments, a tail cache of recent entries, and a queue of file operations that workers
+ * flush.
  *
- * What it is not: it knows nothing of terms being right, of commits or of clients. Entries get consecutive
- * Raft indexes; data batches get consecutive offsets; control batches take an index and no offset.
+ * Entries have consecutive Raft indexes, and data batches have consecutive offsets. A control batch takes an
+ * index but no offset. The log knows nothing about elections, commits or clients.
  *
- * Order: append, truncate_suffix, truncate_prefix and reset take effect in the order in which they are
- * submitted; append callbacks fire strictly in order, never from inside the submitting call. Reads see what
- * has been submitted.
+ * Ordering: append, truncate_suffix, truncate_prefix and reset take effect in submission order. Append
+ * callbacks run strictly in order, and never from inside the submitting call. Reads see all submitted
+ * entries.
  *
- * Failure: EIO, or a failed sync, is final (fsyncgate: the kernel may have dropped the dirty pages): that
- * request and all later ones complete with the error and `failed` is called once. A write's ENOSPC and EMFILE
- * are not: the write waits, log_writable() says ERR_NO_SPACE so that new proposals are refused, and it goes
- * on by itself when there is room. */
+ * Failure: EIO or a failed sync is permanent, because the kernel may have dropped the dirty pages
+ * ("fsyncgate"). That request and all later ones complete with the error, and `failed` is called once. ENOSPC
+ * or EMFILE on a write is transient: the write is retried until it succeeds, and meanwhile log_writable()
+ * returns ERR_NO_SPACE, so new proposals are rejected. */
 #ifndef STORAGE_LOG_LOG_H
 #define STORAGE_LOG_LOG_H
 
@@ -24,7 +26,7 @@
 struct log;
 struct flusher;
 
-/* ---- the flusher: one per node ---- */
+/* ---- flusher (one per node) ---- */
 
 struct flusher_stats {
     struct histogram write_ns;
@@ -34,11 +36,11 @@ struct flusher_stats {
     uint64_t sync_failures;
 };
 
-/* Writes the dirty logs' new batches (one pwritev per file) and syncs them in parallel on worker threads.
- * While a log's job runs, what arrives for it gathers for the next round: group commit. `parallel` rounds
- * run at a time, and more while many logs wait. */
+/* Creates the flusher, which writes the logs' new batches (one pwritev per file) and syncs them on worker
+ * threads. Appends that arrive during a log's flush are batched for the next one (group commit). Up to
+ * `parallel` flushes run concurrently, and more while many logs are waiting. */
 struct flusher *flusher_create(struct env *env, unsigned parallel);
-void flusher_destroy(struct flusher *f); /* no log may be open */
+void flusher_destroy(struct flusher *f); /* All logs must be closed. */
 const struct flusher_stats *flusher_stats(const struct flusher *f);
 
 /* ---- opening ---- */
@@ -47,31 +49,32 @@ struct log_options {
     struct env *env;
     struct logger *logger;
     struct flusher *flusher;
-    struct journal *journal; /* for the durability floor */
+    struct journal *journal; /* Records the log's durable index and corruption state. */
     uint64_t raft_group_id;
-    const char *name;       /* for log lines: "orders/3"; must outlive the log */
-    const char *directory;  /* created when missing; copied */
-    bool is_blank;          /* the directory has just been made, synced, and is empty: nothing to look for */
-    uint64_t segment_bytes; /* roll at this size */
-    uint64_t segment_ms;    /* roll at this age of the first record; 0: never */
-    uint64_t cache_bytes;   /* how much of the tail is kept in memory for reads */
-    uint32_t max_batch_bytes; /* upper bound that recovery and reads accept */
+    const char *name;       /* Name for log lines, such as "orders/3". Must outlive the log. */
+    const char *directory;  /* Copied. The directory is created if it is missing. */
+    bool is_blank;          /* True if the directory is new, synced and empty, so recovery can be skipped. */
+    uint64_t segment_bytes; /* Size at which a segment is rolled. */
+    uint64_t segment_ms;    /* Age at which a segment is rolled; 0 disables rolling by age. */
+    uint64_t cache_bytes;   /* Size limit of the tail cache. */
+    uint32_t max_batch_bytes; /* Largest batch that recovery and reads accept. */
     void (*failed)(void *data, int status);
     void *data;
 };
 
-/* What recovery found. */
+/* The result of recovery. */
 struct log_recovery {
-    bool clean; /* the marker of a clean shutdown was there: nothing was scanned */
+    bool clean; /* True if a valid clean shutdown marker made scanning unnecessary. */
     uint64_t scanned_bytes;
-    uint64_t torn_bytes; /* cut from the tail */
-    bool misread;        /* something was wrong when it was read, and right when it was read again */
-    /* Damage at or below the durability floor: the log was cut there and the damaged files set aside under
-     * *.damaged; the replica may have lost entries it had acknowledged and must not vote until it is
-     * repaired. */
+    uint64_t torn_bytes; /* Size of the torn tail that was discarded. */
+    bool misread;        /* True if a checksum mismatch disappeared when the data was read again. */
+    /* True if synced entries were corrupt or missing. The log was truncated there, and the removed data was
+     * kept in *.damaged files. The replica may have lost acknowledged entries, so its voting is restricted
+     * until it is repaired. */
     bool damaged;
     uint64_t damaged_index;
-    /* The last entry that there was, intact behind the damage; index 0: not known. */
+    /* The log's last entry before the truncation, found intact after the corrupt part. The index is 0 if it
+     * is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
     char message[256];
@@ -82,25 +85,25 @@ struct log_open_req {
     struct env_work job; /* private */
     void *private_;
 };
-/* Recovers on a worker thread, then calls `cb` on the loop with 0 and the log, or with an error and a message
- * in `recovery`. `options` is copied. */
+/* Recovers the log on a worker thread, then calls `cb` on the loop with either 0 and the log, or an error and
+ * a message in `recovery`. `options` is copied. */
 int log_open(const struct log_options *options, struct log_open_req *req,
              void (*cb)(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery));
-/* Completes what is submitted (waits for syncs), then cuts preallocated space, writes the clean marker when
- * `clean`, and calls `cb`. The log is gone after it. Outstanding reads complete with ERR_CANCELED. */
+/* Waits for the submitted operations, releases preallocated space, writes the clean shutdown marker if
+ * `clean` is true, frees the log and calls `cb`. Outstanding reads complete with ERR_CANCELED. */
 void log_close(struct log *log, bool clean, void (*cb)(void *data), void *data);
 
-/* ---- state; all of it counts what has been submitted, unless it says durable ---- */
+/* ---- state (includes submitted entries that are not durable yet) ---- */
 
-uint64_t log_first_index(const struct log *log); /* of the first entry kept; last_index + 1 when empty */
+uint64_t log_first_index(const struct log *log); /* Returns last_index + 1 if the log is empty. */
 uint64_t log_last_index(const struct log *log);
 uint64_t log_durable_index(const struct log *log);
-int64_t log_start_offset(const struct log *log); /* lowest readable offset */
-int64_t log_end_offset(const struct log *log);   /* the next data batch's base offset */
+int64_t log_start_offset(const struct log *log); /* Returns the lowest readable offset. */
+int64_t log_end_offset(const struct log *log);   /* Returns the base offset of the next data batch. */
 uint64_t log_size_bytes(const struct log *log);
 uint64_t log_last_term(const struct log *log);
-int log_writable(const struct log *log); /* 0, ERR_NO_SPACE, or the error that failed the log */
+int log_writable(const struct log *log); /* Returns 0, ERR_NO_SPACE, or the error that failed the log. */
 
 /* ---- entries ---- */
 
@@ -110,51 +113,52 @@ struct log_entry {
     uint64_t index;
     uint64_t term;
     enum log_entry_kind kind;
-    struct slice bytes; /* LOG_DATA: a whole, stamped batch of records, or a command
-                           (batch_control_is_command); else the core's own bytes, stored in a control batch */
+    /* For LOG_DATA, a complete record batch with its offset and epoch set, or a command
+     * (batch_control_is_command). Otherwise libraft's payload, which is stored in a control batch. */
+    struct slice bytes;
 };
 
 struct log_append_req {
     void *data;
-    uint64_t
-        journal_sequence; /* what must be durable in the journal before any of it is written; 0: nothing */
-    bool drop_behind;     /* nobody reads here: only the end of the log stays in the page cache */
+    uint64_t journal_sequence; /* The journal sequence that must be durable before the write, or 0. */
+    /* True if no reader is expected, so only the end of the log stays in the page cache. */
+    bool drop_behind;
     void (*cb)(struct log_append_req *req, int status); /* private from here */
     struct queue node;
     uint64_t first_index;
     uint64_t last_index;
 };
 
-/* How many of these entries, from the first on, continue the log: in index, in offset (each data batch's base
- * offset is the end offset), and in term (a new one begins with a barrier or change, so a data entry's term
- * is that of the entry before it; only in a log whose last term is 0, unknown, any will do). For what comes
- * from the network; checksums have been checked before. */
+/* Returns how many of the entries, from the first, validly continue the log. Indexes must be consecutive, and
+ * each data batch must start at the end offset. A new term must begin with a barrier or a configuration
+ * change, so a data entry must have the term of its predecessor, unless that is 0 (unknown). Use this to
+ * validate entries from the network after their checksums have been verified. */
 unsigned log_continues(const struct log *log, const struct log_entry *entries, unsigned n);
-/* Appends n >= 1 entries, all of which continue the log (ASSERTed). References the slices; does not copy
- * them. `cb` with 0 once they are durable. Of appends in flight, a later one must not wait for less of the
- * journal. */
+/* Appends n >= 1 entries and asserts that they continue the log. The slices are referenced, not copied. `cb`
+ * receives 0 when the entries are durable. The journal_sequence must not be lower than that of an earlier
+ * append in flight. */
 void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
                 void (*cb)(struct log_append_req *req, int status));
-/* Drops the entries from `index` on. Callbacks of appends in flight there still fire, in order. Finding the
- * place may read the file (blocking, a bounded piece of it) when the entry is not in the tail cache any more.
- */
+/* Removes the entries from `index` on. Callbacks of appends in flight still run, in order. If the entry is no
+ * longer in the tail cache, locating it blocks on a read of limited size. */
 void log_truncate_suffix(struct log *log, uint64_t index);
-/* Retention: moves the start offset up to `offset` (never beyond `limit_index`'s entry) and deletes whole
- * segments below. */
+/* Advances the log start offset to `offset`, but not past the entry `limit_index`, and deletes the segments
+ * that lie entirely below it. */
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index);
-/* Retention by rule, over whole segments: the start offset that results from the limits (-1: no limit), never
- * beyond `limit_offset`. The segment that is written to goes by age only. */
+/* Returns the log start offset that results from applying the retention limits (-1 for no limit) to entire
+ * segments. The result never exceeds `limit_offset`. */
 int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int64_t oldest_timestamp_ms,
                              int64_t limit_offset);
-/* Empties the log; it goes on at the given place (snapshot install). A crash on the way leaves an empty log
- * or the oldest segments of the old one: the snapshot that covers them must be durable in the journal before.
- */
+/* Empties the log and restarts it at the given position, for a snapshot installation. A crash during the
+ * reset leaves an empty log or the oldest segments of the old one, so the snapshot must be durable in the
+ * journal first. */
 void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int64_t next_offset);
-/* New settings from a topic's configuration. */
+/* Applies a topic's new segment size and age limits. */
 void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms);
 
-/* Blocking, at start-up: reads entries [from, to] in order, durable or not. `each` gets the entry with a
- * reference of its own to keep. Returns 0 or the first error (also what `each` returns). */
+/* Reads the entries [from, to] in order, whether durable or not. It blocks and is meant for start-up. `each`
+ * takes ownership of one reference to the entry's bytes. Returns 0 or the first error, including one from
+ * `each`. */
 int log_load(struct log *log, uint64_t from, uint64_t to,
              int (*each)(void *data, const struct log_entry *entry), void *data);
 
@@ -164,11 +168,13 @@ enum { LOG_READ_MAX_SLICES = 64 };
 
 struct log_read_req {
     void *data;
-    uint64_t size; /* results: bytes in the slices */
-    unsigned n;    /* whole data batches only, back to back; control batches are cut out */
-    struct slice slices[LOG_READ_MAX_SLICES]; /* the callee of cb owns the references */
-    int64_t next_offset; /* offset after the last batch returned; the asked one when n == 0 */
-    bool needs_disk;     /* log_read_cached returned nothing, because the page cache lacks the range */
+    uint64_t size; /* Result: total size of the slices. */
+    /* Result: number of slices. They hold only complete data batches, without control batches. */
+    unsigned n;
+    struct slice slices[LOG_READ_MAX_SLICES]; /* Result. The caller owns the references. */
+    /* Result: the offset after the last batch, or the requested offset if n is 0. */
+    int64_t next_offset;
+    bool needs_disk; /* Result: true if log_read_cached returned nothing because of a page cache miss. */
     void (*cb)(struct log_read_req *req, int status); /* private from here */
     struct queue node;
     struct env_work job;
@@ -179,11 +185,13 @@ struct log_read_req {
     void *private_;
 };
 
-/* Reads whole batches from the one that contains `offset` on, up to `max_bytes` (the first batch is always
- * returned, however large) and below `limit_offset` (batches must end at or below it: pass the high
- * watermark). Returns 1 when the tail cache had it: the results are filled and cb will NOT fire; 0: cb fires
- * later; negative: ERR_OFFSET_OUT_OF_RANGE below the start or above the end offset. In cb, ERR_CORRUPT means
- * that the file's bytes failed their check: the log has been marked damaged. */
+/* Reads complete batches, starting with the one that contains `offset`. It reads at most `max_bytes`, except
+ * that the first batch is returned regardless of its size. Batches must end at or below `limit_offset`,
+ * normally the high watermark.
+ *
+ * Returns 1 if the read completed immediately, in which case the results are set and `cb` is NOT called.
+ * Returns 0 if `cb` will be called, or ERR_OFFSET_OUT_OF_RANGE if the offset is outside the log. If `cb`
+ * receives ERR_CORRUPT, the data failed validation and the log has been marked as corrupt. */
 int log_read(struct log *log, struct log_read_req *req, int64_t offset, int64_t limit_offset,
              size_t max_bytes, void (*cb)(struct log_read_req *req, int status));
 /* Like log_read, but never reads the disk: on a page cache miss it succeeds with `needs_disk` set. */
@@ -194,7 +202,7 @@ bool log_is_cached(const struct log *log, int64_t offset);
 
 struct log_find_req {
     void *data;
-    int64_t offset; /* results; -1: none */
+    int64_t offset; /* Result, like timestamp_ms; -1 if no record matches. */
     int64_t timestamp_ms;
     void (*cb)(struct log_find_req *req, int status); /* private from here */
     struct queue node;
@@ -203,8 +211,8 @@ struct log_find_req {
     int64_t target_ms, from_offset, limit_offset;
     void *private_;
 };
-/* The first record with a timestamp >= target_ms, from `from_offset` on and below `limit_offset`; target -3:
- * the record with the greatest timestamp there. Always asynchronous. */
+/* Finds the first record in [from_offset, limit_offset) with a timestamp >= target_ms. A target of -3 finds
+ * the record with the greatest timestamp. The search is always asynchronous. */
 int log_find_timestamp(struct log *log, struct log_find_req *req, int64_t target_ms, int64_t from_offset,
                        int64_t limit_offset, void (*cb)(struct log_find_req *req, int status));
 
@@ -212,10 +220,12 @@ int log_find_timestamp(struct log *log, struct log_find_req *req, int64_t target
 
 struct log_range_req {
     void *data;
-    struct slice bytes; /* results: whole batches, control batches included; the callee of cb owns it */
+    /* Result: complete batches, including control batches. The caller owns the reference. */
+    struct slice bytes;
     uint64_t first_index;
     uint64_t last_index;
-    uint64_t previous_term; /* of the entry before the first; 0 at the very start or when unknown */
+    /* Term of the entry before first_index; 0 if there is none or it is unknown. */
+    uint64_t previous_term;
     int64_t first_offset;
     void (*cb)(struct log_range_req *req, int status); /* private from here */
     struct queue node;
@@ -225,7 +235,8 @@ struct log_range_req {
     size_t max_bytes;
     void *private_;
 };
-/* At least one whole batch, at most about max_bytes; ERR_NOT_FOUND when `from_index` is not kept any more. */
+/* Reads at least one complete batch and otherwise at most `max_bytes`. Fails with ERR_NOT_FOUND if
+ * `from_index` is not in the log. */
 int log_read_range(struct log *log, struct log_range_req *req, uint64_t from_index, uint64_t to_index,
                    size_t max_bytes, void (*cb)(struct log_range_req *req, int status));
 

@@ -1,8 +1,9 @@
+/* Appends entries to a log and rolls its segments. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 
-/* Above it a write goes into an operation of its own, so that a round can stop at its bound. */
+/* Larger appends are split into several operations, so a flush can stop at its size limit. */
 enum { OPERATION_BYTES = 1024 * 1024 };
 
 /* ---- rolling ---- */
@@ -34,8 +35,8 @@ void log_start_segment(struct log *log)
     log_push_operation(log, operation_create(OPERATION_CREATE, s, 0));
 }
 
-/* Nothing before it is kept. An idle partition's last segment would never be closed otherwise, and its
- * records never go. */
+/* Returns true if the batch moves the log start offset past all existing records. The segment must then be
+ * rolled, or the records in an idle partition's last segment would never be deleted. */
 static bool log_leaves_nothing(const struct log *log, const struct segment *s, const struct slice *batch)
 {
     struct batch_control control;
@@ -109,14 +110,14 @@ static struct operation *log_write_operation(struct log *log, struct operation *
     return op;
 }
 
-/* Takes over the reference in `batch`. */
+/* Adds the batch to the operation, the segment and the tail cache. Takes over the reference in `batch`. */
 static void log_add_batch(struct log *log, struct operation *op, struct slice batch)
 {
     struct segment *s = op->segment;
     struct place before = s->end;
     struct batch_header header;
 
-    /* Checked from two sides: here before the write, and again whenever it is read back. */
+    /* Continuity is checked here before the write, and again whenever the batch is read back. */
     int result = place_step(&s->end, batch.data, batch.size, log->max_batch_bytes, false, &header);
     ASSERT(result == PLACE_BATCH && header.size == batch.size);
     segment_note_batch(s, &before, &header);

@@ -1,8 +1,9 @@
+/* Code shared by all file reads: waiting for writes, and handling failed reads. */
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include <inttypes.h>
 
-/* ---- waiting for bytes to be in the file ---- */
+/* ---- waiting for entries to be written ---- */
 
 static void log_wake(struct env_task *task)
 {
@@ -31,7 +32,8 @@ void log_wake_waiting(struct log *log)
     while (!queue_empty(&all)) {
         struct log_wait *wait = QUEUE_ENTRY(queue_first(&all), struct log_wait, node);
         int status = log_wait_status(log, wait);
-        /* An entry that was cut off meanwhile will never come: the read has to look again. */
+        /* An entry that was truncated in the meantime will never be written, so the read must be
+         * re-evaluated. */
         bool ready = status != 0 || wait->index <= log->durable_index || wait->index >= log->end.index;
         queue_remove(&wait->node);
         if (ready)
@@ -41,7 +43,7 @@ void log_wake_waiting(struct log *log)
     }
 }
 
-/* ---- jobs ---- */
+/* ---- read jobs ---- */
 
 void log_read_begun(struct log *log)
 {
@@ -54,7 +56,7 @@ void log_read_ended(struct log *log)
     log_close_progress(log);
 }
 
-/* Where what has been acknowledged ends. */
+/* Returns the log position after the last durable entry. */
 static struct place log_durable_end(const struct log *log)
 {
     const struct tail_entry *next = tail_find(&log->tail, log->durable_index + 1);

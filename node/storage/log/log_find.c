@@ -1,3 +1,4 @@
+/* Finds the offset for a timestamp. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
@@ -6,16 +7,16 @@
 
 enum { FIND_MAX_TIMESTAMP = -3 };
 
-/* A search goes segment by segment, one job each. For the greatest timestamp, what it is comes first: from
- * the segments' own maxima, and a header walk over the one that holds the limit. */
+/* A timestamp search, which runs one job per segment. A search for the greatest timestamp first determines
+ * its value, from each segment's maximum and from a header scan of the segments at the ends of the range. */
 struct find {
     struct read_plan plan;
     struct log_wait wait;
     struct log_find_req *req;
-    bool measuring; /* looking for the greatest timestamp below the limit, not for a record yet */
+    bool measuring; /* True while determining the greatest timestamp, before searching for its record. */
     int64_t target_ms;
-    int64_t from_offset; /* the asked one, or the log's start */
-    int64_t next_offset; /* segments before this offset have been searched */
+    int64_t from_offset; /* The requested offset or the log start offset, whichever is greater. */
+    int64_t next_offset; /* Segments before this offset have been searched. */
     int64_t greatest_ms;
     struct place stopped;
 };
@@ -68,7 +69,8 @@ static void find_note(struct find *f, int64_t timestamp_ms)
         f->greatest_ms = timestamp_ms;
 }
 
-/* Of a batch whose first records are deleted: its header may speak of one of these. */
+/* Finds the greatest timestamp in a batch whose first records are deleted. The maximum in the header may
+ * belong to a deleted record. */
 static int find_measure_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
 {
     struct batch_reader reader;
@@ -84,7 +86,8 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
     return 0;
 }
 
-/* The records of a batch whose header was just walked past. */
+/* Reads and searches the records of the batch at `position`. Returns 1 if a record was found, 0 if not, or an
+ * error. */
 static int find_read_batch(struct find *f, const struct batch_header *header, uint64_t position)
 {
     unsigned char *bytes = memory_alloc(header->size);
@@ -97,7 +100,7 @@ static int find_read_batch(struct find *f, const struct batch_header *header, ui
     return result;
 }
 
-/* 1: done with this search; 0: go on; or an error. */
+/* Processes one batch header. Returns 1 if the search is complete, 0 to continue, or an error. */
 static int find_visit(struct find *f, const struct batch_header *header, const struct place *after)
 {
     if (header->base_offset >= f->req->limit_offset && !batch_is_control(header))
@@ -113,7 +116,7 @@ static int find_visit(struct find *f, const struct batch_header *header, const s
     return find_read_batch(f, header, after->position - header->size);
 }
 
-/* [worker] */
+/* Scans the batch headers of one segment. Returns 0 or an error. [worker] */
 static int find_in_segment(void *data)
 {
     struct find *f = data;
@@ -201,8 +204,8 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
     return s->header.base_offset >= f->from_offset && s->end.offset <= f->req->limit_offset;
 }
 
-/* The greatest timestamp: segments between start and limit by their own word, those at the edges by a walk.
- */
+/* Determines the greatest timestamp. Segments entirely inside the range supply their stored maximum, and
+ * those at its ends are scanned. */
 static void find_measure(struct find *f)
 {
     QUEUE_FOREACH (node, &f->req->log->segments) {
@@ -263,7 +266,7 @@ int log_find_timestamp(struct log *log, struct log_find_req *req, int64_t target
     f->req = req;
     f->wait.ready = find_ready;
     log_read_begun(log);
-    /* Searches read files only: everything submitted so far has to be there. */
+    /* A search reads only files, so it waits until all submitted entries are written. */
     log_wait_written(log, &f->wait, log_last_index(log));
     return 0;
 }

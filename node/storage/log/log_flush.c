@@ -1,3 +1,4 @@
+/* Starts and completes a log's flushes, and records its durable index in the journal. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
@@ -17,7 +18,7 @@ void log_schedule(struct log *log)
         flusher_submit(log->options.flusher, &log->flush);
 }
 
-/* ---- starting a round ---- */
+/* ---- starting a flush ---- */
 
 static void log_abandon(struct env_task *task);
 
@@ -39,9 +40,9 @@ static bool log_journal_ready(struct log *log, const struct operation *op)
     return op->journal_sequence == 0 || journal_durable(log->options.journal) >= op->journal_sequence;
 }
 
-/* On a full disk, deleting the log's oldest segments makes the room that what was submitted before waits for.
- * It may go first when the files that it leaves are a log all the same: the segment after it has been made.
- */
+/* Returns true if a segment removal may run before earlier operations. On a full disk, deleting the oldest
+ * segments frees the space that those operations wait for. This is safe if the next segment already exists,
+ * so the remaining files still form a valid log. */
 static bool log_may_overtake(const struct log *log, const struct operation *op)
 {
     if (op->kind != OPERATION_REMOVE || op->journal_sequence != 0 ||
@@ -71,7 +72,8 @@ static void log_fill_with_removals(struct log *log, struct round *r)
     }
 }
 
-/* Moves what one round may do: at most FORMAT_ROUND_MAX_BYTES (a single larger operation goes alone). */
+/* Moves operations into the flush, up to FORMAT_FLUSH_MAX_BYTES. A single larger operation is flushed
+ * alone. */
 static void log_fill_round(struct log *log, struct round *r)
 {
     uint64_t bytes = 0;
@@ -118,7 +120,7 @@ static void log_round_start(struct flusher_client *client)
     const struct operation *op = QUEUE_ENTRY(queue_first(&log->operations), struct operation, node);
     log->journal_waits = true;
     journal_wait(log->options.journal, &log->journal_wait, op->journal_sequence, log_journal_reached);
-    log_close_progress(log); /* a journal without room is not waited for */
+    log_close_progress(log); /* A closing log does not wait for a journal that is out of space. */
 }
 
 void log_round_init(struct log *log)
@@ -127,7 +129,7 @@ void log_round_init(struct log *log)
     queue_init(&log->journal_wait.node);
 }
 
-/* ---- completing ---- */
+/* ---- completing a flush ---- */
 
 static void operation_complete(struct operation *op, int status)
 {
@@ -148,7 +150,7 @@ static void log_operation_done(struct log *log, struct operation *op)
     }
 }
 
-/* The round's first `n` operations, moved to a list of their own so that callbacks may append. */
+/* Moves the first `n` operations to `done`, so callbacks can safely append, and requeues the others. */
 static void log_take_done(struct log *log, unsigned n, struct queue *done)
 {
     queue_init(done);
@@ -179,7 +181,8 @@ void log_abandon_operations(struct log *log, int status)
     struct queue all;
 
     if (log->status == 0)
-        log->status = status; /* what was submitted is not in the files: nothing may follow it */
+        /* The abandoned operations would leave a gap, so no later operation may run. */
+        log->status = status;
     flusher_withdraw(log->options.flusher, &log->flush);
     queue_move(&log->operations, &all);
     complete_all(&all, status);
@@ -230,7 +233,9 @@ static void log_round_done(struct env_work *job)
     struct flusher_round result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
     struct queue done;
     int status = r->status;
-    int failed = log->status; /* by a read meanwhile: the end that it has put on record is without these */
+    /* If a read failed the log during this flush, the known end that it recorded excludes these entries, so
+     * they must not be acknowledged. */
+    int failed = log->status;
 
     log->round_runs = false;
     log->directory_missing = r->directory_missing;
@@ -255,7 +260,7 @@ static void log_round_done(struct env_work *job)
     log_close_progress(log);
 }
 
-/* ---- appends after the failure ---- */
+/* ---- appends to a failed log ---- */
 
 static void log_complete_rejected(struct env_task *task)
 {
@@ -277,7 +282,7 @@ void log_reject(struct log *log, struct log_append_req *req)
     env_defer(log->options.env, &log->reject_task, log_complete_rejected);
 }
 
-/* ---- the durability floor ---- */
+/* ---- recording the durable index in the journal ---- */
 
 void log_put_floor(struct log *log)
 {

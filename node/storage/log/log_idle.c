@@ -1,5 +1,5 @@
-/* The memory of a log to which nothing is appended any more: most topics of a cluster, most of the time.
- * Their readers are served from the page cache as well. */
+/* Shrinks the tail cache of an idle log. Most logs in a cluster are idle most of the time, and the page cache
+ * can serve their readers. */
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"

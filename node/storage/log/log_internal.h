@@ -1,4 +1,4 @@
-/* Private to log*.c. */
+/* Declarations shared by the log*.c files. */
 #ifndef STORAGE_LOG_LOG_INTERNAL_H
 #define STORAGE_LOG_LOG_INTERNAL_H
 
@@ -8,11 +8,12 @@
 
 enum { LOG_CURSORS = 4 };
 
-/* Where a reader will go on: makes a sequential read independent of how sparse the index is. */
+/* The position where a reader is expected to continue. It spares sequential reads a scan from the nearest
+ * index entry. */
 struct log_cursor {
-    struct segment *segment; /* one reference, or NULL */
+    struct segment *segment; /* Holds one reference, or is NULL. */
     struct place at;
-    uint64_t used; /* for replacing the least recently used */
+    uint64_t used; /* Logical time of the last use, for LRU replacement. */
 };
 
 struct log {
@@ -20,21 +21,24 @@ struct log {
     char *directory;
     size_t max_batch_bytes;
 
-    /* What has been submitted. */
-    struct queue segments; /* struct segment, ascending; one reference each */
-    struct place end;      /* index, offset and term after the last entry; position unused */
+    /* State that includes all submitted operations. */
+    /* Queue of struct segment in ascending order, holding one reference to each. */
+    struct queue segments;
+    struct place end; /* Index, offset and term after the last entry. The byte position is unused. */
     int64_t start_offset;
     struct tail tail;
-    uint64_t quiet_index; /* where the end was when quiet_timer was started */
+    uint64_t quiet_index; /* Value of end.index when idle_timer was started. */
     struct env_timer quiet_timer;
-    uint64_t generation; /* grows whenever bytes are taken away: reads that failed meanwhile look again */
+    /* Incremented whenever data is removed. A read that failed across a change is retried. */
+    uint64_t generation;
 
-    /* What is on its way. */
+    /* Pending file operations. */
     struct queue operations;
     struct round round;
     bool round_runs;
     bool retry_waits;
-    bool marker_holds; /* of a clean shutdown: nothing has been written since */
+    /* True if the clean shutdown marker is still valid, because nothing has been written since. */
+    bool marker_holds;
     bool directory_missing;
     uint64_t durable_index;
     struct flusher_client flush;
@@ -43,20 +47,20 @@ struct log {
     struct journal_wait journal_wait;
     bool journal_waits;
 
-    /* The durability floor in the journal. */
+    /* The durable index as recorded in the journal. */
     uint64_t floor_index;
     struct env_timer floor_timer;
 
-    /* Failure. */
-    int status; /* 0, or the error that failed the log */
+    /* Failure handling. */
+    int status; /* 0, or the error that failed the log. */
     bool no_space;
-    struct queue rejected; /* struct log_append_req submitted after the failure */
+    struct queue rejected; /* Queue of struct log_append_req submitted after the failure. */
     struct env_task reject_task;
     struct env_task abandon_task;
 
     /* Reads. */
-    unsigned reads;       /* jobs on workers */
-    struct queue waiting; /* struct log_wait: for entries that are not written yet */
+    unsigned reads;       /* Number of reads in progress. */
+    struct queue waiting; /* Queue of struct log_wait, for entries that are not written yet. */
     struct env_task wake_task;
     struct log_cursor cursors[LOG_CURSORS];
     uint64_t cursor_clock;
@@ -77,65 +81,67 @@ struct log_wait {
     void (*ready)(struct log_wait *wait, int status);
 };
 
-/* log.c */
-struct segment *log_active(const struct log *log); /* the last, or NULL */
+/* ---- log.c ---- */
+struct segment *log_active(const struct log *log); /* Returns the last segment, or NULL. */
 struct segment *log_oldest(const struct log *log);
 struct segment *log_segment_of_index(const struct log *log, uint64_t index);
 struct segment *log_segment_of_offset(const struct log *log, int64_t offset);
-void log_add_segment(struct log *log, struct segment *s); /* takes over the reference */
+void log_add_segment(struct log *log, struct segment *s); /* Takes over the reference. */
 void log_drop_segment(struct segment *s);
 void log_fail(struct log *log, int status, const char *what);
 void log_close_progress(struct log *log);
 
-/* log_append.c */
-void log_start_segment(struct log *log); /* seals the active one and makes the next */
+/* ---- log_append.c ---- */
+void log_start_segment(struct log *log); /* Seals the active segment and creates the next one. */
 
-/* log_flush.c */
+/* ---- log_flush.c ---- */
 void log_round_init(struct log *log);
 void log_push_operation(struct log *log, struct operation *op);
 void log_schedule(struct log *log);
-void log_abandon_operations(struct log *log, int status); /* fails what is queued, in order */
+void log_abandon_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
-void log_put_floor(struct log *log);                       /* what is durable now */
-void log_note_floor(struct log *log);                      /* soon */
-uint64_t log_lower_floor(struct log *log, uint64_t index); /* returns the journal sequence to wait for */
-/* Likewise, before the log is emptied; all that was put before is durable then, too. It will go on behind
- * `last_index`: the next floor is noted when there is something, and so the old files are gone. */
+void log_put_floor(struct log *log);  /* Records the current durable index in the journal. */
+void log_note_floor(struct log *log); /* Schedules that update. */
+/* Returns the journal sequence to wait for. */
+uint64_t log_lower_floor(struct log *log, uint64_t index);
+/* Sets the recorded durable index to 0 before a reset, and returns the journal sequence to wait for, which
+ * also covers all earlier puts. The index is not recorded again until an entry after `last_index` is durable,
+ * by which time the old files are gone. */
 uint64_t log_clear_floor(struct log *log, uint64_t last_index);
 
-/* log_file.c: what all jobs that read files share */
-/* `ready` is called later, from the loop: with 0 once the entries up to `index` are in the file or cut off.
- */
+/* ---- log_file.c ---- */
+/* Calls `wait->ready` later on the loop, with 0 once the entries up to `index` are written or truncated, or
+ * with an error. */
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index);
 void log_wake_waiting(struct log *log);
 void log_read_begun(struct log *log);
-/* Call last in a job's completion: the log may be gone after it. */
+/* Ends a read. Call it last in the completion, because it lets a pending close proceed. */
 void log_read_ended(struct log *log);
-/* What to do with a failed read: true: the log changed under it, look again. Else damage and I/O errors have
- * been dealt with and `status` goes to the caller. */
+/* Handles the result of a read. Returns true if the read failed while the log changed and must be retried.
+ * Otherwise fails the log on corruption or an I/O error, and the caller reports `status`. */
 bool log_read_again(struct log *log, uint64_t generation, const struct segment *s, const struct place *at,
                     int status);
 
-/* log_idle.c */
-/* Something was appended or loaded: when nothing follows it for a while, little of the tail stays in memory.
- */
+/* ---- log_idle.c ---- */
+/* Starts the timer that shrinks the tail cache if the log stays idle. Call it after appending or loading
+ * entries. */
 void log_note_quiet(struct log *log);
 
-/* log_truncate.c */
+/* ---- log_truncate.c ---- */
 void log_forget_cursors(struct log *log);
 
-/* log_read.c */
+/* ---- log_read.c ---- */
 struct read_plan {
     struct log *log;
-    struct segment *segment; /* one reference, released by the job's completion */
-    struct env_file *file;   /* open inside log_run_read only */
-    struct place from;       /* where to start walking */
-    uint64_t end;            /* of what the file has */
+    struct segment *segment; /* Holds one reference, which the job's completion releases. */
+    struct env_file *file;   /* Open only during log_run_read. */
+    struct place from;       /* Position at which the scan starts. */
+    uint64_t end;            /* Number of bytes written to the file. */
     uint64_t generation;
     int status;
 };
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, const struct place *noted);
-/* [worker] Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. */
+/* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 
 #endif

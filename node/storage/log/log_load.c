@@ -1,3 +1,4 @@
+/* Loads a log's entries synchronously at start-up. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/limits.h"
@@ -12,7 +13,7 @@ struct load {
     uint64_t to;
     int (*each)(void *data, const struct log_entry *entry);
     void *data;
-    bool fill_tail; /* what is loaded up to the log's end also becomes its tail cache */
+    bool fill_tail; /* True if the load reaches the end of the log and also fills the tail cache. */
 };
 
 static int load_fill_entry(struct log_entry *entry, const struct batch_header *header, struct slice batch)
@@ -47,8 +48,8 @@ static int load_entry(struct load *l, const struct place *before, const struct p
     return status;
 }
 
-/* Delivers the whole batches of one chunk. Returns 1 to go on behind them, 0 at the end, or an error; `need`:
- * see place_step. */
+/* Delivers the complete batches in one chunk. Returns 1 to continue, 0 at the end of the range, or an error.
+ * Sets `need` to the number of bytes that the next batch requires. */
 static int load_chunk(struct load *l, struct place *at, struct buf *chunk, size_t *need)
 {
     uint64_t start = at->position;
@@ -94,7 +95,7 @@ static int load_from_file(struct load *l, struct env_file *file, struct place *a
             result = (size_t)n < size ? ERR_CORRUPT : load_chunk(l, at, chunk, &need);
         buf_unref(chunk);
         if (result == 1 && at->position == before && (need > left || need <= size))
-            result = ERR_CORRUPT; /* a batch that does not fit before the end */
+            result = ERR_CORRUPT; /* The batch extends past the end of the data. */
         if (need < usual)
             need = usual;
         if (result == 1 && at->position < end)
@@ -118,7 +119,7 @@ static int load_segment(struct load *l, struct segment *s)
     return status;
 }
 
-/* What is not durable may not be in the file yet. */
+/* Loads entries from the tail cache, because those that are not durable may not be in the file yet. */
 static int load_from_tail(struct load *l)
 {
     int status = 0;

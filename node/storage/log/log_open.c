@@ -1,3 +1,4 @@
+/* Opens a log: runs recovery and records its result in the journal. */
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
@@ -53,8 +54,8 @@ static void opening_finish(struct opening *o)
 
     if (status == 0) {
         log = log_create(o);
-        /* What it has is on the disk, and noted at once: a node that dies again and again within a second
-         * would never get to it. */
+        /* Record the durable index immediately. A node that keeps crashing within a second would never reach
+         * the timer. */
         log_put_floor(log);
     } else {
         free(o->directory);
@@ -67,7 +68,7 @@ static void opening_finish(struct opening *o)
     cb(req, status, log, &report);
 }
 
-/* ---- what the journal says of the log, before it may be appended to ---- */
+/* ---- updating the journal before the first append ---- */
 
 static void opening_noted(struct journal_wait *wait, int status)
 {
@@ -78,8 +79,8 @@ static void opening_noted(struct journal_wait *wait, int status)
     opening_finish(o);
 }
 
-/* The loss has been recorded, and the log now ends where it ends. Only once that is durable may anything be
- * appended: what is missing from then on is missed. */
+/* Lowers the recorded durable index to the recovered end and unfreezes the log. Appends are allowed only
+ * after this is durable, so any later loss of entries is detected. */
 static void opening_note(struct opening *o)
 {
     struct journal *journal = o->options.journal;
@@ -102,7 +103,7 @@ static void opening_note(struct opening *o)
     journal_wait(journal, &o->wait, sequence, opening_noted);
 }
 
-/* ---- finding and cutting ---- */
+/* ---- inspection and repair ---- */
 
 static void opening_repair_work(struct env_work *job)
 {
@@ -156,8 +157,8 @@ static void opening_inspected(struct env_work *job)
         env_work(o->options.env, job, opening_repair_work, opening_done);
         return;
     }
-    /* On record before anything is cut: a crash in between must not turn the loss into a shorter,
-     * healthy-looking log, nor, by what is cut already, the known end into an unknown one. */
+    /* Record the corruption before truncating. Otherwise a crash in between would leave a shorter log that
+     * appears healthy, or lose the known end. */
     uint64_t sequence =
         journal_put_damaged_at_rest(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
                                     o->recovery.report.known_end_index);

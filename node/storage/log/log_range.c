@@ -1,3 +1,4 @@
+/* Reads raw batches by Raft index, for replica catch-up. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
@@ -9,8 +10,8 @@ struct range_read {
     struct log_wait wait;
     struct log_range_req *req;
     struct buf *buf;
-    struct place first;   /* before the first batch returned */
-    struct place stopped; /* behind the last one */
+    struct place first;   /* Log position before the first batch returned. */
+    struct place stopped; /* Log position after the last batch returned. */
 };
 
 static void range_finish(struct range_read *r, int status)
@@ -25,7 +26,8 @@ static void range_finish(struct range_read *r, int status)
     log_read_ended(log);
 }
 
-/* [worker] One whole batch at least; then as many as fit. `need` as in a read by offset. */
+/* Advances over the complete batches in the buffer. If not even the first one fits, sets `need` to its size.
+ * Returns 0 or an error. [worker] */
 static int range_take(struct range_read *r, size_t available, size_t *need)
 {
     struct batch_header header;
@@ -55,7 +57,7 @@ static size_t range_at_most(const struct range_read *r, const struct place *from
     return size < left ? size : (size_t)left;
 }
 
-/* [worker] */
+/* Reads `size` bytes into the buffer, growing it if necessary. [worker] */
 static int range_fill(struct range_read *r, size_t size)
 {
     if (size > r->buf->capacity) {
@@ -65,10 +67,10 @@ static int range_fill(struct range_read *r, size_t size)
     ssize_t n = env_file_read(r->plan.file, r->buf->data, size, r->first.position);
     if (n < 0)
         return (int)n;
-    return (size_t)n < size ? ERR_CORRUPT : 0; /* shorter than what was written to it */
+    return (size_t)n < size ? ERR_CORRUPT : 0; /* A short read means that written data is missing. */
 }
 
-/* [worker] */
+/* Reads the range, retrying with a larger buffer if the first batch does not fit. [worker] */
 static int range_read_batches(struct range_read *r)
 {
     size_t need = range_size(r->req), have = 0;
@@ -87,7 +89,7 @@ static int range_read_batches(struct range_read *r)
     return 0;
 }
 
-/* [worker] */
+/* Seeks to the first requested entry and reads from there. [worker] */
 static int range_read_segment(void *data)
 {
     struct range_read *r = data;
@@ -140,7 +142,7 @@ static void range_done(struct env_work *job)
     range_start(r);
 }
 
-/* The entry is in the file, or gone. */
+/* Resumes the read after its first entry was written or truncated. */
 static void range_ready(struct log_wait *wait, int status)
 {
     struct range_read *r = container_of(wait, struct range_read, wait);
@@ -166,7 +168,7 @@ static void range_start(struct range_read *r)
     }
     struct segment *s = log_segment_of_index(log, req->from_index);
     log_plan_read(log, &r->plan, s, segment_index_by_index(&s->index, req->from_index));
-    /* Here and not on the worker, as for a read by offset. */
+    /* Allocate on the loop, because each worker's malloc arena would retain the memory. */
     r->buf = buf_create(range_at_most(r, &r->plan.from, range_size(req)));
     env_work(log->options.env, &req->job, range_work, range_done);
 }

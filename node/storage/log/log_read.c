@@ -1,3 +1,4 @@
+/* Reads data batches by offset, from the tail cache or a segment file. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
@@ -6,9 +7,10 @@
 
 enum { READ_LEAST = 4096 };
 
-/* ---- from the tail ---- */
+/* ---- reading from the tail cache ---- */
 
-/* Adjacent slices of one buffer become one. */
+/* Adds the bytes to the result, merging adjacent slices of one buffer. Returns false if the result is
+ * full. */
 static bool read_add_slice(struct log_read_req *req, const struct slice *bytes)
 {
     struct slice *last = req->n > 0 ? &req->slices[req->n - 1] : NULL;
@@ -29,7 +31,7 @@ static void log_read_tail(struct log *log, struct log_read_req *req, size_t posi
     for (; position < log->tail.count; position++) {
         const struct tail_entry *e = tail_at(&log->tail, position);
         if (e->next_offset == e->at.offset)
-            continue; /* a control batch */
+            continue; /* Skip control batches. */
         if (e->next_offset > req->limit_offset ||
             (req->size > 0 && req->size + e->bytes.size > req->max_bytes) || !read_add_slice(req, &e->bytes))
             return;
@@ -37,7 +39,7 @@ static void log_read_tail(struct log *log, struct log_read_req *req, size_t posi
     }
 }
 
-/* ---- from a file ---- */
+/* ---- reading from a file ---- */
 
 struct read_span {
     size_t from;
@@ -52,7 +54,7 @@ struct file_read {
     struct read_span spans[LOG_READ_MAX_SLICES];
     size_t size;
     bool needs_disk;
-    struct place stopped; /* behind the last batch looked at with success */
+    struct place stopped; /* Log position after the last batch that was consumed. */
 };
 
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, const struct place *noted)
@@ -75,7 +77,7 @@ void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
     plan->file = NULL;
 }
 
-/* [worker] Moves `at` to the batch that holds the offset. */
+/* Moves `at` to the batch that contains the requested offset. [worker] */
 static int file_read_seek(struct file_read *f, struct place *at)
 {
     struct walker w;
@@ -106,8 +108,8 @@ static bool file_read_add(struct file_read *f, const struct batch_header *header
     return true;
 }
 
-/* [worker] Takes the batches of the buffer that belong to the answer. Returns 0 and in `need` 0, or how many
- * bytes the first batch needs; or an error. */
+/* Adds the batches in the buffer to the result. Sets `need` to the size of the first batch if it is
+ * incomplete, and otherwise to 0. Returns 0 or an error. [worker] */
 static int file_read_take(struct file_read *f, size_t available, size_t *need)
 {
     struct place at = f->stopped;
@@ -142,7 +144,7 @@ static size_t file_read_size(const struct log_read_req *req)
     return req->max_bytes < READ_LEAST ? READ_LEAST : req->max_bytes;
 }
 
-/* [worker] */
+/* Reads `size` bytes into the buffer, growing it if necessary. [worker] */
 static int file_read_fill(struct file_read *f, size_t size)
 {
     if (size > f->buf->capacity) {
@@ -152,10 +154,10 @@ static int file_read_fill(struct file_read *f, size_t size)
     ssize_t n = env_file_read(f->plan.file, f->buf->data, size, f->stopped.position);
     if (n < 0)
         return (int)n;
-    return (size_t)n < size ? ERR_CORRUPT : 0; /* shorter than what was written to it */
+    return (size_t)n < size ? ERR_CORRUPT : 0; /* A short read means that written data is missing. */
 }
 
-/* [worker] */
+/* Reads until the result has a data batch or no more can be returned. [worker] */
 static int file_read_batches(struct file_read *f)
 {
     size_t need = file_read_size(f->req);
@@ -172,7 +174,7 @@ static int file_read_batches(struct file_read *f)
     return 0;
 }
 
-/* [worker] */
+/* Performs the read, unless it is restricted to the page cache and would miss. [worker] */
 static int file_read_segment(void *data)
 {
     struct file_read *f = data;
@@ -207,7 +209,8 @@ static void log_remember(struct log *log, struct segment *s, const struct place 
     *oldest = (struct log_cursor){segment_ref(s), *at, ++log->cursor_clock};
 }
 
-/* A cursor is used up by the read that continues it, which leaves the next one. */
+/* Removes the cursor for this offset and returns true if there was one. The read stores a new cursor when it
+ * completes. */
 static bool log_take_cursor(struct log *log, const struct segment *s, int64_t offset, struct place *at)
 {
     for (int i = 0; i < LOG_CURSORS; i++) {
@@ -233,7 +236,7 @@ static void file_read_deliver(struct file_read *f)
     req->needs_disk = f->needs_disk;
     if (f->n > 0)
         req->next_offset = f->stopped.offset;
-    /* After a cache miss, the next read needs the cursor that this one has used up. */
+    /* After a cache miss, restore the cursor that this read consumed, because the retry needs it. */
     if ((f->n > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
         log_remember(f->plan.log, f->plan.segment, &f->stopped);
 }
@@ -266,7 +269,7 @@ static void file_read_done(struct env_work *job)
         file_read_finish(f, log->closing ? ERR_CANCELED : f->plan.status);
         return;
     }
-    /* The place moved under the read: decide again, as for a new request. */
+    /* The log was truncated during the read, so evaluate the request again. */
     if (req->offset < log->start_offset || req->offset > log->end.offset) {
         file_read_finish(f, ERR_OFFSET_OUT_OF_RANGE);
         return;
@@ -296,7 +299,7 @@ static void file_read_start(struct log *log, struct log_read_req *req)
         log_plan_read(log, &f->plan, s, &cursor);
     else
         log_plan_read(log, &f->plan, s, segment_index_by_offset(&s->index, req->offset));
-    /* Here and not on the worker: each thread's allocator would keep what its buffers have ever taken. */
+    /* Allocate on the loop, because each worker's malloc arena would retain its peak usage. */
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(req)));
     log_read_begun(log);
     env_work(log->options.env, &req->job, file_read_work, file_read_done);

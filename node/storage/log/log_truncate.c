@@ -1,3 +1,4 @@
+/* Removes entries from a log: suffix truncation, reset and retention. */
 #include "node/base/assert.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
@@ -11,9 +12,10 @@ void log_forget_cursors(struct log *log)
     }
 }
 
-/* ---- the suffix ---- */
+/* ---- truncating the suffix ---- */
 
-/* Blocking, but only for entries that have left the tail: a header walk from the nearest noted place. */
+/* Locates an entry that is no longer in the tail cache by scanning headers from the nearest index entry. This
+ * blocks. */
 static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index, struct place *at)
 {
     const struct place *noted = segment_index_by_index(&s->index, index);
@@ -55,7 +57,7 @@ static void cap_operation(struct operation *op, const struct segment *s, uint64_
         op->written_end = written;
 }
 
-/* What is still on its way must not count as there once it has been cut off. */
+/* Caps the pending operations, so their completion does not mark truncated entries as written or durable. */
 static void log_cap_operations(struct log *log, const struct segment *s, uint64_t last_index,
                                uint64_t written)
 {
@@ -97,7 +99,8 @@ void log_truncate_suffix(struct log *log, uint64_t index)
         log_read_again(log, log->generation, s, &at, status);
         return;
     }
-    /* The floor first, or a crash after the cut would look like the loss of entries that had been synced. */
+    /* Lower the recorded durable index first. Otherwise a crash after the truncation would appear to have
+     * lost synced entries. */
     uint64_t sequence = log_lower_floor(log, index - 1);
     while (log_active(log) != s)
         log_remove_segment(log, log_active(log), sequence);
@@ -135,9 +138,10 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
     log_schedule(log);
 }
 
-/* ---- the prefix ---- */
+/* ---- truncating the prefix ---- */
 
-/* The offset that follows the entry `index`, or a little less when only the index knows. */
+/* Returns the offset after the entry `index`, or a slightly lower one if only the sparse index is
+ * available. */
 static int64_t log_offset_after(const struct log *log, uint64_t index)
 {
     if (index >= log_last_index(log))

@@ -1,3 +1,4 @@
+/* Implements the ring buffer of the tail cache. */
 #include "node/storage/log/tail.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"

@@ -1,6 +1,6 @@
-/* The newest entries of a log in memory, in index order without a hole up to the last one: what has not been
- * written yet, and behind it as much as the cache may hold. Reads of the tail are served from here without a
- * file. */
+/* The tail cache: a ring buffer of a log's newest entries, contiguous up to the last index. It holds all
+ * entries that are not written yet, and older ones up to the size limit. Reads of these entries need no file
+ * access. */
 #ifndef STORAGE_LOG_TAIL_H
 #define STORAGE_LOG_TAIL_H
 
@@ -8,30 +8,31 @@
 #include "node/storage/segment/position.h"
 
 struct tail_entry {
-    struct place at;     /* the place before the batch */
-    int64_t next_offset; /* equals at.offset for a control batch */
-    struct slice bytes;  /* one reference */
+    struct place at;     /* Log position before the batch. */
+    int64_t next_offset; /* Equals at.offset for a control batch. */
+    struct slice bytes;  /* Holds one reference. */
 };
 
 struct tail {
     struct tail_entry *ring;
-    size_t capacity; /* a power of two, or 0 */
+    size_t capacity; /* A power of two, or 0. */
     size_t head;
     size_t count;
-    uint64_t bytes; /* of the batches and of the ring's entries */
+    uint64_t bytes; /* Memory used by the batches and their ring entries. */
 };
 
 void tail_init(struct tail *t);
 void tail_close(struct tail *t);
-/* Takes over the reference in `bytes`. */
+/* Appends an entry and takes over the reference in `bytes`. */
 void tail_push(struct tail *t, const struct place *at, int64_t next_offset, struct slice bytes);
-struct tail_entry *tail_at(const struct tail *t, size_t i); /* 0: the oldest */
-/* NULL when the entry is not here. */
+struct tail_entry *tail_at(const struct tail *t, size_t i); /* Entry 0 is the oldest. */
+/* Returns the entry with this Raft index, or NULL if it is not cached. */
 struct tail_entry *tail_find(const struct tail *t, uint64_t index);
-/* Position of the first entry that holds `offset` or comes after it; t->count when none, or when the cache
- * begins behind `offset`. */
+/* Returns the position of the first entry that contains or follows `offset`. Returns t->count if there is
+ * none, or if the cache starts after `offset`. */
 size_t tail_position_of_offset(const struct tail *t, int64_t offset);
-/* Drops entries from `index` on; up to and including `index`. */
+/* tail_truncate drops the entries from `index` on. tail_drop_through drops those up to and including
+ * `index`. */
 void tail_truncate(struct tail *t, uint64_t index);
 void tail_drop_through(struct tail *t, uint64_t index);
 /* Drops the oldest entries, none above `written_index`, until at most `limit` bytes are left. */

@@ -1,3 +1,4 @@
+/* The read-only step of recovery, which validates the segments and finds the end of the log. */
 #include "node/storage/recovery/recovery.h"
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
@@ -36,7 +37,7 @@ __attribute__((format(printf, 2, 3))) static void recovery_say(struct recovery *
     va_list arguments;
 
     if (r->report.message[0] != '\0')
-        return; /* the first reason is the cause */
+        return; /* Keep the first message, which describes the root cause. */
     va_start(arguments, format);
     vsnprintf(r->report.message, sizeof(r->report.message), format, arguments);
     va_end(arguments);
@@ -57,7 +58,7 @@ static void recovery_damage(struct recovery *r, uint64_t index)
     r->report.damaged_index = index;
 }
 
-/* ---- the directory ---- */
+/* ---- listing the directory ---- */
 
 static void list_entry(void *data, const char *name)
 {
@@ -123,11 +124,12 @@ struct candidate {
     struct env_file *file;
     uint64_t size;
     bool header_ok;
-    bool foreign;  /* no segment of this log, or its index file is another one's */
-    bool finished; /* the index says more than where the segment begins */
-    bool final;    /* and is believed: it covers the file up to `covered` */
+    bool foreign;  /* True if the file or its index does not belong to this log. */
+    bool finished; /* True if the index file has a body. */
+    bool final;    /* True if that body is trusted. It covers the file up to `covered`. */
     struct place covered;
-    uint64_t doubted; /* bytes from here on have been looked at again */
+    /* Position of the last failed check that caused a re-read; UINT64_MAX if none did. */
+    uint64_t doubted;
 };
 
 static bool index_body_usable(const struct candidate *c, const struct place *entries, unsigned n)
@@ -152,8 +154,8 @@ static void candidate_read_body(struct candidate *c, const struct bytes *content
     free(entries);
 }
 
-/* The index file: its header if it is this segment's and continues `at` (NULL: nothing before), and its body.
- */
+/* Reads the index file. Its header and body are used only if the header belongs to this segment and continues
+ * `at`, which is NULL for the first segment. */
 static void candidate_read_index(struct recovery *r, struct candidate *c, uint64_t base_index,
                                  const struct place *at)
 {
@@ -177,8 +179,9 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
     bytes_close(&content);
 }
 
-/* Without a usable index file, the segment before tells where this one begins; for the first, its first
- * batch, unless it is the first of all, which begins at 0 whatever has become of that batch. */
+/* Derives the base offset and term of a segment that has no usable index, from the previous segment or else
+ * from its first batch. A segment with base index 1 always starts at offset 0, even if its first batch is
+ * corrupt. */
 static int candidate_derive_header(struct candidate *c, const struct place *at)
 {
     struct segment_header *h = &c->segment->header;
@@ -199,7 +202,8 @@ static int candidate_derive_header(struct candidate *c, const struct place *at)
     return 0;
 }
 
-/* A finished index vouches for a file that may have been swapped or replaced: its first batch must fit. */
+/* Returns true if the first batch matches the index header. The file may have been replaced since the index
+ * was finalized. */
 static bool candidate_first_batch_fits(const struct recovery *r, const struct candidate *c)
 {
     struct place begin = segment_begin(c->segment);
@@ -249,7 +253,7 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     return 0;
 }
 
-/* Checks all batches from the segment's `end` on, and moves it behind the last good one. */
+/* Validates all batches from the segment's `end` on, and advances `end` past the last valid one. */
 static int candidate_scan(struct recovery *r, struct candidate *c)
 {
     struct segment *s = c->segment;
@@ -274,8 +278,9 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
     return recovery_failed(r, result, "read a segment in", r->directory);
 }
 
-/* Bytes that fail their check may be right on the disk, and wrong on the way from it or in memory: nothing is
- * cut before they have been read once more. False: they have. */
+/* Evicts the file from the page cache, so data that failed its check is read again before it is discarded:
+ * the error may have occurred in transfer or in memory. Returns false if this position was already
+ * re-read. */
 static bool candidate_doubt(struct candidate *c)
 {
     if (c->doubted == c->segment->end.position)
@@ -285,7 +290,7 @@ static bool candidate_doubt(struct candidate *c)
     return true;
 }
 
-/* ---- the last segment ---- */
+/* ---- last segment ---- */
 
 static void recovery_judge_tail(struct recovery *r, const struct candidate *c,
                                 const struct recovery_tail *tail)
@@ -339,7 +344,7 @@ static int recovery_last(struct recovery *r, struct candidate *c, const struct c
     return 0;
 }
 
-/* ---- a segment with another one behind it ---- */
+/* ---- sealed segments ---- */
 
 static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t next_base_index)
 {
@@ -368,9 +373,10 @@ static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t nex
     return 0;
 }
 
-/* ---- all ---- */
+/* ---- entire log ---- */
 
-/* Valid to the last byte, and in the wrong place: this log ends before it. */
+/* Rejects a segment that does not belong to this log, even if its batches are valid. The log ends before
+ * it. */
 static void recovery_refuse_foreign(struct recovery *r, struct candidate *c)
 {
     recovery_damage(r, r->end.index);
@@ -400,7 +406,8 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     }
     r->files[i].nameless = !c.header_ok;
     r->files[i].unsynced = c.final ? c.covered : segment_begin(c.segment);
-    /* An index that is not believed would vouch, later, for what takes the place of what it was made for. */
+    /* Rewrite an untrusted index. Otherwise it could later be trusted for different data at the same
+     * positions. */
     r->files[i].rewrite_index = !c.header_ok || (!c.final && (c.finished || c.segment->end.position > 0));
     c.segment->written = c.segment->end.position;
     r->end = c.segment->end;
@@ -408,7 +415,8 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     return status;
 }
 
-/* A file that was being created when the node died, with nothing that tells where it stands. */
+/* Drops the only segment if it is empty and has no index header. The node crashed while creating it, and its
+ * base offset is unknown. */
 static void recovery_drop_nameless(struct recovery *r)
 {
     struct segment *s;

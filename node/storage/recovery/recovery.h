@@ -1,6 +1,6 @@
-/* What is in a replica's directory, and what has to be done about it (docs/reference/disk-format.md, "Recovery"). In
- * two steps, so that damage is in the journal before anything is changed: inspect only reads, repair cuts,
- * renames and rebuilds. */
+/* Recovery of a replica's directory at start-up (docs/disk-format.md). It has two steps, so corruption can be
+ * recorded in the journal before any file changes: recovery_inspect only reads and fills in `struct
+ * recovery`, and recovery_repair then truncates, renames and rebuilds files. */
 #ifndef STORAGE_RECOVERY_RECOVERY_H
 #define STORAGE_RECOVERY_RECOVERY_H
 
@@ -14,65 +14,70 @@ struct recovery {
     uint64_t raft_group_id;
     size_t max_batch_bytes;
     uint64_t floor_index;
-    /* Known to be damaged somewhere: no finished index and no marker is believed, every batch is checked. */
+    /* True if the log is known to be corrupt. Indexes and the marker are then not trusted, and every batch is
+     * checked. */
     bool distrust;
 
-    /* Results of inspect. */
+    /* Results of recovery_inspect. */
     struct log_recovery report;
-    int status;            /* with report.message */
-    struct queue segments; /* struct segment: what stays, each up to its `end` */
+    int status;            /* If nonzero, report.message gives the reason. */
+    struct queue segments; /* Queue of the segments to keep, each up to its `end`. */
     bool marker_valid;
-    struct place end; /* of the log */
+    struct place end; /* End of the recovered log. */
     bool directory_missing;
 
-    /* What repair has to do; private. */
-    struct recovery_file *files; /* the .log files, ascending */
+    /* Private: the work for recovery_repair. */
+    struct recovery_file *files; /* The .log files in ascending order. */
     unsigned file_count;
-    unsigned kept_count; /* the first of them stay, the rest is set aside */
-    uint64_t *orphans;   /* .idx files without a .log */
+    unsigned kept_count; /* Number of leading files to keep. The others are renamed to *.damaged. */
+    uint64_t *orphans;   /* Base indexes of .idx files that have no .log file. */
     unsigned orphan_count;
-    bool cut; /* the last kept file has bytes behind the log's end that must go */
+    bool cut; /* True if the last kept file must be truncated at the end of the log. */
     bool marker_found;
 };
 
 struct recovery_file {
     uint64_t base_index;
-    bool nameless;         /* its index file does not tell where it begins */
-    bool rewrite_index;    /* its index file is missing, stale or broken */
-    struct place unsynced; /* what stands before it was synced before a finished index was made for it */
+    bool nameless;      /* True if no usable index header gives the segment's base offset and term. */
+    bool rewrite_index; /* True if the index file is missing, stale or corrupt. */
+    /* Start of the data that may be unsynced. A finalized index covers only synced data. */
+    struct place unsynced;
 };
 
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
                    uint64_t floor_index);
-void recovery_close(struct recovery *r); /* drops the segments that are still in the list */
-/* [worker] */
+void recovery_close(struct recovery *r); /* Releases the segments that are still in the list. */
+/* Examines the directory without changing it, and stores the results in `r`. [worker] */
 void recovery_inspect(struct recovery *r);
-/* Carries out what inspect found, and makes what is kept durable: after a crash of the process alone, the
- * newest entries may be in the page cache only. [worker] */
+/* Applies the repairs that recovery_inspect planned and makes the kept entries durable. After a process
+ * crash, the newest entries may exist only in the page cache. [worker] */
 void recovery_repair(struct recovery *r);
 
-/* recovery_index.c: whether the file is the one that a finished index was made for. Foreign: an intact
- * batch stands where the witness has another one. [worker] */
+/* The result of checking a file against the fingerprint in its finalized index (recovery_index.c). FOREIGN
+ * means that the file has an intact batch other than the expected one. [worker] */
 enum recovery_fit { RECOVERY_FITS, RECOVERY_DAMAGED, RECOVERY_FOREIGN };
 enum recovery_fit recovery_judge_file(const struct recovery *r, struct env_file *file,
                                       const struct segment_witness *witness);
-/* False: none that could be one. [worker] */
+/* Reads the batch header at `position`. Returns false if it cannot be read or decoded. [worker] */
 bool recovery_read_header(const struct recovery *r, struct env_file *file, uint64_t position,
                           struct batch_header *header);
 
-/* recovery_end.c: fills in report.known_end_* when the end of a damaged log is certain. [worker] */
+/* Fills in report.known_end_* if the end of a corrupt log can be determined with certainty (recovery_end.c).
+ * [worker] */
 void recovery_find_end(struct recovery *r);
 
-/* recovery_tail.c: what stands behind the last valid batch of the last segment. */
+/* Describes the data after the last valid batch of the last segment (recovery_tail.c). */
 struct recovery_tail {
-    uint64_t garbage;      /* bytes up to the last one that is not zero; 0: nothing there */
-    bool valid_far_behind; /* a whole valid batch stands further behind than one round can reach */
+    uint64_t garbage; /* Number of bytes up to the last nonzero one; 0 if all are zero. */
+    /* True if a valid batch follows at a greater distance than one flush can cover. */
+    bool valid_far_behind;
     uint64_t valid_position;
 };
-/* [worker] */
+/* Examines the file from `at` to its end. Returns 0 or an I/O error. [worker] */
 int recovery_tail_inspect(struct env_file *file, const struct place *at, size_t max_batch_bytes,
                           struct recovery_tail *tail);
-/* The first whole valid batch in [from, end) that could follow `at`. [worker] */
+/* Finds the first valid batch in [from, end) that could follow `at`. Returns true and sets `position` if
+ * there is one. [worker] */
 bool recovery_tail_search(struct env_file *file, const struct place *at, uint64_t from, uint64_t end,
                           size_t max_batch_bytes, uint64_t *position);
 

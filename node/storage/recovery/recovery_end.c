@@ -1,9 +1,10 @@
-/* Where a log that is damaged somewhere in the middle had ended. It matters that this is no entry too early:
- * the replica goes on voting for whoever has at least as much. So what is not certain is not known.
+/* Determines the last entry of a log that is corrupt in the middle. The result must never be too low, because
+ * the replica keeps voting for candidates whose logs reach at least that far. In case of doubt, the end is
+ * reported as unknown.
  *
- * Certain is what follows from an intact segment's header by walking over intact batches. A bad batch is
- * passed when its own header says where the next one begins, the first intact one behind it begins just
- * there, and the offsets of both agree: then it is one, and has one index. */
+ * The search starts at an intact segment header and scans intact batches. It skips an invalid batch only if
+ * that batch's size points exactly at the next intact batch and their offsets agree. That proves that the gap
+ * holds exactly one entry. */
 #include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
@@ -18,8 +19,9 @@ struct end_search {
     struct place at;
 };
 
-/* A size that is wrong may point at a batch as well, behind others: these are searched for. And the bad batch
- * must be damaged, not merely in a place that is not its own. */
+/* Returns true if the first valid batch from the current position on starts at `position`. A corrupt size
+ * could point at a later batch and skip others. The check also fails if the current batch is intact but
+ * misplaced. */
 static bool next_begins_at(const struct end_search *s, uint64_t position, struct batch_header *next)
 {
     uint64_t first;
@@ -41,7 +43,7 @@ static bool pass_bad_batch(struct end_search *s)
     s->at.index++;
     s->at.offset = next.base_offset;
     if (!batch_is_control(&next))
-        s->at.term = (uint64_t)next.leader_epoch; /* the bad one may have begun it */
+        s->at.term = (uint64_t)next.leader_epoch; /* The skipped batch may have started a new term. */
     return true;
 }
 
@@ -60,7 +62,7 @@ static bool pass_good_batches(struct end_search *s)
     return result == 0 || result == ERR_CORRUPT;
 }
 
-/* True: nothing but zeros follows. */
+/* Scans to the end of the data. Returns true if only zeros follow. */
 static bool search_end(struct end_search *s)
 {
     struct recovery_tail tail;
@@ -77,7 +79,7 @@ static bool search_end(struct end_search *s)
     return false;
 }
 
-/* The last file may be another one than its index was made for. */
+/* Returns true if the file is not the one that its index was finalized for. */
 static bool is_foreign(const struct end_search *s, const struct bytes *index, uint32_t version)
 {
     struct place *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
@@ -94,8 +96,8 @@ static bool is_foreign(const struct end_search *s, const struct bytes *index, ui
     return foreign;
 }
 
-/* Where to begin in the last file: where the log was found to end, if that is in it, or what its header says.
- */
+/* Sets the starting point in the last file: the recovered end of the log if it is in that file, or else the
+ * position in the index header. Returns false if neither is available. */
 static bool begin_search(struct end_search *s, uint64_t base_index)
 {
     const struct recovery *r = s->recovery;

@@ -1,5 +1,5 @@
-/* A finished index vouches for a file that may have been swapped, replaced or damaged since it was written.
- * Its witness is what tells: offsets, terms and checksums of another partition's file may fit as well. */
+/* Checks a segment file against the fingerprint in its finalized index. The file may have been replaced or
+ * corrupted since, and another partition's file could have matching offsets and terms and valid checksums. */
 #include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
 #include <stdlib.h>

@@ -1,3 +1,4 @@
+/* The repair step of recovery, which truncates, renames and syncs segments and rebuilds indexes. */
 #include "node/base/memory.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/recovery/recovery.h"
@@ -17,9 +18,9 @@ static int repair_failed(struct recovery *r, int status, const char *what, const
     return status;
 }
 
-/* ---- damaged files ---- */
+/* ---- corrupt files ---- */
 
-/* Copies the bytes [start, end) to the beginning of `to`, and syncs that. */
+/* Copies the bytes [start, end) to the beginning of `to`, and syncs `to`. */
 static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struct env_file *to)
 {
     unsigned char *chunk = memory_alloc(COPY_CHUNK);
@@ -39,8 +40,8 @@ static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struc
     return status == 0 ? env_file_sync(to) : status;
 }
 
-/* What is cut off for damage is kept beside the log, if there is room: somebody may want to know what it was.
- */
+/* Copies the corrupt part of a segment to a *.damaged file for later diagnosis. The copy is skipped if the
+ * disk is full. */
 static int repair_keep_evidence(struct recovery *r, const struct segment *s, struct env_file *file)
 {
     char suffix[48];
@@ -63,7 +64,8 @@ static int repair_keep_evidence(struct recovery *r, const struct segment *s, str
     return 0;
 }
 
-/* For an index or a marker: it can be made anew. What is no file at all is kept, somebody may want it. */
+/* Removes an index or marker, which can be rebuilt. If the path is a directory, it is renamed instead, in
+ * case the operator needs it. */
 static int repair_discard(struct recovery *r, const char *path)
 {
     char aside[FORMAT_PATH_MAX + 16];
@@ -90,9 +92,9 @@ static int repair_set_aside(struct recovery *r, uint64_t base_index)
     return repair_discard(r, from);
 }
 
-/* ---- the segments that stay ---- */
+/* ---- kept segments ---- */
 
-/* Moves `at` over the whole batches in the chunk that begins there. */
+/* Advances `at` past the complete, valid batches in the chunk, which starts at `at`. */
 static void pass_batches(const struct recovery *r, struct place *at, const unsigned char *chunk, size_t size)
 {
     const uint64_t start = at->position;
@@ -104,8 +106,8 @@ static void pass_batches(const struct recovery *r, struct place *at, const unsig
     while (place_step(at, chunk + from, size - from, r->max_batch_bytes, true, &header) == PLACE_BATCH);
 }
 
-/* Checked on its way: a bit that is wrong in memory only must not get to the disk. What fails had been right
- * a moment ago, and is read once more. */
+/* Rewrites the batches in place. Each is validated first, so corruption in memory never reaches the disk. A
+ * batch that fails was valid during inspection, so it is read once more. */
 static int rewrite_batches(const struct recovery *r, struct env_file *file, struct place at, uint64_t end)
 {
     const size_t capacity = r->max_batch_bytes > COPY_CHUNK ? r->max_batch_bytes : COPY_CHUNK;
@@ -132,8 +134,8 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
     return status;
 }
 
-/* Whatever is not known to have been synced is written once more: after a sync that failed, the kernel shows
- * to the next process, and takes for clean, what never reached the disk. */
+/* Rewrites and syncs all data that is not known to be synced. After a failed sync, the kernel keeps serving
+ * pages that never reached the disk and treats them as clean. */
 static int repair_rewrite(const struct recovery *r, const struct segment *s, struct env_file *file,
                           const struct place *unsynced)
 {
@@ -226,8 +228,8 @@ static int repair_leftovers(struct recovery *r)
 void recovery_repair(struct recovery *r)
 {
     if (r->directory_missing)
-        return; /* it comes with the first segment */
-    /* The newest first: a crash in between leaves a log without a hole. */
+        return; /* The directory is created with the first segment. */
+    /* Rename the newest segment first, so a crash cannot leave a gap in the log. */
     for (unsigned i = r->file_count; i > r->kept_count; i--)
         if (repair_set_aside(r, r->files[i - 1].base_index) != 0)
             return;

@@ -1,3 +1,4 @@
+/* Examines the data after the last valid batch, to distinguish a torn tail from corruption. */
 #include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
 #include <stdlib.h>
@@ -5,13 +6,14 @@
 
 enum { TAIL_CHUNK = 1024 * 1024, SEARCH_PATIENCE = 64 * 1024 * 1024 };
 
-/* ---- the last byte that is not zero ---- */
+/* ---- finding the last nonzero byte ---- */
 
 static size_t last_nonzero(const unsigned char *data, size_t size)
 {
     uint64_t word;
 
-    for (; size >= sizeof(word); size -= sizeof(word)) { /* mostly zeros: a fast way past them */
+    /* Most bytes are zero, so skip them a word at a time. */
+    for (; size >= sizeof(word); size -= sizeof(word)) {
         memcpy(&word, data + size - sizeof(word), sizeof(word));
         if (word != 0)
             break;
@@ -41,9 +43,10 @@ static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size
     return status;
 }
 
-/* ---- a valid batch far behind ---- */
+/* ---- searching for a valid batch ---- */
 
-/* Cheap first: most bytes are no batch. */
+/* Returns true if `p` could start a batch that follows `at`. The magic byte is checked first, because it
+ * rejects most positions cheaply. */
 static bool plausible_batch(const unsigned char *p, size_t left, size_t max_batch_bytes,
                             const struct place *at, struct batch_header *header)
 {
@@ -55,9 +58,9 @@ struct tail_search {
     struct env_file *file;
     const struct place *at;
     size_t max_batch_bytes;
-    unsigned char *batch; /* room for the largest candidate so far */
+    unsigned char *batch; /* Buffer for the largest candidate so far. */
     size_t batch_capacity;
-    uint64_t patience_bytes; /* of what looks like a batch and is none */
+    uint64_t patience_bytes; /* Remaining number of bytes that may be read to check candidates. */
 };
 
 static int tail_check_candidate(struct tail_search *s, uint64_t position, const struct batch_header *header,

@@ -1,3 +1,4 @@
+/* Implements the sparse segment index. */
 #include "node/storage/segment/index.h"
 #include "node/base/memory.h"
 #include "node/storage/format.h"
@@ -62,7 +63,7 @@ bool segment_index_load(struct segment_index *ix, const struct place *entries, u
     if (n > 0)
         memcpy(ix->entries, entries, n * sizeof(*entries));
     ix->n = n;
-    /* The gap that the writer had come to, so that a continued segment stays evenly covered. */
+    /* Restore the writer's gap, so the entries stay evenly spaced when the segment grows. */
     while (n > FORMAT_INDEX_MAX_ENTRIES / 2 && ix->gap * 2 <= entries[n - 1].position / n)
         ix->gap *= 2;
     return true;

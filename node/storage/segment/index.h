@@ -1,5 +1,5 @@
-/* The sparse index of one segment, in memory: places at growing positions. Its size is bounded: when it is
- * full, every second place goes and the gap doubles. */
+/* The in-memory sparse index of one segment: an array of log positions in ascending order. Its size is
+ * limited: when it is full, every second entry is dropped and the gap between entries doubles. */
 #ifndef STORAGE_SEGMENT_INDEX_H
 #define STORAGE_SEGMENT_INDEX_H
 
@@ -9,20 +9,22 @@ struct segment_index {
     struct place *entries;
     unsigned n;
     unsigned capacity;
-    uint64_t gap; /* bytes between entries */
+    uint64_t gap; /* Minimum number of bytes between entries. */
 };
 
 void segment_index_init(struct segment_index *ix);
 void segment_index_close(struct segment_index *ix);
-/* Notes a batch's place, when it is far enough from the last one noted. Places come in order. */
+/* Adds a batch's position if it is at least `gap` bytes after the last entry. Positions must be passed in
+ * order. */
 void segment_index_note(struct segment_index *ix, const struct place *at);
-/* Takes over what was read from a file; false when it is not in order. */
+/* Copies the entries read from an index file. Returns false if they are not in order. */
 bool segment_index_load(struct segment_index *ix, const struct place *entries, unsigned n);
-/* Drops what lies at or behind a position. */
+/* Drops the entries at or after a byte position. */
 void segment_index_truncate(struct segment_index *ix, uint64_t position);
 
-/* The last place noted whose index (offset) is at most the given one; whose timestamps before it are all
- * below `timestamp_ms`; NULL: the segment's beginning. */
+/* Return the entry from which to scan for an index, offset or timestamp: the last one whose index or offset
+ * is at most the given value, or whose preceding timestamps are all below `timestamp_ms`. NULL means the
+ * start of the segment. */
 const struct place *segment_index_by_index(const struct segment_index *ix, uint64_t index);
 const struct place *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
 const struct place *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);

@@ -1,3 +1,4 @@
+/* Validates a batch against a log position and advances the position. */
 #include "node/storage/segment/position.h"
 #include "proto/error.h"
 

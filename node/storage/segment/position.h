@@ -1,25 +1,27 @@
-/* A place in a log: where a batch stands and what must be true of it. Walking batch by batch from a known
- * place checks the fields that a batch's CRC does not cover: the base offset must continue, and the epoch
- * must be the term in force. */
+/* A log position: the byte position of a batch, and the index, offset and term that it must have. Stepping
+ * from a known position validates the fields that a batch's CRC does not cover: the base offset must be
+ * contiguous, and the leader epoch must equal the current term. */
 #ifndef STORAGE_SEGMENT_POSITION_H
 #define STORAGE_SEGMENT_POSITION_H
 
 #include "proto/batch.h"
 
 struct place {
-    uint64_t position;        /* of the next batch, in its segment */
-    uint64_t index;           /* of the next batch */
-    int64_t offset;           /* that the next data batch must take */
-    uint64_t term;            /* of the entry before; 0: unknown, the next batch's counts */
-    int64_t max_timestamp_ms; /* of the segment's batches before; -1: none */
+    uint64_t position; /* Byte position of the next batch in its segment. */
+    uint64_t index;    /* Raft index of the next batch. */
+    int64_t offset;    /* Base offset that the next data batch must have. */
+    uint64_t term;     /* Term of the previous entry. If 0 (unknown), the next batch's term is accepted. */
+    /* Greatest timestamp of the earlier batches in the segment; -1 if there are none. */
+    int64_t max_timestamp_ms;
 };
 
 enum { PLACE_MORE = 0, PLACE_BATCH = 1 };
 
-/* Looks at the batch that begins at `data`.
- * PLACE_BATCH: it continues the log, and `at` stands behind it. With `check_crc`, all of it was checked;
- * without, a data batch needs only its header to be there. PLACE_MORE: header->size bytes are needed to tell.
- * ERR_CORRUPT: this is not the batch that must stand here. */
+/* Validates the batch at `data`. If `check_crc` is false, only the header of a data batch needs to be
+ * available. Returns:
+ * - LOG_POSITION_ADVANCED if the batch continues the log. `at` is moved past it.
+ * - LOG_POSITION_NEED_MORE if header->size bytes are needed to decide.
+ * - ERR_CORRUPT if the batch is invalid or does not continue the log. */
 int place_step(struct place *at, const unsigned char *data, size_t available, size_t max_batch_bytes,
                bool check_crc, struct batch_header *header);
 

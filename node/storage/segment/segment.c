@@ -1,3 +1,4 @@
+/* Implements a segment's in-memory state and file operations. */
 #include "node/storage/segment/segment.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -13,7 +14,8 @@ enum {
     ALLOCATE_PAGE = 4096,
     ZEROS_MAX = 64 * 1024,
 };
-/* A step used up within a second doubles the next one; one that lasted a minute halves it. */
+/* The preallocation step doubles if it is used up within a second, and halves if it lasts more than a
+ * minute. */
 static const uint64_t allocate_fast_ns = NS_PER_S;
 static const uint64_t allocate_slow_ns = 60000000000u;
 
@@ -114,15 +116,15 @@ int segment_read_file(struct env *env, const char *path, size_t max, struct byte
     return status;
 }
 
-/* A sync that failed has lost what cannot be told: counted apart from other failures. A directory's needs a
- * descriptor: without one, it has not been tried. */
+/* Sets `failed` if a sync failed, which may have lost data and must not be retried. ERR_TOO_MANY_FILES does
+ * not count: the directory could not be opened, so no sync was attempted. Returns `status`. */
 static int note_sync(bool *failed, int status)
 {
     *failed = *failed || (status != 0 && status != ERR_TOO_MANY_FILES);
     return status;
 }
 
-/* `sync_failed` NULL: without a sync. */
+/* Replaces a file's content, and syncs it unless `sync_failed` is NULL. */
 static int write_file(struct env *env, const char *path, const struct bytes *content, bool *sync_failed)
 {
     struct env_iovec iov = {content->data, content->size};
@@ -174,7 +176,8 @@ int segment_write_header(struct segment *s, const char *directory)
 {
     int status = write_header(s, directory, true);
 
-    return status == ERR_NO_SPACE && is_the_very_first(&s->header) ? 0 : status; /* it can do without */
+    /* The very first segment's header can be derived, so it is optional. */
+    return status == ERR_NO_SPACE && is_the_very_first(&s->header) ? 0 : status;
 }
 
 int segment_write_index(struct segment *s, const char *directory)
@@ -217,10 +220,10 @@ static int sync_name(struct segment *s, const char *directory)
 int segment_file_create(struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
-    /* A log's very first header says nothing that its name does not, and there is nothing before it that a
-     * lost name would tear a hole behind: both may come with the data, or not at all. */
+    /* The header of a log's very first segment can be derived from its name, and losing the file cannot leave
+     * a gap in the log. Neither needs to be synced before the data. */
     bool is_first = is_the_very_first(&s->header);
-    /* The header first: a segment is there once its .log is, and must then have its base values. */
+    /* Write the header first: once the .log file exists, its base offset and term must be available. */
     int status = write_header(s, directory, !is_first);
 
     if (status != 0)
@@ -243,7 +246,7 @@ static int sync_data(struct segment *s)
     return env_sabotaged(s->env, SABOTAGE_SYNC_ERROR_IGNORED) ? 0 : status;
 }
 
-/* The directory last: what was made durable with the data need not be once more. */
+/* Syncs the directory last, because the data sync has often made the directory entry durable already. */
 int segment_file_sync(struct segment *s, const char *directory)
 {
     int status = note_sync(&s->writer.sync_failed, sync_data(s));
@@ -299,7 +302,8 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit)
     return status;
 }
 
-/* As much again as there is, so that a thousand new partitions do not begin with megabytes of zeros. */
+/* The number of zeros grows with the segment's size, so a thousand new partitions do not start by writing
+ * megabytes of zeros. */
 uint64_t segment_file_zeros(struct segment *s, uint64_t end)
 {
     struct segment_writer *w = &s->writer;
@@ -315,7 +319,10 @@ uint64_t segment_file_zeros(struct segment *s, uint64_t end)
 
 static uint64_t cached_from(uint64_t end)
 {
-    enum { KEPT_BYTES = 4 << 20, STEP_BYTES = 2 << 20 /* the largest folio: a part of one is not dropped */ };
+    enum {
+        KEPT_BYTES = 4 << 20,
+        STEP_BYTES = 2 << 20 /* The largest folio size. The kernel does not evict partial folios. */
+    };
 
     return end > KEPT_BYTES ? (end - KEPT_BYTES) / STEP_BYTES * STEP_BYTES : 0;
 }
@@ -361,7 +368,8 @@ int segment_file_leave(struct segment *s, const char *directory, const struct by
     return segment_write_file_lazy(s->env, path, image);
 }
 
-/* A finished index would vouch for bytes that are about to be replaced; its header stays. */
+/* Removes the body of a finalized index, because it describes bytes that are about to be replaced. The header
+ * stays. */
 static int segment_unfinish_index(struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
@@ -415,8 +423,8 @@ int segment_file_remove(struct segment *s, const char *directory)
         return status;
     format_segment_path(path, directory, s->header.base_index, ".idx");
     status = remove_if_there(s->env, path);
-    /* At once, and per segment: a crash must leave a log without a hole, whatever order the entries reach the
-     * disk in. */
+    /* Sync after each segment, so a crash cannot leave a gap in the log if directory updates reach the disk
+     * out of order. */
     return status != 0 ? status : note_sync(&s->writer.sync_failed, env_dir_sync(s->env, directory));
 }
 

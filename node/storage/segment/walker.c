@@ -1,3 +1,4 @@
+/* Implements the buffered scan over a segment's batches. */
 #include "node/storage/segment/walker.h"
 #include "node/base/memory.h"
 #include <stdlib.h>
@@ -27,7 +28,7 @@ static size_t walker_chunk_size(const struct walker *w, size_t need)
     return size < left ? size : (size_t)left;
 }
 
-/* Reads so that the chunk holds at least `need` bytes from w->at on, or all up to the end. */
+/* Refills the chunk with at least `need` bytes from w->at on, or with all bytes up to the end. */
 static int walker_fill(struct walker *w, size_t need)
 {
     size_t size = walker_chunk_size(w, need);
@@ -70,12 +71,12 @@ int walker_next(struct walker *w, struct batch_header *header, const unsigned ch
         if (result != PLACE_MORE)
             return result;
         if (filled && available < header->size && w->at.position + available >= w->end)
-            return ERR_CORRUPT; /* the batch does not fit before the end */
+            return ERR_CORRUPT; /* The batch extends past the end of the data. */
         int status = walker_fill(w, header->size);
         if (status != 0)
             return status;
         if (filled && w->size <= available)
-            return ERR_CORRUPT; /* the file is shorter than it was */
+            return ERR_CORRUPT; /* The file is shorter than expected. */
         filled = true;
     }
 }

@@ -1,4 +1,5 @@
-/* Walks the batches of a segment file from a known place on. Blocking, for worker threads and start-up. */
+/* Iterates over the batches of a segment file from a known log position. It blocks, so it is for worker
+ * threads and start-up. */
 #ifndef STORAGE_SEGMENT_WALKER_H
 #define STORAGE_SEGMENT_WALKER_H
 
@@ -6,7 +7,8 @@
 #include "node/storage/segment/position.h"
 
 struct walker {
-    struct place at;       /* of the next batch; where the walk stopped after an error */
+    /* Position of the next batch. After an error, the position of the batch that failed. */
+    struct place at;
     struct env_file *file; /* private from here */
     uint64_t end;
     size_t max_batch_bytes;
@@ -17,18 +19,19 @@ struct walker {
     uint64_t chunk_position;
 };
 
-/* Reads nothing from position `end` on. `whole`: each batch is read and its CRC checked; otherwise headers
- * only (control batches are always read whole, unchecked). The file is not owned. */
+/* Starts a scan that stops at byte `end`. If `check_crc` is true, each batch is read completely and its CRC
+ * is verified. Otherwise only the headers of data batches are read, and control batches are read completely
+ * without that check. The caller keeps ownership of the file. */
 void walker_init(struct walker *w, struct env_file *file, const struct place *from, uint64_t end,
                  size_t max_batch_bytes, bool whole);
 void walker_close(struct walker *w);
-/* 1: `header` and, when `bytes` is not NULL and the batch was read whole, its bytes (valid until the next
- * call); 0: exactly at the end; ERR_CORRUPT: what stands at w->at is not a batch that continues the log; else
- * the error of the read. */
+/* Reads the next batch. Returns 1 on success, 0 at the end, ERR_CORRUPT if the data at w->at does not
+ * continue the log, or an I/O error. If `bytes` is not NULL and the batch was read completely, it points to
+ * the batch until the next call. */
 int walker_next(struct walker *w, struct batch_header *header, const unsigned char **bytes);
 
-/* Moves a header walk to the batch that holds `index` (or `offset`): w->at is the place before it. 1: there;
- * 0: the end came first; or an error. */
+/* Advance w->at to the start of the batch that contains `index` or `offset`. Return 1 if it was found, 0 if
+ * the end was reached first, or an error. */
 int walker_seek_index(struct walker *w, uint64_t index);
 int walker_seek_offset(struct walker *w, int64_t offset);
 
