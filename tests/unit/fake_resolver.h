@@ -1,9 +1,10 @@
-/* Replaces the C library's resolver in a test program. Include it in one file only.
+/* Replaces the C library's resolver in a test program. Include it in one file only. The names resolve as
+ * follows:
  *
- *   "fast"     127.0.0.1
- *   "slow"     the same, but not before fake_resolver_release
- *   "two"      an address that drops packets (the black hole), then 127.0.0.1
- *   others     unknown */
+ *    "fast"     127.0.0.1
+ *    "slow"     127.0.0.1, but only after fake_resolver_release
+ *    "two"      an address that drops packets (the black hole), then 127.0.0.1
+ *    others     not found */
 #ifndef TESTS_UNIT_FAKE_RESOLVER_H
 #define TESTS_UNIT_FAKE_RESOLVER_H
 
@@ -20,7 +21,7 @@ enum { BLACK_HOLE_FILLERS = 4 };
 
 static struct {
     sem_t released;
-    atomic_uint slow_lookups; /* begun so far */
+    atomic_uint slow_lookups; /* Number of lookups of "slow" started so far. */
     uint16_t black_hole_port;
     int sockets[1 + BLACK_HOLE_FILLERS];
 } fake_resolver;
@@ -71,14 +72,15 @@ void freeaddrinfo(struct addrinfo *list)
     }
 }
 
-/* Lets so many lookups of "slow" finish. */
+/* Allows this many lookups of "slow" to finish. */
 static void fake_resolver_release(unsigned lookups)
 {
     while (lookups-- > 0)
         sem_post(&fake_resolver.released);
 }
 
-/* cmocka's group set-up. The black hole is a listener with a full backlog: the kernel drops further SYNs. */
+/* cmocka group set-up function. The black hole is a listener with a full backlog, so the kernel drops further
+ * SYNs. */
 static int fake_resolver_set_up(void **state)
 {
     struct sockaddr_in address = fake_loopback(0);

@@ -1,4 +1,4 @@
-/* Waiting in a real environment: for a condition, never for a time. */
+/* Helpers that run a real event loop until a condition holds, so tests need no fixed sleeps. */
 #ifndef TESTS_UNIT_RUN_UNTIL_H
 #define TESTS_UNIT_RUN_UNTIL_H
 
@@ -12,17 +12,17 @@
 
 #define MS UINT64_C(1000000)
 
-static inline void turn_over(struct env_timer *timer)
+static inline void on_wait_timeout(struct env_timer *timer)
 {
     (void)timer;
 }
 
-/* One turn of the loop that never waits longer than a few milliseconds. */
+/* Runs one loop iteration, which blocks for at most 2 ms. */
 static inline void helper_turn(struct env *env)
 {
     struct env_timer timer = {0};
 
-    env_timer_start(env, &timer, 2 * MS, turn_over);
+    env_timer_start(env, &timer, 2 * MS, on_wait_timeout);
     env_run_once(env, true);
     env_timer_stop(env, &timer);
 }

@@ -1,5 +1,5 @@
-/* The seed of a test's random choices. It is printed, and SEED=... in the environment makes them again. Who
- * runs one seed after the other begins with this one. */
+/* Provides the seed for a test's random choices. The seed is printed, and setting SEED in the environment
+ * reproduces the run. Tests that use several seeds count up from this one. */
 #ifndef TESTS_UNIT_SEED_H
 #define TESTS_UNIT_SEED_H
 
@@ -17,7 +17,7 @@ static inline uint64_t unit_seed(void)
     uint64_t seed = given != NULL ? strtoull(given, NULL, 0)
                                   : (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
     printf("SEED=%" PRIu64 "\n", seed);
-    fflush(stdout); /* to be seen even when an assertion ends it all */
+    fflush(stdout); /* Show the seed even if an assertion aborts the process. */
     return seed;
 }
 

@@ -1,3 +1,4 @@
+/* Tests reference-counted buffers and slices. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void slices_hold_their_buffer(void **state)
+static void test_slice_after_buffer_unref_keeps_buffer_alive(void **state)
 {
     (void)state;
     struct buf *b = buf_create(16);
@@ -28,21 +29,21 @@ static void slices_hold_their_buffer(void **state)
     slice_unref(&part);
 }
 
-static void sub_of_a_whole_slice_and_of_nothing(void **state)
+static void test_slice_sub_with_full_or_empty_range_is_valid(void **state)
 {
     (void)state;
     struct slice s = slice_copy("abc", 3);
-    struct slice whole = slice_sub(s, 0, 3);
+    struct slice full = slice_sub(s, 0, 3);
     struct slice none = slice_sub(s, 3, 0);
-    assert_int_equal(whole.size, 3);
+    assert_int_equal(full.size, 3);
     assert_int_equal(none.size, 0);
-    slice_unref(&whole);
+    slice_unref(&full);
     slice_unref(&none);
     assert_int_equal(s.owner->references, 1);
     slice_unref(&s);
 }
 
-static void static_bytes_need_no_owner(void **state)
+static void test_slice_of_static_bytes_needs_no_owner(void **state)
 {
     (void)state;
     unsigned char bytes[] = "static";
@@ -55,7 +56,7 @@ static void static_bytes_need_no_owner(void **state)
     buf_unref(NULL);
 }
 
-static void a_copy_is_independent(void **state)
+static void test_slice_copy_after_source_changes_is_unchanged(void **state)
 {
     (void)state;
     char text[] = "before";
@@ -68,7 +69,7 @@ static void a_copy_is_independent(void **state)
     slice_unref(&empty);
 }
 
-static void memory_of_size_zero_is_memory(void **state)
+static void test_memory_alloc_of_zero_bytes_is_not_null(void **state)
 {
     (void)state;
     void *p = memory_alloc(0);
@@ -81,11 +82,11 @@ static void memory_of_size_zero_is_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(slices_hold_their_buffer),
-        cmocka_unit_test(sub_of_a_whole_slice_and_of_nothing),
-        cmocka_unit_test(static_bytes_need_no_owner),
-        cmocka_unit_test(a_copy_is_independent),
-        cmocka_unit_test(memory_of_size_zero_is_memory),
+        cmocka_unit_test(test_slice_after_buffer_unref_keeps_buffer_alive),
+        cmocka_unit_test(test_slice_sub_with_full_or_empty_range_is_valid),
+        cmocka_unit_test(test_slice_of_static_bytes_needs_no_owner),
+        cmocka_unit_test(test_slice_copy_after_source_changes_is_unchanged),
+        cmocka_unit_test(test_memory_alloc_of_zero_bytes_is_not_null),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

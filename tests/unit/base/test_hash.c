@@ -1,3 +1,4 @@
+/* Tests that the hash tables resist keys chosen to collide. */
 #include "node/base/hash.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,8 +11,8 @@ struct item {
     UT_hash_handle hh;
 };
 
-/* With uthash's own function all such ids share a bucket, and after two doublings in vain it stops growing.
- */
+/* Returns the next id that collides under uthash's default function. With that function all such ids share a
+ * bucket, and the table stops growing after two ineffective doublings. */
 static int64_t next_colliding_id(int64_t id)
 {
     unsigned hash;
@@ -22,7 +23,7 @@ static int64_t next_colliding_id(int64_t id)
     return id;
 }
 
-static void keys_that_were_chosen_to_collide_are_spread(void **state)
+static void test_hash_with_keys_chosen_to_collide_keeps_chains_short(void **state)
 {
     enum { ITEMS = 16384, LONGEST_CHAIN = 100 };
     static struct item items[ITEMS];
@@ -39,6 +40,7 @@ static void keys_that_were_chosen_to_collide_are_spread(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(keys_that_were_chosen_to_collide_are_spread)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_hash_with_keys_chosen_to_collide_keeps_chains_short)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

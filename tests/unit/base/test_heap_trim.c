@@ -1,4 +1,4 @@
-/* Freed memory is given back when it has lain idle for a while, and not before. */
+/* Tests that freed memory is returned to the system only after it has been unused for a while. */
 #include "node/base/heap_trim.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,10 +10,10 @@
 
 enum { MIB = 1024 * 1024, BLOCKS = 512, BLOCK_BYTES = 100 * 1024 };
 
-static void what_lies_idle_is_given_back(void **state)
+static void test_heap_trim_with_persistently_unused_memory_triggers(void **state)
 {
     (void)state;
-    struct slack s = {.looks = 0};
+    struct slack s = {.sample_count = 0};
     for (unsigned round = 0; round < 2; round++) {
         for (unsigned i = 1; i < SLACK_LOOKS; i++)
             assert_false(slack_look(&s, 40 * MIB));
@@ -22,11 +22,11 @@ static void what_lies_idle_is_given_back(void **state)
     }
 }
 
-/* Between blocks that are in use: to look for it again and again would only take time. */
-static void what_cannot_be_given_back_is_left_alone(void **state)
+/* Fragmented memory cannot be released, so repeated trims would only waste time. */
+static void test_heap_trim_with_unreleasable_memory_does_not_repeat(void **state)
 {
     (void)state;
-    struct slack s = {.looks = 0};
+    struct slack s = {.sample_count = 0};
     for (unsigned i = 1; i < SLACK_LOOKS; i++)
         assert_false(slack_look(&s, 60 * MIB));
     assert_true(slack_look(&s, 60 * MIB));
@@ -34,29 +34,29 @@ static void what_cannot_be_given_back_is_left_alone(void **state)
     for (unsigned i = 0; i < 10 * SLACK_LOOKS; i++)
         assert_false(slack_look(&s, (30 + i % 10) * MIB));
     for (unsigned i = 1; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 60 * MIB)); /* more has come, ... */
+        assert_false(slack_look(&s, 60 * MIB)); /* More memory becomes unused. */
     assert_true(slack_look(&s, 60 * MIB));
     slack_note_left(&s, 30 * MIB);
     for (unsigned i = 0; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 5 * MIB)); /* ... and all has gone */
+        assert_false(slack_look(&s, 5 * MIB)); /* Even the fragmented part is reused. */
     for (unsigned i = 1; i < SLACK_LOOKS; i++)
         assert_false(slack_look(&s, 30 * MIB));
     assert_true(slack_look(&s, 30 * MIB));
 }
 
-static void what_is_taken_again_stays(void **state)
+static void test_heap_trim_with_reused_memory_does_not_trigger(void **state)
 {
     (void)state;
-    struct slack s = {.looks = 0};
+    struct slack s = {.sample_count = 0};
     for (unsigned i = 0; i < 10 * SLACK_LOOKS; i++)
         assert_false(slack_look(&s, i % SLACK_LOOKS == 1 ? 1 * MIB : 40 * MIB));
 }
 
-static void it_is_seen_and_released(void **state)
+static void test_heap_trim_release_after_free_reduces_unused_memory(void **state)
 {
     (void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-    skip(); /* another malloc, which gives back as it sees fit */
+    skip(); /* Sanitizers replace malloc. */
 #endif
     static void *blocks[BLOCKS];
     size_t before = slack_bytes();
@@ -65,7 +65,7 @@ static void it_is_seen_and_released(void **state)
         assert_non_null(blocks[i]);
         memset(blocks[i], 1, BLOCK_BYTES);
     }
-    for (unsigned i = 0; i + 1 < BLOCKS; i++) /* the last keeps them from going by themselves */
+    for (unsigned i = 0; i + 1 < BLOCKS; i++) /* The last block keeps free() from trimming the heap. */
         free(blocks[i]);
     size_t freed = slack_bytes();
     assert_true(freed > before + 40 * MIB);
@@ -77,10 +77,10 @@ static void it_is_seen_and_released(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_lies_idle_is_given_back),
-        cmocka_unit_test(what_cannot_be_given_back_is_left_alone),
-        cmocka_unit_test(what_is_taken_again_stays),
-        cmocka_unit_test(it_is_seen_and_released),
+        cmocka_unit_test(test_heap_trim_with_persistently_unused_memory_triggers),
+        cmocka_unit_test(test_heap_trim_with_unreleasable_memory_does_not_repeat),
+        cmocka_unit_test(test_heap_trim_with_reused_memory_does_not_trigger),
+        cmocka_unit_test(test_heap_trim_release_after_free_reduces_unused_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

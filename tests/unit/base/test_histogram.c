@@ -1,3 +1,4 @@
+/* Tests the accuracy of the latency histogram. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,14 +19,14 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void empty_is_zero(void **state)
+static void test_histogram_quantile_when_empty_is_zero(void **state)
 {
     (void)state;
     struct histogram h = {0};
     assert_int_equal(histogram_quantile(&h, 0.5), 0);
 }
 
-static void every_value_is_below_the_end_of_its_bucket(void **state)
+static void test_histogram_bucket_upper_bound_is_at_least_the_value(void **state)
 {
     (void)state;
     for (unsigned bits = 0; bits < 64; bits++) {
@@ -33,7 +34,8 @@ static void every_value_is_below_the_end_of_its_bucket(void **state)
             struct histogram h = {0};
             uint64_t value = ((uint64_t)1 << bits) - 1 + around;
             histogram_record(&h, value);
-            histogram_record(&h, UINT64_MAX); /* so that the maximum does not hide the bucket's end */
+            /* Keeps the maximum from capping the bucket's upper bound. */
+            histogram_record(&h, UINT64_MAX);
             uint64_t upper = histogram_quantile(&h, 0.5);
             assert_true(upper >= value);
             if (value >= 1024 && value < ((uint64_t)1 << 36))
@@ -42,7 +44,7 @@ static void every_value_is_below_the_end_of_its_bucket(void **state)
     }
 }
 
-static void quantiles_are_within_an_eighth(void **state)
+static void test_histogram_quantile_error_is_at_most_one_eighth(void **state)
 {
     (void)state;
     static uint64_t samples[SAMPLES];
@@ -68,9 +70,9 @@ static void quantiles_are_within_an_eighth(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(empty_is_zero),
-        cmocka_unit_test(every_value_is_below_the_end_of_its_bucket),
-        cmocka_unit_test(quantiles_are_within_an_eighth),
+        cmocka_unit_test(test_histogram_quantile_when_empty_is_zero),
+        cmocka_unit_test(test_histogram_bucket_upper_bound_is_at_least_the_value),
+        cmocka_unit_test(test_histogram_quantile_error_is_at_most_one_eighth),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the per-host rate limit for log lines. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,21 +9,21 @@
 
 #include "node/base/log_limit.h"
 
-static void one_line_per_host_and_interval(void **state)
+static void test_log_limit_allows_one_line_per_host_and_interval(void **state)
 {
     (void)state;
     struct log_limit l = {0};
     assert_int_equal(log_limit_pass(&l, 5, "refused", "10.0.0.1:1000"), 0);
     for (unsigned i = 0; i < 500; i++)
         assert_int_equal(log_limit_pass(&l, 6 + i, "refused", i % 2 ? "10.0.0.1:1" : "10.0.0.1:65000"), -1);
-    assert_int_equal(log_limit_pass(&l, 7, "refused", "10.0.0.2:1000"), 0); /* another host */
-    assert_int_equal(log_limit_pass(&l, 8, "garbage", "10.0.0.1:1000"), 0); /* another reason */
+    assert_int_equal(log_limit_pass(&l, 7, "refused", "10.0.0.2:1000"), 0); /* A different host. */
+    assert_int_equal(log_limit_pass(&l, 8, "garbage", "10.0.0.1:1000"), 0); /* A different message. */
     assert_int_equal(log_limit_pass(&l, 5 + LOG_LIMIT_INTERVAL_MS, "refused", "10.0.0.1:7"), 500);
     assert_int_equal(log_limit_pass(&l, 6 + 2 * LOG_LIMIT_INTERVAL_MS, "refused", "10.0.0.1:7"), 0);
 }
 
-/* However many hosts there are, so many lines and no more. */
-static void many_hosts_share(void **state)
+/* The number of lines is limited regardless of the number of hosts. */
+static void test_log_limit_with_many_hosts_uses_overflow_slot(void **state)
 {
     (void)state;
     struct log_limit l = {0};
@@ -39,8 +40,8 @@ static void many_hosts_share(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_line_per_host_and_interval),
-        cmocka_unit_test(many_hosts_share),
+        cmocka_unit_test(test_log_limit_allows_one_line_per_host_and_interval),
+        cmocka_unit_test(test_log_limit_with_many_hosts_uses_overflow_slot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the log line format and the ring buffer of recent lines. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +22,7 @@ static int64_t fixed_wall_ms(void *data)
     return INT64_C(1772359200123); /* 2026-03-01T10:00:00.123Z */
 }
 
-/* All that was written to `fd`, zero-terminated; free it. */
+/* Returns everything written to `fd` as a string, which the caller frees. */
 static char *contents(int fd)
 {
     off_t size = lseek(fd, 0, SEEK_END);
@@ -31,7 +32,7 @@ static char *contents(int fd)
     return text;
 }
 
-static void lines_have_the_documented_form(void **state)
+static void test_logger_line_has_documented_format(void **state)
 {
     (void)state;
     int fd = memfd_create("log", 0);
@@ -49,7 +50,7 @@ static void lines_have_the_documented_form(void **state)
     close(fd);
 }
 
-static void a_line_stays_one_line(void **state)
+static void test_logger_with_newlines_in_values_writes_one_line(void **state)
 {
     (void)state;
     int fd = memfd_create("log", 0);
@@ -66,18 +67,19 @@ static void a_line_stays_one_line(void **state)
     close(fd);
 }
 
-static void quoting(void **state)
+static void test_logger_quote_escapes_and_truncates(void **state)
 {
     (void)state;
     char out[32];
     assert_string_equal(logger_quote(out, sizeof(out), "a\"b\\c\n\t\x01"), "\"a\\\"b\\\\c\\n\\t\\x01\"");
     assert_string_equal(logger_quote(out, sizeof(out), "h\xc3\xa9"), "\"h\xc3\xa9\"");
     assert_string_equal(logger_quote(out, 6, "abcdef"), "\"abc\"");
-    assert_string_equal(logger_quote(out, 6, "ab\ncdef"), "\"ab\""); /* no half escapes */
+    /* An escape sequence is never split. */
+    assert_string_equal(logger_quote(out, 6, "ab\ncdef"), "\"ab\"");
     assert_string_equal(logger_quote(out, 3, "abc"), "\"\"");
 }
 
-static void the_ring_keeps_the_newest_whole_lines(void **state)
+static void test_logger_ring_after_wrap_keeps_newest_complete_lines(void **state)
 {
     (void)state;
     enum { LINES = 5000 };
@@ -87,7 +89,7 @@ static void the_ring_keeps_the_newest_whole_lines(void **state)
         LOG(l, LOG_TRACE, "tick", "i=%d", i);
     logger_dump_recent(l, fd);
     char *text = contents(fd);
-    char *line = strchr(text, '\n') + 1; /* behind the heading */
+    char *line = strchr(text, '\n') + 1; /* Skip the heading. */
     int first = -1;
     int next = -1;
     for (char *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
@@ -106,7 +108,7 @@ static void the_ring_keeps_the_newest_whole_lines(void **state)
     close(fd);
 }
 
-static void a_failed_assertion_dumps_the_ring(void **state)
+static void test_assert_on_failure_dumps_recent_log_lines(void **state)
 {
     (void)state;
     int fd = memfd_create("stderr", 0);
@@ -115,7 +117,7 @@ static void a_failed_assertion_dumps_the_ring(void **state)
         dup2(fd, STDERR_FILENO);
         signal(SIGABRT, SIG_DFL);
         struct logger *l = logger_create(-1, 9, LOG_ERROR, fixed_wall_ms, NULL);
-        LOG(l, LOG_DEBUG, "what led to it", "");
+        LOG(l, LOG_DEBUG, "before the failure", "");
         int two = 2;
         ASSERT(two == 3);
         _exit(0);
@@ -125,12 +127,12 @@ static void a_failed_assertion_dumps_the_ring(void **state)
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
     char *text = contents(fd);
     assert_non_null(strstr(text, "assertion failed: two == 3"));
-    assert_non_null(strstr(text, "node=9 msg=\"what led to it\""));
+    assert_non_null(strstr(text, "node=9 msg=\"before the failure\""));
     free(text);
     close(fd);
 }
 
-static void level_names(void **state)
+static void test_log_level_parse_accepts_only_known_names(void **state)
 {
     (void)state;
     assert_int_equal(log_level_parse("trace"), LOG_TRACE);
@@ -141,12 +143,12 @@ static void level_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lines_have_the_documented_form),
-        cmocka_unit_test(a_line_stays_one_line),
-        cmocka_unit_test(quoting),
-        cmocka_unit_test(the_ring_keeps_the_newest_whole_lines),
-        cmocka_unit_test(a_failed_assertion_dumps_the_ring),
-        cmocka_unit_test(level_names),
+        cmocka_unit_test(test_logger_line_has_documented_format),
+        cmocka_unit_test(test_logger_with_newlines_in_values_writes_one_line),
+        cmocka_unit_test(test_logger_quote_escapes_and_truncates),
+        cmocka_unit_test(test_logger_ring_after_wrap_keeps_newest_complete_lines),
+        cmocka_unit_test(test_assert_on_failure_dumps_recent_log_lines),
+        cmocka_unit_test(test_log_level_parse_accepts_only_known_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the Prometheus output of the metrics registry. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +15,7 @@ static double gauge_value(void *data)
     return *(double *)data;
 }
 
-/* What the registry prints, zero-terminated in `out`. */
+/* Prints the registry into `out` and returns it as a string. */
 static const char *print(const struct metrics *m, struct bytes *out)
 {
     struct metrics_printer printer;
@@ -26,7 +27,7 @@ static const char *print(const struct metrics *m, struct bytes *out)
     return (const char *)out->data;
 }
 
-static void metrics_of_one_name_stand_together(void **state)
+static void test_metrics_with_same_name_are_printed_together(void **state)
 {
     (void)state;
     struct metrics m;
@@ -56,7 +57,7 @@ static void metrics_of_one_name_stand_together(void **state)
     bytes_close(&out);
 }
 
-static void help_is_escaped(void **state)
+static void test_metrics_help_text_is_escaped(void **state)
 {
     (void)state;
     struct metrics m;
@@ -72,7 +73,7 @@ static void help_is_escaped(void **state)
     bytes_close(&out);
 }
 
-static void histogram_buckets_are_cumulative(void **state)
+static void test_metrics_histogram_buckets_are_cumulative(void **state)
 {
     (void)state;
     struct metrics m;
@@ -106,14 +107,14 @@ static unsigned count_lines(const struct bytes *text, const char *beginning)
     return count;
 }
 
-/* Thousands are printed in several steps, between which some go and others come. */
-static void many_are_printed_in_steps(void **state)
+/* Thousands of metrics are printed in several steps, while some are removed and added between the steps. */
+static void test_metrics_incremental_print_tolerates_adds_and_removes(void **state)
 {
     (void)state;
     enum { MANY = 3000 };
     static struct metric a[MANY], b[MANY], late;
     struct metrics m;
-    struct metrics_printer printer, second, given_up;
+    struct metrics_printer printer, second, abandoned;
     struct bytes out, other;
     uint64_t value = 1;
     bytes_init(&out);
@@ -127,11 +128,11 @@ static void many_are_printed_in_steps(void **state)
     assert_true(metrics_print_some(&printer, &out));
     assert_in_range(out.size, 1, MANY);
     metrics_print_start(&m, &second);
-    metrics_print_start(&m, &given_up);
-    assert_true(metrics_print_some(&given_up, &other));
-    metrics_print_stop(&given_up);
+    metrics_print_start(&m, &abandoned);
+    assert_true(metrics_print_some(&abandoned, &other));
+    metrics_print_stop(&abandoned);
     bytes_clear(&other);
-    for (unsigned i = 0; i < MANY; i += 2) /* of those that have been printed, too */
+    for (unsigned i = 0; i < MANY; i += 2) /* Includes metrics that were already printed. */
         metrics_remove(&a[i]);
     metrics_add_counter(&m, &late, "aa", "Late.", NULL, &value);
     while (metrics_print_some(&printer, &out) || metrics_print_some(&second, &other))
@@ -158,10 +159,10 @@ static void many_are_printed_in_steps(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(metrics_of_one_name_stand_together),
-        cmocka_unit_test(help_is_escaped),
-        cmocka_unit_test(histogram_buckets_are_cumulative),
-        cmocka_unit_test(many_are_printed_in_steps),
+        cmocka_unit_test(test_metrics_with_same_name_are_printed_together),
+        cmocka_unit_test(test_metrics_help_text_is_escaped),
+        cmocka_unit_test(test_metrics_histogram_buckets_are_cumulative),
+        cmocka_unit_test(test_metrics_incremental_print_tolerates_adds_and_removes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the pseudorandom number generator. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +8,7 @@
 
 #include "node/base/prng.h"
 
-static void the_seed_determines_the_sequence(void **state)
+static void test_prng_with_same_seed_repeats_sequence(void **state)
 {
     (void)state;
     struct prng a;
@@ -25,8 +26,8 @@ static void the_seed_determines_the_sequence(void **state)
     assert_int_equal(same, 0);
 }
 
-/* xoshiro256** as published, from the state 1, 2, 3, 4. */
-static void matches_the_reference(void **state)
+/* Compares with the published xoshiro256** output for the state 1, 2, 3, 4. */
+static void test_prng_output_matches_reference_values(void **state)
 {
     (void)state;
     const uint64_t expected[] = {11520, 0, 1509978240, 1215971899390074240u};
@@ -35,7 +36,7 @@ static void matches_the_reference(void **state)
         assert_true(prng_next(&p) == expected[i]);
 }
 
-static void below_is_uniform(void **state)
+static void test_prng_below_is_uniform(void **state)
 {
     (void)state;
     enum { BOUND = 6, DRAWS = 60000 };
@@ -50,13 +51,13 @@ static void below_is_uniform(void **state)
     for (int i = 0; i < BOUND; i++)
         assert_in_range(counts[i], DRAWS / BOUND - 500, DRAWS / BOUND + 500);
     assert_int_equal(prng_below(&p, 1), 0);
-    /* a quarter of all draws does not divide evenly here; without rejection the multiples of 3 would come
-     * half of the time */
+    /* This bound rejects a quarter of all draws. Without rejection, half of the results would be multiples of
+     * 3. */
     unsigned multiples = 0;
     for (int i = 0; i < 3000; i++)
         multiples += prng_below(&p, UINT64_C(3) << 62) % 3 == 0;
     assert_in_range(multiples, 900, 1100);
-    /* with a bound just above 2^63 nearly every second draw is rejected */
+    /* With a bound just above 2^63, nearly every second draw is rejected. */
     for (int i = 0; i < 100; i++)
         assert_true(prng_below(&p, (UINT64_C(1) << 63) + 1) <= UINT64_C(1) << 63);
 }
@@ -64,9 +65,9 @@ static void below_is_uniform(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_seed_determines_the_sequence),
-        cmocka_unit_test(matches_the_reference),
-        cmocka_unit_test(below_is_uniform),
+        cmocka_unit_test(test_prng_with_same_seed_repeats_sequence),
+        cmocka_unit_test(test_prng_output_matches_reference_values),
+        cmocka_unit_test(test_prng_below_is_uniform),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

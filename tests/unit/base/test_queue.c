@@ -1,3 +1,4 @@
+/* Tests the intrusive list. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +24,7 @@ static void assert_order(const struct queue *head, const int *values, int n)
     assert_int_equal(i, n);
 }
 
-static void keeps_order_at_both_ends(void **state)
+static void test_queue_push_at_both_ends_keeps_order(void **state)
 {
     (void)state;
     struct queue head;
@@ -38,7 +39,7 @@ static void keeps_order_at_both_ends(void **state)
     assert_ptr_equal(queue_last(&head), &items[2].node);
 }
 
-static void removing_twice_is_harmless(void **state)
+static void test_queue_remove_twice_is_harmless(void **state)
 {
     (void)state;
     struct queue head;
@@ -51,7 +52,7 @@ static void removing_twice_is_harmless(void **state)
     assert_order(&head, (int[]){1, 3}, 2);
 }
 
-static void moves_all_nodes(void **state)
+static void test_queue_move_transfers_all_nodes(void **state)
 {
     (void)state;
     struct queue from;
@@ -71,9 +72,9 @@ static void moves_all_nodes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keeps_order_at_both_ends),
-        cmocka_unit_test(removing_twice_is_harmless),
-        cmocka_unit_test(moves_all_nodes),
+        cmocka_unit_test(test_queue_push_at_both_ends_keeps_order),
+        cmocka_unit_test(test_queue_remove_twice_is_harmless),
+        cmocka_unit_test(test_queue_move_transfers_all_nodes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

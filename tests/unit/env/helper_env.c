@@ -1,3 +1,4 @@
+/* Implements the helpers for the environment tests. */
 #include "tests/unit/env/helper_env.h"
 #include <stdlib.h>
 #include <string.h>

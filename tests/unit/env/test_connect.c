@@ -1,4 +1,4 @@
-/* Connecting by name: the lookup and each address have their own time. */
+/* Tests connecting by host name: the lookup has no timeout, and each address has its own. */
 #include "tests/unit/env/helper_env.h"
 #include "tests/unit/fake_resolver.h"
 
@@ -79,8 +79,8 @@ static void test_connect_with_silent_first_address_uses_second(void **state)
     assert_int_equal(connect_to("two", env_listener_port(listener)), 0);
 }
 
-/* Callers take a refusal for proof that the process is dead. */
-static void test_connect_with_silent_and_refusing_address_times_out(void **state)
+/* The timeout takes precedence, because callers treat ECONNREFUSED as proof that the process is dead. */
+static void test_connect_with_silent_and_closed_address_times_out(void **state)
 {
     (void)state;
     assert_int_equal(connect_to("two", 1), ERR_TIMED_OUT);
@@ -113,7 +113,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_connect_with_lookup_longer_than_timeout_succeeds),
         TEST(test_connect_with_silent_first_address_uses_second),
-        TEST(test_connect_with_silent_and_refusing_address_times_out),
+        TEST(test_connect_with_silent_and_closed_address_times_out),
         TEST(test_connect_to_unknown_name_is_not_found),
         cmocka_unit_test_setup(test_slow_lookups_delay_neither_other_names_nor_shutdown, set_up),
     };

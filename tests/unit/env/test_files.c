@@ -1,3 +1,4 @@
+/* Tests the file and directory operations of the production environment. */
 #include "node/base/memory.h"
 #include "node/base/prng.h"
 #include "tests/unit/env/helper_env.h"
@@ -41,7 +42,7 @@ static struct env_file *open_file(struct fixture *f, int flags)
     return file;
 }
 
-static void open_flags(void **state)
+static void test_file_open_honors_create_exclusive_and_truncate(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -63,9 +64,8 @@ static void open_flags(void **state)
     env_file_close(f->env, file);
 }
 
-/* More pieces than one pwritev takes, of all sizes, zero too. */
-/* Nor does anybody wait for the other end of a pipe. */
-static void only_regular_files_are_opened(void **state)
+/* Opening a pipe must also not block. */
+static void test_file_open_on_directory_or_pipe_fails(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -79,24 +79,24 @@ static void only_regular_files_are_opened(void **state)
     }
 }
 
-static void a_gathered_write_reads_back(void **state)
+static void test_file_write_of_many_buffers_reads_back(void **state)
 {
     struct fixture *f = *state;
-    enum { PIECES = 3000, TOTAL_MAX = PIECES * 400 };
+    enum { CHUNKS = 3000, TOTAL_MAX = CHUNKS * 400 };
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
-    struct env_iovec *iov = memory_alloc(PIECES * sizeof(*iov));
+    struct env_iovec *iov = memory_alloc(CHUNKS * sizeof(*iov));
     unsigned char *bytes = memory_alloc(TOTAL_MAX);
     unsigned char *back = memory_alloc(TOTAL_MAX);
     size_t total = 0;
     struct prng p;
     prng_init(&p, 3);
-    for (int i = 0; i < PIECES; i++) {
+    for (int i = 0; i < CHUNKS; i++) {
         iov[i] = (struct env_iovec){bytes + total, prng_below(&p, 4) == 0 ? 0 : prng_below(&p, 400)};
         total += iov[i].size;
     }
     for (size_t i = 0; i < total; i++)
         bytes[i] = (unsigned char)prng_next(&p);
-    assert_int_equal(env_file_write(file, iov, PIECES, 77), 0);
+    assert_int_equal(env_file_write(file, iov, CHUNKS, 77), 0);
     assert_int_equal(env_file_sync(file), 0);
     assert_int_equal(env_file_read(file, back, TOTAL_MAX, 77), total);
     assert_memory_equal(bytes, back, total);
@@ -123,7 +123,7 @@ static void test_is_cached_after_write_is_true_only_for_written_pages(void **sta
     env_file_close(f->env, file);
 }
 
-static void allocated_space_is_zero_and_in_the_size(void **state)
+static void test_file_allocate_extends_file_with_zeros(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -142,7 +142,7 @@ static void allocated_space_is_zero_and_in_the_size(void **state)
     env_file_close(f->env, file);
 }
 
-static void impossible_allocation_leaves_the_file_as_it_was(void **state)
+static void test_file_allocate_on_failure_leaves_file_unchanged(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -155,7 +155,7 @@ static void impossible_allocation_leaves_the_file_as_it_was(void **state)
     env_file_close(f->env, file);
 }
 
-static void a_lock_excludes_others_until_closed(void **state)
+static void test_file_lock_is_exclusive_until_close(void **state)
 {
     struct fixture *f = *state;
     struct env_file *first = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -178,7 +178,7 @@ static void create_in(struct fixture *f, const char *name)
     env_file_close(f->env, open_file(f, ENV_WRITE | ENV_CREATE));
 }
 
-static void directories_list_in_name_order(void **state)
+static void test_dir_list_returns_entries_in_name_order(void **state)
 {
     struct fixture *f = *state;
     char names[128] = "";
@@ -188,7 +188,7 @@ static void directories_list_in_name_order(void **state)
     snprintf(sub, sizeof(sub), "%s/sub", f->directory);
     assert_int_equal(env_dir_create(f->env, sub), 0);
     assert_int_equal(env_dir_create(f->env, sub), 0);
-    assert_int_equal(env_dir_create(f->env, f->path), ERR_EXISTS); /* a file is there */
+    assert_int_equal(env_dir_create(f->env, f->path), ERR_EXISTS); /* A file has this name. */
     create_in(f, "sub/inner");
     assert_int_equal(env_dir_sync(f->env, f->directory), 0);
     assert_int_equal(env_dir_list(f->env, f->directory, append_name, names), 0);
@@ -198,7 +198,7 @@ static void directories_list_in_name_order(void **state)
     assert_int_equal(env_dir_sync(f->env, sub), ERR_NOT_FOUND);
 }
 
-static void rename_and_remove(void **state)
+static void test_rename_and_remove_of_missing_file_return_not_found(void **state)
 {
     struct fixture *f = *state;
     char other[128];
@@ -216,7 +216,7 @@ static void rename_and_remove(void **state)
 
 /* ---- large files ---- */
 
-enum { LARGE_BYTES = 16 * 1024 * 1024, PIECE_BYTES = 1024 * 1024 };
+enum { LARGE_BYTES = 16 * 1024 * 1024, CHUNK_BYTES = 1024 * 1024 };
 
 static void create_large(struct fixture *f)
 {
@@ -225,8 +225,8 @@ static void create_large(struct fixture *f)
     env_file_close(f->env, file);
 }
 
-/* A descriptor of this process for the file that had this name, which shares its place in the kernel, so that
- * it is no further reader. */
+/* Duplicates the remover's descriptor of the deleted file, or returns -1 if there is none. A duplicate shares
+ * the open file description, so it does not count as another reader. */
 static int duplicate_of_removed(const char *path)
 {
     char expected[256];
@@ -248,7 +248,7 @@ static off_t size_of(int fd)
     return status.st_size;
 }
 
-static void a_large_file_is_freed_in_pieces_once_nobody_reads_it(void **state)
+static void test_remove_of_large_file_truncates_after_last_reader_closes(void **state)
 {
     struct fixture *f = *state;
     uint64_t size;
@@ -263,11 +263,11 @@ static void a_large_file_is_freed_in_pieces_once_nobody_reads_it(void **state)
     assert_int_equal(env_file_size(reader, &size), 0);
     assert_int_equal(size, LARGE_BYTES);
     env_file_close(f->env, reader);
-    RUN_UNTIL(f->env, size_of(removed) <= PIECE_BYTES);
+    RUN_UNTIL(f->env, size_of(removed) <= CHUNK_BYTES);
     close(removed);
 }
 
-static void a_hard_link_keeps_its_bytes(void **state)
+static void test_remove_of_hard_linked_file_keeps_its_data(void **state)
 {
     struct fixture *f = *state;
     char backup[128];
@@ -276,7 +276,7 @@ static void a_hard_link_keeps_its_bytes(void **state)
     create_large(f);
     assert_int_equal(link(f->path, backup), 0);
     assert_int_equal(env_remove(f->env, f->path), 0);
-    assert_int_equal(duplicate_of_removed(f->path), -1); /* nobody is left who could cut it */
+    assert_int_equal(duplicate_of_removed(f->path), -1); /* The remover has not kept the file open. */
     assert_int_equal(stat(backup, &status), 0);
     assert_int_equal(status.st_size, LARGE_BYTES);
 }
@@ -286,17 +286,17 @@ static void a_hard_link_keeps_its_bytes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_FILES(open_flags),
-        WITH_FILES(only_regular_files_are_opened),
-        WITH_FILES(a_gathered_write_reads_back),
+        WITH_FILES(test_file_open_honors_create_exclusive_and_truncate),
+        WITH_FILES(test_file_open_on_directory_or_pipe_fails),
+        WITH_FILES(test_file_write_of_many_buffers_reads_back),
         WITH_FILES(test_is_cached_after_write_is_true_only_for_written_pages),
-        WITH_FILES(allocated_space_is_zero_and_in_the_size),
-        WITH_FILES(impossible_allocation_leaves_the_file_as_it_was),
-        WITH_FILES(a_lock_excludes_others_until_closed),
-        WITH_FILES(directories_list_in_name_order),
-        WITH_FILES(rename_and_remove),
-        WITH_FILES(a_large_file_is_freed_in_pieces_once_nobody_reads_it),
-        WITH_FILES(a_hard_link_keeps_its_bytes),
+        WITH_FILES(test_file_allocate_extends_file_with_zeros),
+        WITH_FILES(test_file_allocate_on_failure_leaves_file_unchanged),
+        WITH_FILES(test_file_lock_is_exclusive_until_close),
+        WITH_FILES(test_dir_list_returns_entries_in_name_order),
+        WITH_FILES(test_rename_and_remove_of_missing_file_return_not_found),
+        WITH_FILES(test_remove_of_large_file_truncates_after_last_reader_closes),
+        WITH_FILES(test_remove_of_hard_linked_file_keeps_its_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What a process has freed and does not take again is given back while its loop runs, and not before. */
+/* Tests that the timer returns unused heap memory to the system while the loop runs. */
 #include "node/env/heap_trim_timer.h"
 #include "tests/unit/env/helper_env.h"
 #include <stdlib.h>
@@ -16,17 +16,17 @@ static void *take_memory(void *blocks[BLOCKS])
     return blocks[BLOCKS - 1];
 }
 
-/* All but the last, which keeps the others from going by themselves. */
+/* Frees all blocks but the last, which keeps free() from trimming the heap. */
 static void free_memory(void *blocks[BLOCKS])
 {
     for (unsigned i = 0; i + 1 < BLOCKS; i++)
         free(blocks[i]);
 }
 
-static void idle_memory_goes_again_and_again(void **state)
+static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
 {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-    skip(); /* another malloc, which gives back as it sees fit */
+    skip(); /* Sanitizers replace malloc. */
 #endif
     static void *blocks[BLOCKS];
     struct env *env = *state;
@@ -46,8 +46,8 @@ static void idle_memory_goes_again_and_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(idle_memory_goes_again_and_again, helper_env_create,
-                                        helper_env_destroy),
+        cmocka_unit_test_setup_teardown(test_heap_trim_timer_releases_unused_memory_repeatedly,
+                                        helper_env_create, helper_env_destroy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

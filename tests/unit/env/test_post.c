@@ -1,4 +1,4 @@
-/* Posts from foreign threads reach the loop, each once, in their thread's order. */
+/* Tests that posts from other threads reach the loop exactly once and in each thread's order. */
 #include "node/env/env.h"
 #include <pthread.h>
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 enum { THREADS = 3, POSTS = 1000 };
 
 struct poster;
-struct letter {
+struct message {
     struct env_post post;
     struct poster *poster;
     unsigned number;
@@ -19,24 +19,24 @@ struct letter {
 struct poster {
     struct env *env;
     pthread_t id;
-    unsigned received; /* loop only */
-    struct letter letters[POSTS];
+    unsigned received; /* Accessed only on the loop. */
+    struct message messages[POSTS];
 };
 
 static void on_post(struct env_post *post)
 {
-    struct letter *letter = (struct letter *)post;
-    assert_int_equal(letter->number, letter->poster->received);
-    letter->poster->received++;
+    struct message *message = (struct message *)post;
+    assert_int_equal(message->number, message->poster->received);
+    message->poster->received++;
 }
 
 static void *post_all(void *arg)
 {
     struct poster *p = arg;
     for (unsigned i = 0; i < POSTS; i++) {
-        p->letters[i].poster = p;
-        p->letters[i].number = i;
-        env_post(p->env, &p->letters[i].post, on_post);
+        p->messages[i].poster = p;
+        p->messages[i].number = i;
+        env_post(p->env, &p->messages[i].post, on_post);
     }
     return NULL;
 }
@@ -52,7 +52,8 @@ static void test_posts_arrive_in_order(void **state)
     static struct poster posters[THREADS];
     struct env *env = env_uv_create(1);
     struct env_timer timer = {0};
-    env_timer_start(env, &timer, (uint64_t)60 * 1000000000, keep_running); /* something to wait for */
+    /* The timer keeps the loop alive. */
+    env_timer_start(env, &timer, (uint64_t)60 * 1000000000, keep_running);
     for (unsigned i = 0; i < THREADS; i++) {
         posters[i].env = env;
         assert_int_equal(pthread_create(&posters[i].id, NULL, post_all, &posters[i]), 0);
@@ -68,15 +69,15 @@ static void test_posts_arrive_in_order(void **state)
 
 static void take_long(struct env_post *post)
 {
-    struct letter *letter = (struct letter *)post;
-    struct env *env = letter->poster->env;
+    struct message *message = (struct message *)post;
+    struct env *env = message->poster->env;
     uint64_t end_ns = env_clock_ns(env) + 6 * 1000000;
     while (env_clock_ns(env) < end_ns) {
     }
-    letter->poster->received++;
+    message->poster->received++;
 }
 
-static void test_posts_leave_others_their_turns(void **state)
+static void test_posts_with_slow_callbacks_do_not_starve_the_loop(void **state)
 {
     (void)state;
     enum { SLOW = 10 };
@@ -85,8 +86,8 @@ static void test_posts_leave_others_their_turns(void **state)
     p.env = env_uv_create(1);
     env_timer_start(p.env, &timer, (uint64_t)60 * 1000000000, keep_running);
     for (unsigned i = 0; i < SLOW; i++) {
-        p.letters[i].poster = &p;
-        env_post(p.env, &p.letters[i].post, take_long);
+        p.messages[i].poster = &p;
+        env_post(p.env, &p.messages[i].post, take_long);
     }
     env_run_once(p.env, true);
     assert_in_range(p.received, 1, 2);
@@ -98,7 +99,8 @@ static void test_posts_leave_others_their_turns(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_posts_arrive_in_order),
-                                       cmocka_unit_test(test_posts_leave_others_their_turns)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_posts_arrive_in_order),
+        cmocka_unit_test(test_posts_with_slow_callbacks_do_not_starve_the_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests TCP streams and listeners over loopback. */
 #include "node/base/memory.h"
 #include "node/base/prng.h"
 #include "tests/unit/env/helper_env.h"
@@ -11,17 +12,17 @@
 
 static const uint64_t TIMEOUT_NS = 5000 * MS;
 
-/* One end of a connection and what happened to it. */
+/* One end of a connection and the events that it has seen. */
 struct end {
     struct env_stream *stream;
     bool connected;
     int connect_status;
-    bool echo;           /* writes back what it reads */
-    unsigned char *seen; /* what it read */
+    bool echo;           /* If true, this end writes back the bytes that it reads. */
+    unsigned char *seen; /* All bytes read so far. */
     size_t seen_size;
     size_t seen_capacity;
     struct buf *space;
-    int read_status; /* 0 until reading has ended */
+    int read_status; /* 0 until reading has ended. */
     bool closed;
     unsigned canceled;
     unsigned written;
@@ -126,7 +127,7 @@ static void write_slices(struct end *e, struct slice *slices, unsigned n)
     job->end = e;
     unsigned before = e->written + e->canceled;
     assert_int_equal(env_stream_write(e->stream, &job->req, slices, n, on_written), 0);
-    assert_int_equal(e->written + e->canceled, before); /* never from inside the call */
+    assert_int_equal(e->written + e->canceled, before); /* The callback must not run inside the call. */
 }
 
 static void write_bytes(struct end *e, const void *data, size_t size)
@@ -159,7 +160,7 @@ static void on_read(void *data, ssize_t n)
     }
     memcpy(e->seen + e->seen_size, e->space->data, size);
     e->seen_size += size;
-    if (e->echo) { /* the very memory that was read into */
+    if (e->echo) { /* Write directly from the read buffer. */
         struct slice s = slice_of(e->space, e->space->data, size);
         write_slices(e, &s, 1);
     }
@@ -177,15 +178,15 @@ static unsigned char *random_bytes(size_t size)
     return bytes;
 }
 
-static void a_small_message_echoes(void **state)
+static void test_stream_small_message_is_echoed(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
     f->server.echo = true;
     env_stream_read_start(f->server.stream, &callbacks, &f->server);
     env_stream_read_start(f->client.stream, &callbacks, &f->client);
-    struct slice pieces[3] = {slice_copy("hel", 3), slice_copy("", 0), slice_copy("lo", 2)};
-    write_slices(&f->client, pieces, 3);
+    struct slice chunks[3] = {slice_copy("hel", 3), slice_copy("", 0), slice_copy("lo", 2)};
+    write_slices(&f->client, chunks, 3);
     RUN_UNTIL(f->env, f->client.seen_size == 5);
     assert_memory_equal(f->client.seen, "hello", 5);
     assert_int_equal(f->client.written, 1);
@@ -196,7 +197,7 @@ static void a_small_message_echoes(void **state)
     assert_string_equal(env_stream_peer(f->client.stream), expected);
 }
 
-static void an_empty_write_completes(void **state)
+static void test_stream_empty_write_completes(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -206,19 +207,19 @@ static void an_empty_write_completes(void **state)
     RUN_UNTIL(f->env, f->client.written == 2);
 }
 
-/* Many slices, far more than the socket takes at once, both ways at the same time. */
-static void large_writes_arrive_whole(void **state)
+/* Sends many slices, far more than the socket buffer holds, in both directions concurrently. */
+static void test_stream_large_write_arrives_intact(void **state)
 {
-    enum { PIECE = 50000, PIECES = 200, SIZE = PIECE * PIECES };
+    enum { CHUNK = 50000, CHUNKS = 200, SIZE = CHUNK * CHUNKS };
     struct fixture *f = *state;
     unsigned char *bytes = random_bytes(SIZE);
-    struct slice slices[PIECES];
+    struct slice slices[CHUNKS];
     connect_both(f);
     f->server.echo = true;
-    for (int i = 0; i < PIECES; i++)
-        slices[i] = slice_copy(bytes + i * PIECE, PIECE);
-    struct slice kept = slice_ref(slices[PIECES - 1]);
-    write_slices(&f->client, slices, PIECES);
+    for (int i = 0; i < CHUNKS; i++)
+        slices[i] = slice_copy(bytes + i * CHUNK, CHUNK);
+    struct slice kept = slice_ref(slices[CHUNKS - 1]);
+    write_slices(&f->client, slices, CHUNKS);
     write_bytes(&f->client, "end", 3);
     assert_true(env_stream_pending(f->client.stream) > 0);
     assert_int_equal(kept.owner->references, 2);
@@ -228,12 +229,12 @@ static void large_writes_arrive_whole(void **state)
     assert_memory_equal(f->client.seen, bytes, SIZE);
     assert_memory_equal(f->client.seen + SIZE, "end", 3);
     assert_int_equal(env_stream_pending(f->client.stream), 0);
-    assert_int_equal(kept.owner->references, 1); /* the request dropped its own */
+    assert_int_equal(kept.owner->references, 1); /* The request has dropped its reference. */
     slice_unref(&kept);
     free(bytes);
 }
 
-/* Writes one block more while the kernel took all of the one before. */
+/* Writes blocks until the kernel's socket buffer is full. */
 static void fill_until_stuck(struct fixture *f, const unsigned char *block, size_t size, unsigned *blocks)
 {
     do {
@@ -244,7 +245,7 @@ static void fill_until_stuck(struct fixture *f, const unsigned char *block, size
     } while (env_stream_pending(f->client.stream) == 0);
 }
 
-static void stopping_to_read_is_back_pressure(void **state)
+static void test_stream_read_stop_applies_back_pressure(void **state)
 {
     enum { SIZE = 256 * 1024 };
     struct fixture *f = *state;
@@ -267,9 +268,9 @@ static void stopping_to_read_is_back_pressure(void **state)
     free(block);
 }
 
-/* ---- the end of a connection ---- */
+/* ---- closing ---- */
 
-static void the_peer_hears_of_a_close(void **state)
+static void test_stream_close_is_reported_to_peer(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -281,11 +282,11 @@ static void the_peer_hears_of_a_close(void **state)
     RUN_UNTIL(f->env, f->client.closed && f->server.read_status != 0);
     assert_int_equal(f->server.read_status, ERR_CLOSED);
     assert_memory_equal(f->server.seen, "bye", 3);
-    env_stream_read_resume(f->server.stream); /* no second report */
+    env_stream_read_resume(f->server.stream); /* The error must not be reported again. */
     env_run_once(f->env, false);
 }
 
-static void closing_cancels_pending_writes(void **state)
+static void test_stream_close_cancels_pending_writes(void **state)
 {
     enum { SIZE = 256 * 1024 };
     struct fixture *f = *state;
@@ -309,7 +310,7 @@ static void closing_cancels_pending_writes(void **state)
     free(block);
 }
 
-static void closing_in_the_turn_of_a_write_reports_it_first(void **state)
+static void test_stream_close_right_after_write_completes_write_first(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -319,13 +320,14 @@ static void closing_in_the_turn_of_a_write_reports_it_first(void **state)
     assert_int_equal(f->client.written, 1);
 }
 
-static void writing_to_a_peer_that_is_gone_fails(void **state)
+static void test_stream_write_to_closed_peer_fails(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
     write_bytes(&f->client, "unread", 6);
     RUN_UNTIL(f->env, f->client.written == 1);
-    env_stream_close(f->server.stream, on_closed, &f->server); /* unread bytes: a reset */
+    /* Closing with unread data sends a reset. */
+    env_stream_close(f->server.stream, on_closed, &f->server);
     RUN_UNTIL(f->env, f->server.closed);
     env_stream_read_start(f->client.stream, &callbacks, &f->client);
     RUN_UNTIL(f->env, f->client.read_status != 0);
@@ -339,7 +341,7 @@ static void writing_to_a_peer_that_is_gone_fails(void **state)
 
 /* ---- connecting ---- */
 
-static void nobody_listening_is_refused(void **state)
+static void test_connect_without_listener_fails(void **state)
 {
     struct fixture *f = *state;
     uint16_t port = env_listener_port(f->listener);
@@ -353,24 +355,25 @@ static void nobody_listening_is_refused(void **state)
     assert_int_equal(env_stream_write(f->client.stream, &job.req, &s, 1, on_written), ERR_CLOSED);
 }
 
-static void names_are_looked_up_and_all_addresses_tried(void **state)
+static void test_connect_by_name_tries_all_addresses(void **state)
 {
     struct fixture *f = *state;
-    start_connect(f, "localhost", env_listener_port(f->listener)); /* maybe ::1 first, where nobody listens */
+    /* This may resolve to ::1 first, which has no listener. */
+    start_connect(f, "localhost", env_listener_port(f->listener));
     RUN_UNTIL(f->env, f->client.connected && f->server.connected);
     assert_int_equal(f->client.connect_status, 0);
 }
 
-static void closing_while_connecting_cancels(void **state)
+static void test_connect_is_canceled_by_close(void **state)
 {
     struct fixture *f = *state;
     const char *const hosts[] = {"127.0.0.1", "localhost"};
-    for (int turns = 0; turns < 2; turns++) {
+    for (int iterations = 0; iterations < 2; iterations++) {
         for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
             struct end e = {0};
             uint16_t port = env_listener_port(f->listener);
             assert_int_equal(env_connect(f->env, hosts[i], port, TIMEOUT_NS, &e.stream, on_connect, &e), 0);
-            for (int turn = 0; turn < turns && !e.connected; turn++)
+            for (int iteration = 0; iteration < iterations && !e.connected; iteration++)
                 env_run_once(f->env, false);
             bool connected = e.connected;
             env_stream_close(e.stream, on_closed, &e);
@@ -394,8 +397,8 @@ static int plain_socket(struct sockaddr_in *address)
     return fd;
 }
 
-/* A listener that accepts nothing and whose backlog is full leaves connects unanswered. */
-static void connecting_times_out(void **state)
+/* A listener with a full backlog does not respond to connection attempts. */
+static void test_connect_to_full_backlog_times_out(void **state)
 {
     enum { FILLERS = 4 };
     struct fixture *f = *state;
@@ -425,7 +428,7 @@ static void connecting_times_out(void **state)
 
 /* ---- listening ---- */
 
-static void a_port_in_use_is_an_error(void **state)
+static void test_listen_on_port_in_use_fails(void **state)
 {
     struct fixture *f = *state;
     struct env_listener *second;
@@ -447,28 +450,28 @@ static rlim_t limit_files(rlim_t limit)
     return before;
 }
 
-/* The connection waits until there are descriptors again, and the loop does not spin meanwhile. */
-static void out_of_descriptors_pauses_accepting(void **state)
+/* The connection waits until descriptors are available again, and the loop does not spin in the meantime. */
+static void test_listener_without_descriptors_pauses_accepting(void **state)
 {
     struct fixture *f = *state;
     struct sockaddr_in address;
     int peer = plain_socket(&address);
     address.sin_port = htons(env_listener_port(f->listener));
     (void)connect(peer, (struct sockaddr *)&address,
-                  sizeof(address)); /* the kernel takes it into the backlog */
+                  sizeof(address)); /* The kernel queues the connection in the backlog. */
     rlim_t before = limit_files(3);
     uint64_t end_ns = env_clock_ns(f->env) + 30 * MS;
-    unsigned turns = 0;
-    for (; env_clock_ns(f->env) < end_ns; turns++)
+    unsigned iterations = 0;
+    for (; env_clock_ns(f->env) < end_ns; iterations++)
         helper_turn(f->env);
     limit_files(before);
     assert_false(f->server.connected);
-    assert_true(turns < 30);
+    assert_true(iterations < 30);
     RUN_UNTIL(f->env, f->server.connected);
     close(peer);
 }
 
-/* ---- order ---- */
+/* ---- ordering ---- */
 
 struct ordered {
     struct env_write req;
@@ -484,7 +487,7 @@ static void on_ordered(struct env_write *req, int status)
     (*o->next)++;
 }
 
-static void writes_end_in_the_order_in_which_they_began(void **state)
+static void test_stream_writes_complete_in_submission_order(void **state)
 {
     enum { WRITES = 400 };
     struct fixture *f = *state;
@@ -517,21 +520,21 @@ static void writes_end_in_the_order_in_which_they_began(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_LISTENER(a_small_message_echoes),
-        WITH_LISTENER(an_empty_write_completes),
-        WITH_LISTENER(large_writes_arrive_whole),
-        WITH_LISTENER(stopping_to_read_is_back_pressure),
-        WITH_LISTENER(writes_end_in_the_order_in_which_they_began),
-        WITH_LISTENER(the_peer_hears_of_a_close),
-        WITH_LISTENER(closing_cancels_pending_writes),
-        WITH_LISTENER(closing_in_the_turn_of_a_write_reports_it_first),
-        WITH_LISTENER(writing_to_a_peer_that_is_gone_fails),
-        WITH_LISTENER(nobody_listening_is_refused),
-        WITH_LISTENER(names_are_looked_up_and_all_addresses_tried),
-        WITH_LISTENER(closing_while_connecting_cancels),
-        WITH_LISTENER(connecting_times_out),
-        WITH_LISTENER(a_port_in_use_is_an_error),
-        WITH_LISTENER(out_of_descriptors_pauses_accepting),
+        WITH_LISTENER(test_stream_small_message_is_echoed),
+        WITH_LISTENER(test_stream_empty_write_completes),
+        WITH_LISTENER(test_stream_large_write_arrives_intact),
+        WITH_LISTENER(test_stream_read_stop_applies_back_pressure),
+        WITH_LISTENER(test_stream_writes_complete_in_submission_order),
+        WITH_LISTENER(test_stream_close_is_reported_to_peer),
+        WITH_LISTENER(test_stream_close_cancels_pending_writes),
+        WITH_LISTENER(test_stream_close_right_after_write_completes_write_first),
+        WITH_LISTENER(test_stream_write_to_closed_peer_fails),
+        WITH_LISTENER(test_connect_without_listener_fails),
+        WITH_LISTENER(test_connect_by_name_tries_all_addresses),
+        WITH_LISTENER(test_connect_is_canceled_by_close),
+        WITH_LISTENER(test_connect_to_full_backlog_times_out),
+        WITH_LISTENER(test_listen_on_port_in_use_fails),
+        WITH_LISTENER(test_listener_without_descriptors_pauses_accepting),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

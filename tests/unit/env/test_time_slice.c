@@ -1,3 +1,4 @@
+/* Tests the request for short scheduler time slices. */
 #include "node/env/env_posix.h"
 #include <linux/sched.h>
 #include <setjmp.h>
@@ -10,7 +11,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#define sched_param kernel_sched_param /* the C library has its own */
+#define sched_param kernel_sched_param /* Avoids a conflict with the C library's definition. */
 #include <linux/sched/types.h>
 #undef sched_param
 
@@ -28,7 +29,7 @@ static struct sched_attr attributes_now(void)
 {
     struct sched_attr attributes = {0};
     if (syscall(SYS_sched_getattr, 0, &attributes, sizeof(attributes), 0) != 0)
-        skip(); /* a sandbox without it */
+        skip(); /* Some sandboxes block this system call. */
     return attributes;
 }
 

@@ -1,3 +1,4 @@
+/* Tests timers, deferred tasks, signals and the event loop. */
 #include "node/base/memory.h"
 #include "node/base/prng.h"
 #include "node/env/timer_heap.h"
@@ -40,7 +41,7 @@ static int by_deadline_then_start(const void *a, const void *b)
     return p->id - q->id;
 }
 
-static void timers_fire_in_order_of_deadline_then_start(void **state)
+static void test_timers_fire_by_deadline_then_start_order(void **state)
 {
     struct env *env = *state;
     const uint64_t delays_ms[] = {4, 2, 2, 0, 3};
@@ -51,7 +52,7 @@ static void timers_fire_in_order_of_deadline_then_start(void **state)
         env_timer_start(env, &probes[i].timer, delays_ms[i] * MS, on_timer);
         assert_true(env_timer_running(&probes[i].timer));
     }
-    /* By what each got: between two starts, this thread may have had to wait for a processor. */
+    /* Sort by the actual deadlines, because this thread may have been preempted between two starts. */
     const struct probe *expected[5];
     for (int i = 0; i < 5; i++)
         expected[i] = &probes[i];
@@ -64,7 +65,7 @@ static void timers_fire_in_order_of_deadline_then_start(void **state)
     }
 }
 
-static void a_stopped_timer_does_not_fire(void **state)
+static void test_timer_after_stop_does_not_fire(void **state)
 {
     struct env *env = *state;
     struct probe stopped = {.env = env};
@@ -77,7 +78,7 @@ static void a_stopped_timer_does_not_fire(void **state)
     assert_int_equal(stopped.fired, 0);
 }
 
-static void a_restart_moves_the_deadline(void **state)
+static void test_timer_restart_moves_deadline(void **state)
 {
     struct env *env = *state;
     struct probe moved = {.env = env, .id = 1};
@@ -91,26 +92,26 @@ static void a_restart_moves_the_deadline(void **state)
     assert_int_equal(moved.fired, 1);
 }
 
-static void on_restart_at_once(struct env_timer *timer)
+static void on_restart_immediately(struct env_timer *timer)
 {
     struct probe *p = container_of(timer, struct probe, timer);
     note(p);
-    env_timer_start(p->env, &p->timer, 0, on_restart_at_once);
+    env_timer_start(p->env, &p->timer, 0, on_restart_immediately);
 }
 
-static void a_timer_without_delay_does_not_starve_others(void **state)
+static void test_timer_with_zero_delay_does_not_starve_others(void **state)
 {
     struct env *env = *state;
     struct probe eager = {.env = env};
-    struct probe patient = {.env = env};
-    env_timer_start(env, &eager.timer, 0, on_restart_at_once);
-    env_timer_start(env, &patient.timer, 1 * MS, on_timer);
-    RUN_UNTIL(env, patient.fired == 1);
+    struct probe delayed = {.env = env};
+    env_timer_start(env, &eager.timer, 0, on_restart_immediately);
+    env_timer_start(env, &delayed.timer, 1 * MS, on_timer);
+    RUN_UNTIL(env, delayed.fired == 1);
     env_timer_stop(env, &eager.timer);
     assert_true(eager.fired > 1);
 }
 
-static void deadlines_are_kept_below_the_millisecond(void **state)
+static void test_timer_has_submillisecond_precision(void **state)
 {
     struct env *env = *state;
     enum { TRIES = 40 };
@@ -125,7 +126,7 @@ static void deadlines_are_kept_below_the_millisecond(void **state)
         assert_true(took_ns >= 300000);
         best_ns = took_ns < best_ns ? took_ns : best_ns;
     }
-    assert_true(best_ns < 600000); /* epoll's own time-outs would make it a millisecond or more */
+    assert_true(best_ns < 600000); /* An epoll timeout would take at least a millisecond. */
 }
 
 static void work_nothing(struct env_work *job)
@@ -133,7 +134,7 @@ static void work_nothing(struct env_work *job)
     (void)job;
 }
 
-static void a_shorter_timer_wakes_the_loop_before_a_longer_one(void **state)
+static void test_timer_with_earlier_deadline_rearms_the_loop(void **state)
 {
     struct env *env = *state;
     struct probe longer = {.env = env};
@@ -141,7 +142,7 @@ static void a_shorter_timer_wakes_the_loop_before_a_longer_one(void **state)
     struct env_work wake;
     env_timer_start(env, &longer.timer, 2000 * MS, on_timer);
     env_work(env, &wake, work_nothing, work_nothing);
-    env_run_once(env, true); /* waits for the timer, and is woken by the job */
+    env_run_once(env, true); /* Arms the long timer. The job ends the wait. */
     env_timer_start(env, &shorter.timer, 1 * MS, on_timer);
     while (shorter.fired == 0 && longer.fired == 0)
         env_run_once(env, true);
@@ -165,8 +166,8 @@ static int compare_probes(const void *a, const void *b)
     return x->timer.sequence < y->timer.sequence ? -1 : 1;
 }
 
-/* Random starts, restarts and stops against a sorted list. */
-static void the_heap_agrees_with_a_sorted_list(void **state)
+/* Applies random starts, restarts and stops, and compares the firing order with a sorted list. */
+static void test_timer_heap_after_random_operations_matches_sorted_list(void **state)
 {
     (void)state;
     enum { TIMERS = 300, STEPS = 3000 };
@@ -204,7 +205,7 @@ static void on_task(struct env_task *task)
     note(container_of(task, struct probe, task));
 }
 
-static void a_deferred_task_runs_once(void **state)
+static void test_task_deferred_twice_runs_once(void **state)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -229,7 +230,7 @@ static void on_defer_again(struct env_task *task)
     env_defer(p->env, &p->task, on_defer_again);
 }
 
-static void a_task_that_defers_itself_keeps_the_loop_awake_but_not_busy(void **state)
+static void test_task_that_defers_itself_does_not_starve_timers(void **state)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -247,7 +248,7 @@ static void on_defer_from_timer(struct env_timer *timer)
     env_defer(p->env, &p->task, on_task);
 }
 
-static void run_returns_when_nothing_is_left(void **state)
+static void test_run_without_pending_events_returns(void **state)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -261,7 +262,7 @@ static void on_stop(struct env_timer *timer)
     env_stop(container_of(timer, struct probe, timer)->env);
 }
 
-static void stop_ends_run(void **state)
+static void test_run_after_stop_returns(void **state)
 {
     struct env *env = *state;
     struct probe stopper = {.env = env};
@@ -278,7 +279,7 @@ static void on_signal(void *data, int signal)
     *(int *)data = signal;
 }
 
-static void signals_arrive_on_the_loop(void **state)
+static void test_signal_callback_runs_on_the_loop(void **state)
 {
     struct env *env = *state;
     int seen = 0;
@@ -287,7 +288,7 @@ static void signals_arrive_on_the_loop(void **state)
     RUN_UNTIL(env, seen == SIGUSR1);
 }
 
-static void random_numbers_follow_the_seed(void **state)
+static void test_random_depends_on_seed_but_random_bytes_does_not(void **state)
 {
     (void)state;
     struct env *a = env_uv_create(5);
@@ -307,19 +308,19 @@ static void random_numbers_follow_the_seed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_ENV(timers_fire_in_order_of_deadline_then_start),
-        WITH_ENV(a_stopped_timer_does_not_fire),
-        WITH_ENV(a_restart_moves_the_deadline),
-        WITH_ENV(a_timer_without_delay_does_not_starve_others),
-        WITH_ENV(deadlines_are_kept_below_the_millisecond),
-        WITH_ENV(a_shorter_timer_wakes_the_loop_before_a_longer_one),
-        cmocka_unit_test(the_heap_agrees_with_a_sorted_list),
-        WITH_ENV(a_deferred_task_runs_once),
-        WITH_ENV(a_task_that_defers_itself_keeps_the_loop_awake_but_not_busy),
-        WITH_ENV(run_returns_when_nothing_is_left),
-        WITH_ENV(stop_ends_run),
-        WITH_ENV(signals_arrive_on_the_loop),
-        cmocka_unit_test(random_numbers_follow_the_seed),
+        WITH_ENV(test_timers_fire_by_deadline_then_start_order),
+        WITH_ENV(test_timer_after_stop_does_not_fire),
+        WITH_ENV(test_timer_restart_moves_deadline),
+        WITH_ENV(test_timer_with_zero_delay_does_not_starve_others),
+        WITH_ENV(test_timer_has_submillisecond_precision),
+        WITH_ENV(test_timer_with_earlier_deadline_rearms_the_loop),
+        cmocka_unit_test(test_timer_heap_after_random_operations_matches_sorted_list),
+        WITH_ENV(test_task_deferred_twice_runs_once),
+        WITH_ENV(test_task_that_defers_itself_does_not_starve_timers),
+        WITH_ENV(test_run_without_pending_events_returns),
+        WITH_ENV(test_run_after_stop_returns),
+        WITH_ENV(test_signal_callback_runs_on_the_loop),
+        cmocka_unit_test(test_random_depends_on_seed_but_random_bytes_does_not),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

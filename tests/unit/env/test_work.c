@@ -1,3 +1,4 @@
+/* Tests the worker thread pool. */
 #include "node/base/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <pthread.h>
@@ -6,45 +7,45 @@
 
 enum { PARALLEL = 16 };
 
-/* Jobs that all wait for each other: they end only if they run at the same time. */
-struct meeting {
+/* A barrier for jobs, which can finish only if they all run concurrently. */
+struct rendezvous {
     pthread_barrier_t barrier;
     unsigned done;
 };
 
 struct member {
     struct env_work work;
-    struct meeting *meeting;
+    struct rendezvous *rendezvous;
     pthread_t thread;
 };
 
-static void meet(struct env_work *work)
+static void wait_at_barrier(struct env_work *work)
 {
     struct member *m = container_of(work, struct member, work);
     m->thread = pthread_self();
-    pthread_barrier_wait(&m->meeting->barrier);
+    pthread_barrier_wait(&m->rendezvous->barrier);
 }
 
-static void met(struct env_work *work)
+static void on_job_done(struct env_work *work)
 {
-    container_of(work, struct member, work)->meeting->done++;
+    container_of(work, struct member, work)->rendezvous->done++;
 }
 
-static void sixteen_jobs_run_at_the_same_time(void **state)
+static void test_work_pool_runs_sixteen_jobs_concurrently(void **state)
 {
     struct env *env = *state;
     struct member members[PARALLEL] = {0};
-    struct meeting meeting = {.done = 0};
-    pthread_barrier_init(&meeting.barrier, NULL, PARALLEL);
+    struct rendezvous rendezvous = {.done = 0};
+    pthread_barrier_init(&rendezvous.barrier, NULL, PARALLEL);
     for (int i = 0; i < PARALLEL; i++) {
-        members[i].meeting = &meeting;
-        env_work(env, &members[i].work, meet, met);
+        members[i].rendezvous = &rendezvous;
+        env_work(env, &members[i].work, wait_at_barrier, on_job_done);
     }
-    assert_int_equal(meeting.done, 0);
-    RUN_UNTIL(env, meeting.done == PARALLEL);
+    assert_int_equal(rendezvous.done, 0);
+    RUN_UNTIL(env, rendezvous.done == PARALLEL);
     for (int i = 0; i < PARALLEL; i++)
         assert_false(pthread_equal(members[i].thread, pthread_self()));
-    pthread_barrier_destroy(&meeting.barrier);
+    pthread_barrier_destroy(&rendezvous.barrier);
 }
 
 struct counter {
@@ -72,8 +73,9 @@ static void count_done(struct env_work *work)
     free(c);
 }
 
-/* More jobs than threads, submitted again from `done`, and freed there. */
-static void jobs_may_go_or_return_in_done(void **state)
+/* Submits more jobs than there are threads. Each is resubmitted and finally freed from its `done`
+ * callback. */
+static void test_work_done_callback_may_resubmit_or_free_job(void **state)
 {
     struct env *env = *state;
     enum { JOBS = 500 };
@@ -83,11 +85,11 @@ static void jobs_may_go_or_return_in_done(void **state)
         *c = (struct counter){.env = env, .again = 3, .done = &done};
         env_work(env, &c->work, count_worked, count_done);
     }
-    env_run(env); /* outstanding work keeps it running */
+    env_run(env); /* Outstanding jobs keep the loop running. */
     assert_int_equal(done, JOBS);
 }
 
-static void destroy_waits_for_jobs(void **state)
+static void test_env_destroy_waits_for_jobs(void **state)
 {
     (void)state;
     struct env *env = env_uv_create(1);
@@ -102,10 +104,11 @@ static void destroy_waits_for_jobs(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(sixteen_jobs_run_at_the_same_time, helper_env_create,
+        cmocka_unit_test_setup_teardown(test_work_pool_runs_sixteen_jobs_concurrently, helper_env_create,
                                         helper_env_destroy),
-        cmocka_unit_test_setup_teardown(jobs_may_go_or_return_in_done, helper_env_create, helper_env_destroy),
-        cmocka_unit_test(destroy_waits_for_jobs),
+        cmocka_unit_test_setup_teardown(test_work_done_callback_may_resubmit_or_free_job, helper_env_create,
+                                        helper_env_destroy),
+        cmocka_unit_test(test_env_destroy_waits_for_jobs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

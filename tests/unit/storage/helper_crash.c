@@ -1,3 +1,4 @@
+/* Implements the crash test harness. */
 #include "tests/unit/storage/helper_crash.h"
 #include "node/base/memory.h"
 #include "proto/batch.h"
@@ -17,51 +18,51 @@ struct crash_append {
     struct env *env;
 };
 
-/* What a crash leaves in memory is never freed, as by a kernel; this keeps it in sight of the leak checker.
- */
-struct grave {
-    struct grave *next;
-    struct life life;
+/* The memory of a crashed process is never freed. This list keeps it reachable, so the leak checker ignores
+ * it. */
+struct dead_process {
+    struct dead_process *next;
+    struct process process;
 };
-static struct grave *graves;
+static struct dead_process *dead_processes;
 
-static struct snapshot_of_log *submitted(struct crash_test *t)
+static struct log_state *submitted(struct crash_test *t)
 {
     return t->states[t->count - 1];
 }
 
-static struct snapshot_of_log *next_state(struct crash_test *t)
+static struct log_state *next_state(struct crash_test *t)
 {
     assert_true(t->count < MAX_STATES);
-    struct snapshot_of_log *s = memory_dup(submitted(t), sizeof(*s));
+    struct log_state *s = memory_dup(submitted(t), sizeof(*s));
     t->states[t->count++] = s;
     return s;
 }
 
-static void forget_states(struct crash_test *t)
+static void clear_states(struct crash_test *t)
 {
     while (t->count > 0)
         free(t->states[--t->count]);
     t->acknowledged = 0;
 }
 
-void crash_begin_states(struct crash_test *t, struct snapshot_of_log *s)
+void crash_begin_states(struct crash_test *t, struct log_state *s)
 {
-    forget_states(t);
+    clear_states(t);
     t->states[t->count++] = s;
 }
 
-static uint64_t last_term(const struct snapshot_of_log *s)
+static uint64_t last_term(const struct log_state *s)
 {
     return s->n > 0 ? s->entries[s->n - 1].term : s->first_term;
 }
 
-static int64_t end_offset(const struct snapshot_of_log *s)
+static int64_t end_offset(const struct log_state *s)
 {
     return s->n > 0 ? s->entries[s->n - 1].next_offset : s->first_offset;
 }
 
-/* ---- one life ---- */
+/* ---- process lifetime ---- */
 
 static void on_failed(void *data, int status)
 {
@@ -75,7 +76,7 @@ static void on_open(struct log_open_req *req, int status, struct log *log,
     struct crash_test *t = req->data;
 
     t->open_status = status;
-    t->life.log = log;
+    t->process.log = log;
     t->recovery = *recovery;
     t->opened = true;
 }
@@ -88,9 +89,9 @@ static bool is_open(void *data)
 void crash_open_log(struct crash_test *t)
 {
     static struct log_open_req req;
-    struct log_options options = {.env = t->life.env,
-                                  .flusher = t->life.flusher,
-                                  .journal = t->life.journal,
+    struct log_options options = {.env = t->process.env,
+                                  .flusher = t->process.flusher,
+                                  .journal = t->process.journal,
                                   .raft_group_id = GROUP,
                                   .directory = "/log",
                                   .segment_bytes = 4000,
@@ -113,29 +114,29 @@ void crash_open_journal(struct crash_test *t, struct env *env)
     struct journal_options journal_options = {.env = env, .path = "/journal"};
     char message[256];
 
-    t->life.env = env;
-    int status = journal_open(&journal_options, &t->life.journal, message, sizeof(message));
+    t->process.env = env;
+    int status = journal_open(&journal_options, &t->process.journal, message, sizeof(message));
     if (status != 0)
         print_error("%s\n", message);
     assert_int_equal(status, 0);
-    t->life.flusher = flusher_create(env, 4);
+    t->process.flusher = flusher_create(env, 4);
 }
 
-void crash_begin_life(struct crash_test *t, struct env *env)
+void crash_start_process(struct crash_test *t, struct env *env)
 {
     crash_open_journal(t, env);
     crash_open_log(t);
     assert_false(t->recovery.damaged);
 }
 
-void crash_end_life(struct crash_test *t)
+void crash_end_process(struct crash_test *t)
 {
-    struct grave *g = memory_zalloc(sizeof(*g));
+    struct dead_process *g = memory_zalloc(sizeof(*g));
 
-    g->life = t->life;
-    g->next = graves;
-    graves = g;
-    t->life = (struct life){0};
+    g->process = t->process;
+    g->next = dead_processes;
+    dead_processes = g;
+    t->process = (struct process){0};
 }
 
 /* ---- operations ---- */
@@ -146,13 +147,13 @@ static void on_appended(struct log_append_req *req, int status)
     struct crash_test *t = a->test;
 
     assert_true(status == 0 || t->failures > 0);
-    assert_ptr_equal(a->env, t->life.env);
+    assert_ptr_equal(a->env, t->process.env);
     if (status == 0 && a->state > t->acknowledged)
         t->acknowledged = a->state;
     free(a);
 }
 
-static struct slice make_data(const struct snapshot_of_log *s, uint64_t id, uint64_t term, size_t padding)
+static struct slice make_data(const struct log_state *s, uint64_t id, uint64_t term, size_t padding)
 {
     struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     unsigned char value[2048] = {0};
@@ -171,8 +172,7 @@ static struct slice make_data(const struct snapshot_of_log *s, uint64_t id, uint
     return batch;
 }
 
-static struct log_entry make_entry(struct crash_test *t, struct snapshot_of_log *s, bool control,
-                                   uint64_t term)
+static struct log_entry make_entry(struct crash_test *t, struct log_state *s, bool control, uint64_t term)
 {
     struct log_entry entry = {
         .index = s->first_index + s->n, .term = term, .kind = control ? LOG_BARRIER : LOG_DATA};
@@ -189,7 +189,7 @@ static struct log_entry make_entry(struct crash_test *t, struct snapshot_of_log 
 
 void crash_append(struct crash_test *t, bool new_term)
 {
-    struct snapshot_of_log *s = next_state(t);
+    struct log_state *s = next_state(t);
     unsigned n = 1 + (unsigned)prng_below(&t->prng, 4);
     struct crash_append *a = memory_zalloc(sizeof(*a));
     struct log_entry entries[4];
@@ -198,16 +198,16 @@ void crash_append(struct crash_test *t, bool new_term)
     for (unsigned i = 0; i < n; i++)
         entries[i] = make_entry(t, s, (i == 0 && new_term) || prng_below(&t->prng, 10) == 0, term);
     a->test = t;
-    a->env = t->life.env;
+    a->env = t->process.env;
     a->state = t->count - 1;
-    log_append(t->life.log, &a->req, entries, n, on_appended);
+    log_append(t->process.log, &a->req, entries, n, on_appended);
     for (unsigned i = 0; i < n; i++)
         slice_unref(&entries[i].bytes);
 }
 
 static void do_truncate(struct crash_test *t)
 {
-    struct snapshot_of_log *s = submitted(t);
+    struct log_state *s = submitted(t);
 
     if (s->n == 0)
         return;
@@ -215,36 +215,36 @@ static void do_truncate(struct crash_test *t)
     s = next_state(t);
     s->n -= back > s->n ? s->n : back;
     uint64_t index = s->first_index + s->n;
-    if (index < log_first_index(t->life.log)) { /* retention has been there */
-        index = log_first_index(t->life.log);
+    if (index < log_first_index(t->process.log)) { /* Retention has already deleted this entry. */
+        index = log_first_index(t->process.log);
         s->n = (size_t)(index - s->first_index);
     }
-    log_truncate_suffix(t->life.log, index);
+    log_truncate_suffix(t->process.log, index);
     crash_append(t, true);
 }
 
 void crash_reset(struct crash_test *t)
 {
-    struct snapshot_of_log *s = next_state(t);
+    struct log_state *s = next_state(t);
 
     s->first_index = 1 + prng_below(&t->prng, 2 * (s->first_index + s->n));
     s->first_term = ++t->term;
     s->first_offset = s->first_index == 1 ? 0 : (int64_t)prng_below(&t->prng, 1000);
     s->n = 0;
-    log_reset(t->life.log, s->first_index, s->first_term, s->first_offset);
+    log_reset(t->process.log, s->first_index, s->first_term, s->first_offset);
     crash_append(t, true);
 }
 
 static void do_prefix(struct crash_test *t)
 {
-    const struct snapshot_of_log *s = submitted(t);
-    int64_t start = log_start_offset(t->life.log);
+    const struct log_state *s = submitted(t);
+    int64_t start = log_start_offset(t->process.log);
     int64_t offset = start + (int64_t)prng_below(&t->prng, (uint64_t)(end_offset(s) - start) + 1);
 
-    log_truncate_prefix(t->life.log, offset, log_durable_index(t->life.log));
+    log_truncate_prefix(t->process.log, offset, log_durable_index(t->process.log));
 }
 
-void crash_do_something(struct crash_test *t)
+void crash_random_operation(struct crash_test *t)
 {
     uint64_t dice = prng_below(&t->prng, 100);
 
@@ -263,12 +263,12 @@ void crash_do_something(struct crash_test *t)
 /* ---- after a crash ---- */
 
 struct found {
-    struct snapshot_of_log *state;
+    struct log_state *state;
 };
 
 static int on_loaded(void *data, const struct log_entry *entry)
 {
-    struct snapshot_of_log *s = ((struct found *)data)->state;
+    struct log_state *s = ((struct found *)data)->state;
     struct slice bytes = entry->bytes;
     int64_t before = end_offset(s);
     uint64_t id = 0;
@@ -293,15 +293,14 @@ static int on_loaded(void *data, const struct log_entry *entry)
     return 0;
 }
 
-static uint64_t id_at(const struct snapshot_of_log *s, uint64_t index)
+static uint64_t id_at(const struct log_state *s, uint64_t index)
 {
     return index >= s->first_index && index - s->first_index < s->n ? s->entries[index - s->first_index].id
                                                                     : 0;
 }
 
-/* Whether all of `found` stands in `state`, and of `state` only a suffix (or what retention has deleted) is
- * missing. */
-static bool is_prefix(const struct snapshot_of_log *found, const struct snapshot_of_log *state)
+/* Returns true if `found` equals `state`, except for a missing suffix or a prefix that retention deleted. */
+static bool is_prefix(const struct log_state *found, const struct log_state *state)
 {
     if (found->first_index < state->first_index && found->n > 0)
         return false;
@@ -311,16 +310,15 @@ static bool is_prefix(const struct snapshot_of_log *found, const struct snapshot
     return true;
 }
 
-/* The last index of `acknowledged` that no later state up to `k` has taken away. */
-uint64_t crash_must_have(const struct crash_test *t, size_t k)
+uint64_t crash_last_required_index(const struct crash_test *t, size_t k)
 {
-    const struct snapshot_of_log *a = t->states[t->acknowledged];
+    const struct log_state *a = t->states[t->acknowledged];
     uint64_t last = a->first_index + a->n - 1;
 
     for (size_t j = t->acknowledged; j <= k; j++) {
-        const struct snapshot_of_log *s = t->states[j];
+        const struct log_state *s = t->states[j];
         if (s->first_index != a->first_index || s->first_term != a->first_term)
-            return 0; /* reset */
+            return 0; /* The log was reset. */
         if (s->first_index + s->n - 1 < last)
             last = s->first_index + s->n - 1;
         while (last >= a->first_index && id_at(s, last) != id_at(a, last))
@@ -329,21 +327,23 @@ uint64_t crash_must_have(const struct crash_test *t, size_t k)
     return last;
 }
 
-/* The operation behind state `k` may have been caught half-way: a cut has removed segments, but not shortened
- * the last one. What was acknowledged must be there up to the index `vouched`. */
-static bool is_allowed(const struct crash_test *t, const struct snapshot_of_log *found, uint64_t vouched)
+/* Returns true if `found` matches a possible state and has the acknowledged entries up to `required_index`.
+ * The operation after state `k` may be half done: a truncation may have removed segments without shortening
+ * the last one. */
+static bool is_allowed(const struct crash_test *t, const struct log_state *found, uint64_t required_index)
 {
     for (size_t k = t->acknowledged; k < t->count; k++) {
-        uint64_t least = crash_must_have(t, k + 1 < t->count ? k + 1 : k);
-        if (least > vouched)
-            least = vouched;
+        uint64_t least = crash_last_required_index(t, k + 1 < t->count ? k + 1 : k);
+        if (least > required_index)
+            least = required_index;
         if (is_prefix(found, t->states[k]) && (least == 0 || found->first_index + found->n - 1 >= least))
             return true;
     }
     return false;
 }
 
-/* A reset deletes before it creates: in between, an empty log, or the oldest segments of the old one. */
+/* Returns true if a reset was in flight. A reset deletes before it creates, so it can leave an empty log or
+ * the oldest segments of the old one. */
 static bool was_resetting(const struct crash_test *t)
 {
     for (size_t k = t->acknowledged + 1; k < t->count; k++)
@@ -352,11 +352,10 @@ static bool was_resetting(const struct crash_test *t)
     return false;
 }
 
-/* The status of reading it all. */
-int crash_load(struct crash_test *t, struct snapshot_of_log *s)
+int crash_load(struct crash_test *t, struct log_state *s)
 {
     struct found found = {s};
-    struct log *log = t->life.log;
+    struct log *log = t->process.log;
 
     memset(s, 0, sizeof(*s));
     s->first_index = log_first_index(log);
@@ -372,10 +371,10 @@ int crash_load(struct crash_test *t, struct snapshot_of_log *s)
     return 0;
 }
 
-void crash_check_states(struct crash_test *t, const struct snapshot_of_log *s, uint64_t vouched)
+void crash_check_states(struct crash_test *t, const struct log_state *s, uint64_t required_index)
 {
-    if (!is_allowed(t, s, vouched) && !was_resetting(t)) {
-        const struct snapshot_of_log *a = t->states[t->acknowledged];
+    if (!is_allowed(t, s, required_index) && !was_resetting(t)) {
+        const struct log_state *a = t->states[t->acknowledged];
         print_error("found %" PRIu64 " to %" PRIu64 ", acknowledged %" PRIu64 " to %" PRIu64 ", %zu states\n",
                     s->first_index, s->first_index + s->n - 1, a->first_index, a->first_index + a->n - 1,
                     t->count - t->acknowledged);
@@ -383,59 +382,59 @@ void crash_check_states(struct crash_test *t, const struct snapshot_of_log *s, u
     }
 }
 
-static void check_what_is_there(struct crash_test *t)
+static void check_recovered_log(struct crash_test *t)
 {
-    struct snapshot_of_log *s = memory_zalloc(sizeof(*s));
+    struct log_state *s = memory_zalloc(sizeof(*s));
 
     assert_int_equal(crash_load(t, s), 0);
     crash_check_states(t, s, UINT64_MAX);
     crash_begin_states(t, s);
 }
 
-/* ---- the runs ---- */
+/* ---- test runs ---- */
 
-/* The moments that chance would seldom find. */
-static void live_dangerously(struct crash_test *t)
+/* Starts a truncation below the recorded durable index, a case that random timing rarely produces. */
+static void truncate_below_durable_index(struct crash_test *t)
 {
-    sim_run_for(t->sim,
-                2500 *
-                    MS); /* until the floor stands at the log's end: a second, and another in the journal */
+    /* Wait until the durable index is recorded: one second in the log, and another in the journal. */
+    sim_run_for(t->sim, 2500 * MS);
     do_truncate(t);
     sim_run_for(t->sim, prng_below(&t->prng, 2 * MS));
 }
 
-void crash_live(struct crash_test *t)
+void crash_run_until_crash(struct crash_test *t)
 {
-    /* Often none at all: what the life before had left in the page cache only must be on disk by now. */
+    /* Often run no operations, which checks that recovery synced the data that a killed process left in the
+     * page cache. */
     unsigned operations = prng_below(&t->prng, 4) == 0 ? 0 : (unsigned)prng_below(&t->prng, 80);
 
     for (unsigned i = 0; i < operations; i++) {
-        crash_do_something(t);
+        crash_random_operation(t);
         if (prng_below(&t->prng, 3) == 0)
             sim_run_for(t->sim, prng_below(&t->prng, prng_below(&t->prng, 10) == 0 ? 1500 * MS : 2 * MS));
     }
     if (operations > 0 && prng_below(&t->prng, 3) == 0)
-        live_dangerously(t);
+        truncate_below_durable_index(t);
     else
         sim_run_for(t->sim, prng_below(&t->prng, 3 * MS));
     if (prng_below(&t->prng, 4) == 0) {
-        /* A shutdown in good order, which the crash may still catch anywhere. */
-        log_close(t->life.log, true, NULL, NULL);
+        /* Start a clean shutdown, which the crash may interrupt at any point. */
+        log_close(t->process.log, true, NULL, NULL);
         sim_run_for(t->sim, prng_below(&t->prng, 10 * MS));
     }
     if (prng_below(&t->prng, 4) == 0)
         sim_host_kill(t->host);
     else
         sim_host_crash(t->host);
-    crash_end_life(t);
+    crash_end_process(t);
 }
 
-void crash_live_on(struct crash_test *t)
+void crash_and_recover(struct crash_test *t)
 {
-    crash_live(t);
-    crash_begin_life(t, sim_host_restart(t->host));
+    crash_run_until_crash(t);
+    crash_start_process(t, sim_host_restart(t->host));
     assert_int_equal(t->failures, 0);
-    check_what_is_there(t);
+    check_recovered_log(t);
 }
 
 void crash_run(uint64_t seed, void (*test)(struct crash_test *t))
@@ -446,12 +445,12 @@ void crash_run(uint64_t seed, void (*test)(struct crash_test *t))
     prng_init(&t.prng, seed);
     t.sim = sim_create(seed);
     t.host = sim_host_create(t.sim, "node");
-    t.states[t.count++] = memory_zalloc(sizeof(struct snapshot_of_log));
+    t.states[t.count++] = memory_zalloc(sizeof(struct log_state));
     t.states[0]->first_index = 1;
-    crash_begin_life(&t, sim_host_env(t.host));
+    crash_start_process(&t, sim_host_env(t.host));
     test(&t);
     sim_host_kill(t.host);
-    crash_end_life(&t);
+    crash_end_process(&t);
     sim_destroy(t.sim);
-    forget_states(&t);
+    clear_states(&t);
 }

@@ -1,5 +1,5 @@
-/* A log in the simulator that is written to at random and crashes at random moments, and what it was after
- * each operation. */
+/* A crash test harness. It applies random operations to a simulated log, crashes the host at random times,
+ * and records the expected contents after each operation. */
 #ifndef UNIT_STORAGE_HELPER_CRASH_H
 #define UNIT_STORAGE_HELPER_CRASH_H
 
@@ -11,11 +11,10 @@
 
 enum { MAX_ENTRIES = 4000, MAX_STATES = 400, GROUP = 7 };
 
-/* The log as it was after some number of submitted operations. Entries are known by ids that are never used
- * twice. */
-struct snapshot_of_log {
+/* The expected contents of the log after some submitted operation. Each entry has a unique id. */
+struct log_state {
     uint64_t first_index;
-    uint64_t first_term; /* before the first entry */
+    uint64_t first_term; /* Term of the entry before the first one. */
     int64_t first_offset;
     size_t n;
     struct {
@@ -25,7 +24,7 @@ struct snapshot_of_log {
     } entries[MAX_ENTRIES];
 };
 
-struct life {
+struct process {
     struct env *env;
     struct journal *journal;
     struct flusher *flusher;
@@ -36,32 +35,33 @@ struct crash_test {
     struct sim *sim;
     struct sim_host *host;
     struct prng prng;
-    struct life life;
+    struct process process;
     struct log_recovery recovery;
     int open_status;
     bool opened;
     bool closed;
     int failures;
     uint64_t next_id;
-    uint64_t term; /* the newest ever used */
-    /* states[0] is what is known to be durable, or older; states[count - 1] is what has been submitted. */
-    struct snapshot_of_log *states[MAX_STATES];
+    uint64_t term; /* The highest term used so far. */
+    /* The history of expected states. states[0] is durable, and states[count - 1] includes all submitted
+     * operations. */
+    struct log_state *states[MAX_STATES];
     size_t count;
-    size_t acknowledged; /* states up to this one were acknowledged */
+    size_t acknowledged; /* Index in `states` of the last acknowledged state. */
 };
 
-/* Prints the seed and gives `test` a log that is open and empty. */
+/* Prints the seed and runs `test` with an open, empty log. */
 void crash_run(uint64_t seed, void (*test)(struct crash_test *t));
 
-/* ---- lives ---- */
+/* ---- process lifetime ---- */
 
-/* Does random things to the log until it crashes. */
-void crash_live(struct crash_test *t);
-/* ... and opens it again, which must find what was acknowledged. */
-void crash_live_on(struct crash_test *t);
-/* By hand: `env` is the host's, after a crash that of its restart. */
-void crash_begin_life(struct crash_test *t, struct env *env);
-void crash_end_life(struct crash_test *t);
+/* Applies random operations to the log and then crashes the host. */
+void crash_run_until_crash(struct crash_test *t);
+/* Calls crash_run_until_crash, reopens the log, and checks that all acknowledged entries survived. */
+void crash_and_recover(struct crash_test *t);
+/* Individual steps of starting and ending a process. `env` is the host's current environment. */
+void crash_start_process(struct crash_test *t, struct env *env);
+void crash_end_process(struct crash_test *t);
 void crash_open_journal(struct crash_test *t, struct env *env);
 void crash_open_log(struct crash_test *t);
 
@@ -69,18 +69,18 @@ void crash_open_log(struct crash_test *t);
 
 void crash_append(struct crash_test *t, bool new_term);
 void crash_reset(struct crash_test *t);
-void crash_do_something(struct crash_test *t);
+void crash_random_operation(struct crash_test *t);
 
 /* ---- after a crash ---- */
 
-/* The log as it is, into `s`; the status of reading it all. */
-int crash_load(struct crash_test *t, struct snapshot_of_log *s);
-/* What was found must be one of the states that the log may have been left in; of what was acknowledged, it
- * has all up to the index `vouched`. */
-void crash_check_states(struct crash_test *t, const struct snapshot_of_log *s, uint64_t vouched);
-/* The last index that was acknowledged, and that no later state up to `k` has taken away. */
-uint64_t crash_must_have(const struct crash_test *t, size_t k);
-/* It goes on from here; takes over `s`. */
-void crash_begin_states(struct crash_test *t, struct snapshot_of_log *s);
+/* Loads the log's contents into `s`. Returns the status of log_load. */
+int crash_load(struct crash_test *t, struct log_state *s);
+/* Fails the test unless `s` is a state that the crash could have left, with all acknowledged entries up to
+ * `required_index`. */
+void crash_check_states(struct crash_test *t, const struct log_state *s, uint64_t required_index);
+/* Returns the last acknowledged index that no later state up to `k` has removed. */
+uint64_t crash_last_required_index(const struct crash_test *t, size_t k);
+/* Restarts the history with `s` as its only state, and takes ownership of `s`. */
+void crash_begin_states(struct crash_test *t, struct log_state *s);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the env wrapper that injects file errors. */
 #include "tests/unit/storage/helper_faults.h"
 #include "node/base/memory.h"
 #include <stdio.h>
@@ -18,7 +19,7 @@ static struct fault_file *fault_file(const struct env_file *file)
     return (struct fault_file *)(uintptr_t)file;
 }
 
-/* One of the errors, if this file is among those that have them. */
+/* Returns `error` if faults apply to this file, and 0 otherwise. */
 static int fault_of(const struct fault_file *f, int error)
 {
     const char *only = f->faults->only;
@@ -54,7 +55,7 @@ static ssize_t misread(struct fault_file *f, unsigned char *data, ssize_t n, uin
         if (m->error != 0)
             return m->error;
         m->in_memory = true;
-        m->position = position + m->place % (size_t)n;
+        m->position = position + m->byte % (size_t)n;
         snprintf(m->path, sizeof(m->path), "%s", f->path);
     }
     if (covers_misread(f, position, (size_t)n))
@@ -69,13 +70,13 @@ static bool fault_is_cached(struct env_file *file, uint64_t position, size_t siz
     return !fault_file(file)->faults->is_cold;
 }
 
-static void fault_forget(struct env_file *file, uint64_t position, uint64_t size)
+static void fault_drop_cache(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct fault_file *f = fault_file(file);
 
     if (covers_misread(f, position, size == ENV_TO_THE_END ? UINT64_MAX - position : size))
         f->faults->misread.in_memory = false;
-    f->real->ops->forget(f->real, position, size);
+    f->real->ops->drop_cache(f->real, position, size);
 }
 
 static ssize_t fault_read(struct env_file *file, void *data, size_t size, uint64_t position)
@@ -159,7 +160,7 @@ static const struct env_file_ops fault_ops = {
     .close = fault_close,
     .read = fault_read,
     .is_cached = fault_is_cached,
-    .forget = fault_forget,
+    .drop_cache = fault_drop_cache,
     .write = fault_write,
     .sync = fault_sync,
     .allocate = fault_allocate,

@@ -1,40 +1,41 @@
-/* An env whose files can be made to fail, around a real one. */
+/* Wraps a real env to inject file errors and count file operations. */
 #ifndef UNIT_STORAGE_HELPER_FAULTS_H
 #define UNIT_STORAGE_HELPER_FAULTS_H
 
 #include "node/env/env_ops.h"
 
-/* One wrong bit on the way from a disk that has the right one. It stays in memory, for all that read the
- * file, until that is forgotten or written there. */
+/* A bit flip that occurs while reading an intact file. All readers see it, as if it were in the page cache,
+ * until the range is evicted or overwritten. */
 struct misread {
-    unsigned countdown; /* the read that brings it: 1 is the next one, 0 none */
-    uint64_t place;     /* a byte of that read, counted round it */
-    int error;          /* instead: it fails with this */
+    unsigned countdown; /* The read to corrupt: 1 is the next one, and 0 disables the fault. */
+    uint64_t byte;      /* The byte to corrupt, modulo the size of the read. */
+    int error;          /* If nonzero, the read fails with this error instead. */
     bool in_memory;
     char path[512];
     uint64_t position;
 };
 
 struct faults {
-    struct env_ops ops; /* first: env->ops points here */
+    struct env_ops ops; /* Must be first, because env->ops points here. */
     const struct env_ops *real;
-    const char *only;           /* the errors below are those of files whose path ends so; NULL: of all */
-    _Atomic int allocate_error; /* 0: works */
+    const char *only;           /* If not NULL, the errors below affect only paths with this suffix. */
+    _Atomic int allocate_error; /* For each error field, 0 means no error. */
     _Atomic int write_error;
     _Atomic int sync_error;
     _Atomic int dir_sync_error;
     _Atomic int read_error;
-    _Atomic unsigned writes;           /* counts of calls that reached the disk */
-    _Atomic unsigned extending_writes; /* of these, to where nothing was written since the file was opened */
+    _Atomic unsigned writes; /* The counters include only calls that reached the real file. */
+    /* Writes that extend past all earlier writes since the file was opened. */
+    _Atomic unsigned extending_writes;
     _Atomic unsigned syncs;
     _Atomic unsigned dir_syncs;
     _Atomic unsigned reads;
     _Atomic uint64_t bytes_read;
-    bool is_cold;            /* the page cache holds nothing */
-    _Atomic bool hold_syncs; /* syncs wait until it is false again */
+    bool is_cold;            /* If true, env_file_is_cached returns false. */
+    _Atomic bool hold_syncs; /* Syncs block while this is true. */
     struct misread misread;
-    uint64_t claimed_size; /* of every file, which still ends where it does when it is read; 0: its own */
-    uint64_t memory_bytes; /* of the machine; 0: its own */
+    uint64_t claimed_size; /* If nonzero, the size reported for every file. Reads are unaffected. */
+    uint64_t memory_bytes; /* If nonzero, the memory size reported for the machine. */
 };
 
 void faults_install(struct faults *f, struct env *env);

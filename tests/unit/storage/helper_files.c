@@ -1,3 +1,4 @@
+/* Implements the helpers that access files directly. */
 #include "tests/unit/storage/helper_files.h"
 #include "node/base/memory.h"
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-/* Files as a test finds and harms them, without the fixture's environment and its faults. */
+/* Helpers that examine and corrupt files directly, bypassing the fixture's env and its injected faults. */
 #ifndef UNIT_STORAGE_HELPER_FILES_H
 #define UNIT_STORAGE_HELPER_FILES_H
 
@@ -8,7 +8,8 @@
 
 uint64_t helper_file_size(const char *path);
 bool helper_file_exists(const char *path);
-unsigned char *helper_content(const char *path, size_t size); /* its first bytes; to be freed */
+/* Returns the first `size` bytes, which the caller frees. */
+unsigned char *helper_content(const char *path, size_t size);
 void helper_flip(const char *path, uint64_t position, unsigned char mask);
 void helper_fill(const char *path, uint64_t position, const void *data, size_t size);
 void helper_truncate(const char *path, uint64_t size);

@@ -1,3 +1,4 @@
+/* Implements the forging of segments. */
 #include "tests/unit/storage/helper_forge.h"
 
 #include "proto/batch.h"

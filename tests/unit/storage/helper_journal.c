@@ -1,3 +1,4 @@
+/* Implements the helpers for the fixture's journal. */
 #include "tests/unit/storage/helper_journal.h"
 #include "node/storage/journal/journal_format.h"
 #include <stdio.h>
@@ -30,15 +31,15 @@ const char *fixture_journal_copy(const struct fixture *f, unsigned copy)
     return paths[copy];
 }
 
-void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote, uint64_t floor,
-                          bool damaged, const char *snapshot)
+void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote,
+                          uint64_t durable_index, bool damaged, const char *snapshot)
 {
     struct journal_group g;
 
     journal_get(f->journal, id, &g);
     assert_int_equal(g.term, term);
     assert_int_equal(g.vote, vote);
-    assert_int_equal(g.floor_index, floor);
+    assert_int_equal(g.floor_index, durable_index);
     assert_int_equal(g.damaged, damaged);
     assert_int_equal(g.snapshot.size, strlen(snapshot));
     if (snapshot[0] != '\0')

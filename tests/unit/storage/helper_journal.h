@@ -1,18 +1,18 @@
-/* The fixture's journal by itself: opened, closed, harmed, and what it must hold. */
+/* Helpers to open, close and check the fixture's journal. */
 #ifndef UNIT_STORAGE_HELPER_JOURNAL_H
 #define UNIT_STORAGE_HELPER_JOURNAL_H
 
 #include "tests/unit/storage/helper_log.h"
 
-/* Waits until what was put under this sequence is durable. */
+/* Waits until the sequence number is durable. */
 void fixture_sync_journal(struct fixture *f, uint64_t sequence);
 void fixture_reopen_journal(struct fixture *f);
-/* Gives the status; `message` says what is wrong. */
+/* Tries to open the journal. Returns the status, with any error text in `message`. */
 int fixture_try_journal(struct fixture *f, char *message, size_t size);
-/* The path of one of its JOURNAL_COPIES files; valid until the next call for the same one. */
+/* Returns the path of one journal copy. It is valid until the next call for the same copy. */
 const char *fixture_journal_copy(const struct fixture *f, unsigned copy);
-/* `snapshot`: a text, empty if there is none. */
-void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote, uint64_t floor,
-                          bool damaged, const char *snapshot);
+/* Checks a group's state. `snapshot` is a string, which is empty if no snapshot is expected. */
+void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote,
+                          uint64_t durable_index, bool damaged, const char *snapshot);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the storage fixture and its model. */
 #include "tests/unit/storage/helper_log.h"
 #include "node/base/memory.h"
 #include "tests/unit/seed.h"
@@ -303,7 +304,7 @@ static void fixture_append(struct fixture *f, const struct log_entry *entries, u
 
     a->fixture = f;
     log_append(f->log, &a->req, entries, n, on_append);
-    assert_int_equal(f->appended, before); /* never from inside */
+    assert_int_equal(f->appended, before); /* The callback must not run inside the call. */
 }
 
 void fixture_data_at(struct fixture *f, unsigned records, size_t value_size, int64_t timestamp_ms)
@@ -382,7 +383,7 @@ void fixture_truncate(struct fixture *f, uint64_t index)
 {
     log_truncate_suffix(f->log, index);
     model_truncate(&f->model, index);
-    f->model.term++; /* whoever cuts is a newer leader, whose term begins with a control entry */
+    f->model.term++; /* Only a new leader truncates, and its term starts with a control entry. */
     fixture_barrier(f, f->model.term);
 }
 

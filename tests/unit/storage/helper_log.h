@@ -1,5 +1,5 @@
-/* What the tests of the storage room share: a log in a fresh directory, batches to put into it, and a model
- * of what must be in it. */
+/* The fixture of the storage tests: a log in a temporary directory, batch generators, and a model of the
+ * log's expected contents. */
 #ifndef UNIT_STORAGE_HELPER_LOG_H
 #define UNIT_STORAGE_HELPER_LOG_H
 
@@ -13,10 +13,10 @@
 /* ---- the model ---- */
 
 struct model_entry {
-    struct log_entry entry; /* owns a reference */
+    struct log_entry entry; /* Holds a reference to its bytes. */
     int64_t base_offset;
     int64_t next_offset;
-    int64_t timestamp_ms; /* of all its records */
+    int64_t timestamp_ms; /* Timestamp of all records in the batch. */
 };
 
 struct model {
@@ -34,54 +34,55 @@ enum { HELPER_PATH_MAX = 512 };
 struct fixture {
     struct env *env;
     struct faults faults;
-    char directory[HELPER_PATH_MAX]; /* a fresh one, removed at the end */
+    char directory[HELPER_PATH_MAX]; /* A temporary directory, removed at tear-down. */
     char log_directory[HELPER_PATH_MAX];
     char journal_path[HELPER_PATH_MAX];
     struct journal *journal;
     struct flusher *flusher;
     struct log *log;
-    struct log_options options;   /* of the next open */
-    struct log_recovery recovery; /* of the last open */
+    struct log_options options;   /* Options for the next open. */
+    struct log_recovery recovery; /* Result of the last open. */
     int open_status;
-    int failures;          /* calls of options.failed */
-    int failure;           /* its status */
-    unsigned appended;     /* append callbacks so far */
-    int append_status;     /* of the last one */
-    uint64_t append_index; /* last_index of the last one; they must ascend */
+    int failures;          /* Number of calls of options.failed. */
+    int failure;           /* Status passed to the last such call. */
+    unsigned appended;     /* Number of append callbacks so far. */
+    int append_status;     /* Status of the last append callback. */
+    uint64_t append_index; /* last_index of the last completed append. */
     struct model model;
     struct prng prng;
     uint64_t seed;
 };
 
-int fixture_create(void **state); /* cmocka set-up; prints the seed */
+int fixture_create(void **state); /* cmocka set-up function. Prints the seed. */
 int fixture_destroy(void **state);
 
-void fixture_open(struct fixture *f);                      /* must succeed */
-void fixture_open_with(struct fixture *f, unsigned calls); /* ... and with some random entries, all durable */
-/* ... and with a barrier and data batches, all durable */
+void fixture_open(struct fixture *f);                      /* Fails the test on an error. */
+void fixture_open_with(struct fixture *f, unsigned calls); /* Also appends and syncs random entries. */
+/* Opens the log, then appends and syncs a barrier and data batches. */
 void fixture_open_filled(struct fixture *f, unsigned batches, unsigned records, size_t value_size);
-void fixture_try_open(struct fixture *f); /* see open_status */
+void fixture_try_open(struct fixture *f); /* Stores the result in open_status. */
 void fixture_close(struct fixture *f, bool clean);
 void fixture_reopen(struct fixture *f, bool clean);
-/* As after kill -9: the directory is copied while the log is open, and the copy is opened. */
+/* Simulates kill -9: closes the log, but leaves its files as they were while it was open. */
 void fixture_crash(struct fixture *f);
 void fixture_open_journal(struct fixture *f);
 void fixture_close_journal(struct fixture *f);
 
 /* ---- entries ---- */
 
-/* A stamped batch of `records` records with values of `value_size` bytes. */
+/* Returns a batch with the given offset and term, and `records` values of `value_size` bytes each. */
 struct slice helper_batch(struct fixture *f, int64_t base_offset, uint64_t term, unsigned records,
                           size_t value_size, int64_t timestamp_ms);
-/* Appends to the model and the log; do not wait. */
+/* These functions update both the model and the log, and do not wait for durability. */
 void fixture_data(struct fixture *f, unsigned records, size_t value_size);
 void fixture_data_at(struct fixture *f, unsigned records, size_t value_size, int64_t timestamp_ms);
 void fixture_barrier(struct fixture *f, uint64_t term);
-void fixture_start(struct fixture *f, int64_t start_offset); /* a BATCH_CONTROL_START */
-void fixture_random(struct fixture *f, unsigned calls);      /* append calls of a few entries each */
+void fixture_start(struct fixture *f, int64_t start_offset); /* Appends a BATCH_CONTROL_START. */
+/* Makes `calls` appends of a few entries each. */
+void fixture_random(struct fixture *f, unsigned calls);
 void fixture_truncate(struct fixture *f, uint64_t index);
 void fixture_reset(struct fixture *f, uint64_t next_index, uint64_t previous_term, int64_t next_offset);
-/* Waits until all that was submitted is durable. */
+/* Waits until all submitted entries are durable. */
 void fixture_sync(struct fixture *f);
 uint64_t model_last_index(const struct model *m);
 int64_t model_end_offset(const struct model *m);
@@ -89,19 +90,19 @@ void model_truncate(struct model *m, uint64_t index);
 
 /* ---- checks against the model ---- */
 
-void fixture_check(struct fixture *f); /* all of the below, from the log's first index on */
+void fixture_check(struct fixture *f); /* Runs the four checks below. */
 void fixture_check_state(struct fixture *f);
 void fixture_check_load(struct fixture *f);
 void fixture_check_reads(struct fixture *f);
 void fixture_check_ranges(struct fixture *f);
-/* One read, waited for. The result's slices must be released with helper_read_close. */
+/* Performs one read and returns its status. Release the result with helper_read_close. */
 int fixture_read(struct fixture *f, struct log_read_req *req, int64_t offset, int64_t limit,
                  size_t max_bytes);
 void helper_read_close(struct log_read_req *req);
 
 /* ---- files ---- */
 
-/* "<log directory>/<base index><suffix>" */
+/* Writes "<log directory>/<base index><suffix>" to `out`. */
 void fixture_segment_path(const struct fixture *f, uint64_t base_index, const char *suffix, char *out);
 unsigned fixture_count_files(const struct fixture *f, const char *suffix);
 

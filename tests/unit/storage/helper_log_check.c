@@ -1,3 +1,4 @@
+/* Compares the fixture's log with its model. */
 #include "node/base/memory.h"
 #include "tests/unit/storage/helper_log.h"
 
@@ -82,8 +83,8 @@ void helper_read_close(struct log_read_req *req)
     req->n = 0;
 }
 
-/* The batches of a read must be the model's data entries from `i` on; returns the entry behind the last one.
- */
+/* Checks that a read returned the model's data entries from `i` on. Returns the position of the next
+ * entry. */
 static size_t check_read(struct fixture *f, const struct log_read_req *req, size_t i, size_t max_bytes)
 {
     const struct model *m = &f->model;

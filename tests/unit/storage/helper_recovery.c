@@ -1,8 +1,9 @@
+/* Implements the helpers for the recovery tests. */
 #include "tests/unit/storage/helper_recovery.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <string.h>
 
-/* The base index of the first segment from `index` on, and its path. */
+/* Returns the first base index at or after `index`, and writes that segment's path to `path`. */
 static uint64_t find_segment(const struct fixture *f, uint64_t index, char *path)
 {
     for (;; index++) {
@@ -25,12 +26,12 @@ struct inner_segments fixture_several_segments(struct fixture *f)
     return inner;
 }
 
-void fixture_put_floor(struct fixture *f, uint64_t floor)
+void fixture_put_durable_index(struct fixture *f, uint64_t durable_index)
 {
-    fixture_sync_journal(f, journal_put_floor(f->journal, f->options.raft_group_id, floor));
+    fixture_sync_journal(f, journal_put_floor(f->journal, f->options.raft_group_id, durable_index));
 }
 
-bool fixture_is_marked_damaged(struct fixture *f)
+bool fixture_is_marked_corrupt(struct fixture *f)
 {
     struct journal_group state;
 
@@ -48,13 +49,13 @@ uint64_t fixture_known_end(struct fixture *f)
     return state.known_end_index;
 }
 
-void fixture_expect_damage(struct fixture *f, uint64_t index)
+void fixture_expect_corruption(struct fixture *f, uint64_t index)
 {
     fixture_open(f);
     assert_true(f->recovery.damaged);
     assert_int_equal(f->recovery.damaged_index, index);
     assert_true(strlen(f->recovery.message) > 20);
-    assert_true(fixture_is_marked_damaged(f));
+    assert_true(fixture_is_marked_corrupt(f));
     model_truncate(&f->model, index);
     fixture_check(f);
 }

@@ -1,4 +1,4 @@
-/* A data directory belongs to one node of one cluster, and to one process. */
+/* Tests that a data directory belongs to one node of one cluster, and to one process at a time. */
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_log.h"
@@ -6,25 +6,25 @@
 #include <string.h>
 #include <sys/stat.h>
 
-struct place_for {
+struct test_dir {
     char path[HELPER_PATH_MAX];
     char message[256];
 };
 
-static struct place_for place_in(struct fixture *f)
+static struct test_dir test_dir_in(struct fixture *f)
 {
-    struct place_for p;
+    struct test_dir p;
 
     snprintf(p.path, sizeof(p.path), "%.400s/data", f->directory);
     return p;
 }
 
-static void file_in(const struct place_for *p, const char *name, char out[HELPER_PATH_MAX + 32])
+static void file_in(const struct test_dir *p, const char *name, char out[HELPER_PATH_MAX + 32])
 {
     snprintf(out, HELPER_PATH_MAX + 32, "%s/%s", p->path, name);
 }
 
-static int open_dir(struct fixture *f, struct place_for *p, uint32_t node, const char *cluster,
+static int open_dir(struct fixture *f, struct test_dir *p, uint32_t node, const char *cluster,
                     struct data_dir **dir)
 {
     p->message[0] = '\0';
@@ -34,10 +34,10 @@ static int open_dir(struct fixture *f, struct place_for *p, uint32_t node, const
     return status;
 }
 
-static void is_bound_to_node_and_cluster(void **state)
+static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     struct data_dir *dir;
 
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
@@ -50,10 +50,10 @@ static void is_bound_to_node_and_cluster(void **state)
     data_dir_close(dir);
 }
 
-static void is_locked(void **state)
+static void test_data_dir_opened_twice_is_locked(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     struct data_dir *dir, *second;
 
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
@@ -63,10 +63,10 @@ static void is_locked(void **state)
     data_dir_close(dir);
 }
 
-static void foreign_directories_are_refused(void **state)
+static void test_data_dir_with_unrelated_files_is_rejected(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     char path[HELPER_PATH_MAX + 32];
     struct data_dir *dir;
 
@@ -80,10 +80,10 @@ static void foreign_directories_are_refused(void **state)
     data_dir_close(dir);
 }
 
-static void a_damaged_identity_is_refused(void **state)
+static void test_data_dir_with_corrupt_identity_is_rejected(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     char path[HELPER_PATH_MAX + 32];
     struct data_dir *dir;
 
@@ -99,7 +99,7 @@ static void a_damaged_identity_is_refused(void **state)
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_CORRUPT);
 }
 
-static void write_journal(const struct place_for *p, uint64_t owner)
+static void write_journal(const struct test_dir *p, uint64_t owner)
 {
     char path[HELPER_PATH_MAX + 32];
     struct bytes header;
@@ -111,11 +111,11 @@ static void write_journal(const struct place_for *p, uint64_t owner)
     bytes_close(&header);
 }
 
-/* Two files say whose directory it is. */
-static void the_journal_vouches_for_a_lost_identity(void **state)
+/* The journal header also records the directory's owner. */
+static void test_data_dir_with_lost_identity_restores_it_from_journal(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     char path[HELPER_PATH_MAX + 32];
     struct data_dir *dir;
 
@@ -123,10 +123,10 @@ static void the_journal_vouches_for_a_lost_identity(void **state)
     write_journal(&p, data_dir_owner(dir));
     data_dir_close(dir);
     file_in(&p, "identity", path);
-    for (int way = 0; way < 3; way++) {
-        if (way == 0)
+    for (int variant = 0; variant < 3; variant++) {
+        if (variant == 0)
             helper_flip(path, 20, 1);
-        else if (way == 1)
+        else if (variant == 1)
             helper_truncate(path, 0);
         else
             remove(path);
@@ -146,24 +146,24 @@ static void note_group(void *data, uint64_t raft_group_id)
     *(uint64_t *)data += raft_group_id;
 }
 
-static void a_wrong_bit_in_memory_is_no_damage(void **state)
+static void test_data_dir_with_bit_flip_in_page_cache_opens(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     struct data_dir *dir;
 
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     data_dir_close(dir);
-    f->faults.misread = (struct misread){.countdown = 1, .place = 20};
+    f->faults.misread = (struct misread){.countdown = 1, .byte = 20};
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
     assert_int_equal(f->faults.misread.countdown, 0);
     data_dir_close(dir);
 }
 
-static void lists_its_groups(void **state)
+static void test_data_dir_lists_replicas_and_requires_their_journal(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     char path[HELPER_PATH_MAX + 32];
     struct data_dir *dir;
     uint64_t sum = 0;
@@ -179,26 +179,26 @@ static void lists_its_groups(void **state)
     assert_int_equal(data_dir_each_group(dir, note_group, &sum), 0);
     assert_int_equal(sum, 0x11234);
     data_dir_close(dir);
-    /* Replicas without the journal that has their votes: never start with empty hard state. */
+    /* A directory with replicas but no journal must not open, because the votes would be lost. */
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_CORRUPT);
     assert_non_null(strstr(p.message, "journal"));
 }
 
-struct making {
+struct make_wait {
     struct data_dir_make req;
     bool done;
 };
 
 static void on_made(struct data_dir_make *req)
 {
-    ((struct making *)req)->done = true;
+    ((struct make_wait *)req)->done = true;
 }
 
-static void makes_the_directories_of_new_groups(void **state)
+static void test_data_dir_make_groups_creates_missing_directories(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
-    struct making m = {.req = {.ids = {7, 8}, .n = 2}};
+    struct test_dir p = test_dir_in(f);
+    struct make_wait m = {.req = {.ids = {7, 8}, .n = 2}};
     char path[HELPER_PATH_MAX + 32];
     struct data_dir *dir;
 
@@ -208,19 +208,19 @@ static void makes_the_directories_of_new_groups(void **state)
     data_dir_make_groups(dir, &m.req, on_made);
     RUN_UNTIL(f->env, m.done);
     assert_true(m.req.is_blank[0]);
-    assert_false(m.req.is_blank[1]); /* there may be files in it */
+    assert_false(m.req.is_blank[1]); /* An existing directory may contain files. */
     uint64_t sum = 0;
     assert_int_equal(data_dir_each_group(dir, note_group, &sum), 0);
     assert_int_equal(sum, 15);
     data_dir_close(dir);
 }
 
-/* Nobody would sync them again. */
-static void directories_that_are_not_synced_are_taken_back(void **state)
+/* Later code would assume that the directories are durable. */
+static void test_data_dir_make_groups_after_failed_sync_removes_directories(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
-    struct making m = {.req = {.ids = {7, 8}, .n = 2}};
+    struct test_dir p = test_dir_in(f);
+    struct make_wait m = {.req = {.ids = {7, 8}, .n = 2}};
     struct data_dir *dir;
 
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
@@ -235,10 +235,10 @@ static void directories_that_are_not_synced_are_taken_back(void **state)
     data_dir_close(dir);
 }
 
-static void bad_arguments_are_refused(void **state)
+static void test_data_dir_with_invalid_arguments_is_rejected(void **state)
 {
     struct fixture *f = *state;
-    struct place_for p = place_in(f);
+    struct test_dir p = test_dir_in(f);
     struct data_dir *dir;
 
     assert_int_equal(open_dir(f, &p, 2, "", &dir), ERR_INVALID_ARGUMENT);
@@ -252,16 +252,16 @@ static void bad_arguments_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(is_bound_to_node_and_cluster),
-        TEST(is_locked),
-        TEST(foreign_directories_are_refused),
-        TEST(a_damaged_identity_is_refused),
-        TEST(a_wrong_bit_in_memory_is_no_damage),
-        TEST(the_journal_vouches_for_a_lost_identity),
-        TEST(lists_its_groups),
-        TEST(makes_the_directories_of_new_groups),
-        TEST(directories_that_are_not_synced_are_taken_back),
-        TEST(bad_arguments_are_refused),
+        TEST(test_data_dir_of_other_node_or_cluster_is_rejected),
+        TEST(test_data_dir_opened_twice_is_locked),
+        TEST(test_data_dir_with_unrelated_files_is_rejected),
+        TEST(test_data_dir_with_corrupt_identity_is_rejected),
+        TEST(test_data_dir_with_bit_flip_in_page_cache_opens),
+        TEST(test_data_dir_with_lost_identity_restores_it_from_journal),
+        TEST(test_data_dir_lists_replicas_and_requires_their_journal),
+        TEST(test_data_dir_make_groups_creates_missing_directories),
+        TEST(test_data_dir_make_groups_after_failed_sync_removes_directories),
+        TEST(test_data_dir_with_invalid_arguments_is_rejected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The offline reader sees what the log holds, and the damage in it. */
+/* Tests that the offline inspector reports a log's contents and any corruption. */
 #include "node/storage/data_dir.h"
 #include "node/storage/inspect/inspect.h"
 #include "tests/unit/storage/helper_forge.h"
@@ -18,7 +18,7 @@ struct seen {
     uint64_t node_id;
     char last_problem[256];
     uint64_t problem_position;
-    uint64_t harmed_at;
+    uint64_t corrupted_at;
 };
 
 static void on_identity(void *data, const struct inspect_identity *i)
@@ -43,8 +43,8 @@ static void on_batch(void *data, const struct inspect_batch *b)
     }
     assert_int_equal(b->index, s->next_index);
     s->next_index++;
-    if (s->harmed_at - b->position < b->header.size)
-        return; /* in a field that no checksum covers */
+    if (s->corrupted_at - b->position < b->header.size)
+        return; /* The corruption is in a field that the checksum does not cover. */
     const struct model_entry *e = &m->entries[b->index - m->first_index];
     assert_int_equal(b->term, e->entry.term);
     assert_int_equal(b->is_control, e->next_offset == e->base_offset);
@@ -57,7 +57,7 @@ static void on_batch(void *data, const struct inspect_batch *b)
     }
 }
 
-static void on_record(void *data, const struct inspect_batch *batch, const struct record *record)
+static void journal_state(void *data, const struct inspect_batch *batch, const struct record *record)
 {
     struct seen *s = data;
 
@@ -94,21 +94,21 @@ static const struct inspect_callbacks callbacks = {
     .identity = on_identity,
     .segment = on_segment,
     .batch = on_batch,
-    .record = on_record,
+    .record = journal_state,
     .index_entry = on_index_entry,
     .journal = on_journal,
     .journal_record = on_journal_record,
     .problem = on_problem,
 };
 
-/* With what is at this position of a segment, nothing is compared. */
-static struct inspect_summary inspect_harmed(struct fixture *f, const char *path, uint64_t harmed_at,
-                                             struct seen *seen, int expected)
+/* Inspects the path. The batch that contains `corrupted_at` is not compared with the model. */
+static struct inspect_summary inspect_corrupted(struct fixture *f, const char *path, uint64_t corrupted_at,
+                                                struct seen *seen, int expected)
 {
     struct inspect_summary summary;
     char message[256];
 
-    *seen = (struct seen){.fixture = f, .next_index = f->model.first_index, .harmed_at = harmed_at};
+    *seen = (struct seen){.fixture = f, .next_index = f->model.first_index, .corrupted_at = corrupted_at};
     assert_int_equal(inspect_path(f->env, path, &callbacks, seen, &summary, message, sizeof(message)),
                      expected);
     assert_int_equal(message[0] != '\0', expected != 0);
@@ -117,7 +117,7 @@ static struct inspect_summary inspect_harmed(struct fixture *f, const char *path
 
 static struct inspect_summary inspect(struct fixture *f, const char *path, struct seen *seen, int expected)
 {
-    return inspect_harmed(f, path, UINT64_MAX, seen, expected);
+    return inspect_corrupted(f, path, UINT64_MAX, seen, expected);
 }
 
 static void filled(struct fixture *f, bool clean)
@@ -130,7 +130,7 @@ static void filled(struct fixture *f, bool clean)
         fixture_crash(f);
 }
 
-static void shows_all_that_is_there(void **state)
+static void test_inspect_of_intact_log_reports_all_batches(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -154,11 +154,11 @@ static void shows_all_that_is_there(void **state)
     s = inspect(f, path, &seen, 0);
     assert_int_equal(s.segments, 1);
     assert_true(s.batches > 0);
-    /* A closed log has whole indexes, which are sparse. */
+    /* A closed log has finalized indexes, but a small segment may have no index entries. */
     assert_true(index_entries > 0 || !clean || s.bytes <= 2 * INDEX_GAP);
 }
 
-static void finds_damage_and_says_where(void **state)
+static void test_inspect_with_bit_flip_reports_its_position(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -168,12 +168,12 @@ static void finds_damage_and_says_where(void **state)
     fixture_segment_path(f, 1, ".log", path);
     uint64_t at = prng_below(&f->prng, helper_file_size(path));
     helper_flip(path, at, 32);
-    struct inspect_summary s = inspect_harmed(f, path, at, &seen, 0);
+    struct inspect_summary s = inspect_corrupted(f, path, at, &seen, 0);
     assert_int_equal(s.damages, 1);
     assert_true(seen.problem_position <= at);
 }
 
-static void a_missing_segment_is_damage(void **state)
+static void test_inspect_with_missing_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -186,15 +186,16 @@ static void a_missing_segment_is_damage(void **state)
     while (!helper_file_exists(path));
     remove(path);
     f->model.first_index = 1;
-    struct inspect_callbacks quiet = {.problem = on_problem};
+    struct inspect_callbacks problems_only = {.problem = on_problem};
     struct inspect_summary s;
     char message[256];
-    assert_int_equal(inspect_path(f->env, f->log_directory, &quiet, &seen, &s, message, sizeof(message)), 0);
+    assert_int_equal(
+        inspect_path(f->env, f->log_directory, &problems_only, &seen, &s, message, sizeof(message)), 0);
     assert_int_equal(s.damages, 1);
     assert_non_null(strstr(seen.last_problem, "missing"));
 }
 
-static void a_fitting_file_of_another_log_is_damage(void **state)
+static void test_inspect_with_forged_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -208,15 +209,15 @@ static void a_fitting_file_of_another_log_is_damage(void **state)
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
     helper_forge(path, 5);
-    struct inspect_callbacks quiet = {.problem = on_problem};
+    struct inspect_callbacks problems_only = {.problem = on_problem};
     struct inspect_summary s;
     char message[256];
-    assert_int_equal(inspect_path(f->env, path, &quiet, &seen, &s, message, sizeof(message)), 0);
+    assert_int_equal(inspect_path(f->env, path, &problems_only, &seen, &s, message, sizeof(message)), 0);
     assert_int_equal(s.damages, 1);
     assert_non_null(strstr(seen.last_problem, "older copy"));
 }
 
-static void a_torn_tail_is_a_note(void **state)
+static void test_inspect_with_torn_tail_reports_a_note(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -236,7 +237,7 @@ static void a_torn_tail_is_a_note(void **state)
     assert_int_equal(seen.problem_position, end);
 }
 
-static void reads_a_whole_data_directory(void **state)
+static void test_inspect_of_data_directory_reports_identity_journal_and_logs(void **state)
 {
     struct fixture *f = *state;
     struct data_dir *dir;
@@ -256,13 +257,13 @@ static void reads_a_whole_data_directory(void **state)
     assert_int_equal(seen.node_id, 3);
     assert_int_equal(s.batches, f->model.n);
     assert_int_equal(s.damages, 0);
-    /* The copies say the same: it is shown once. */
+    /* The copies are identical, so their records are reported once. */
     assert_int_equal(seen.same_journals, 1);
     uint64_t records = seen.journal_records;
     assert_true(records > 0);
     inspect(f, f->journal_path, &seen, 0);
     assert_int_equal(seen.journal_records, records);
-    /* The journal's floor tells that what is gone had been there. */
+    /* The journal's durable index reveals that the segments are missing. */
     assert_int_equal(env_dir_remove(f->env, f->log_directory), 0);
     assert_int_equal(env_dir_create(f->env, f->log_directory), 0);
     s = inspect(f, data, &seen, 0);
@@ -270,19 +271,19 @@ static void reads_a_whole_data_directory(void **state)
     helper_flip(f->journal_path, 40, 1);
     s = inspect(f, f->journal_path, &seen, 0);
     assert_true(s.damages + s.notes > 0);
-    /* What one lacks is shown from the other. */
+    /* Records that one copy lacks are reported from the other. */
     s = inspect(f, data, &seen, 0);
     assert_int_equal(seen.same_journals, 0);
     assert_int_equal(seen.journal_records, records);
     assert_true(s.notes > 0);
-    assert_int_equal(remove(f->journal_path), 0); /* the other copy is left */
+    assert_int_equal(remove(f->journal_path), 0); /* The other copy remains. */
     s = inspect(f, data, &seen, 0);
     assert_int_equal(s.notes, 1);
     assert_true(s.journal_records > 0);
     data_dir_close(dir);
 }
 
-static void other_paths_are_refused(void **state)
+static void test_inspect_of_unrelated_path_is_rejected(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -301,10 +302,13 @@ static void other_paths_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(shows_all_that_is_there),     TEST(finds_damage_and_says_where),
-        TEST(a_missing_segment_is_damage), TEST(a_fitting_file_of_another_log_is_damage),
-        TEST(a_torn_tail_is_a_note),       TEST(reads_a_whole_data_directory),
-        TEST(other_paths_are_refused),
+        TEST(test_inspect_of_intact_log_reports_all_batches),
+        TEST(test_inspect_with_bit_flip_reports_its_position),
+        TEST(test_inspect_with_missing_segment_reports_corruption),
+        TEST(test_inspect_with_forged_segment_reports_corruption),
+        TEST(test_inspect_with_torn_tail_reports_a_note),
+        TEST(test_inspect_of_data_directory_reports_identity_journal_and_logs),
+        TEST(test_inspect_of_unrelated_path_is_rejected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The throttle under greedy readers, in simulated time. */
+/* Tests the throttle with greedy readers, in simulated time. */
 #include "node/base/memory.h"
 #include "node/storage/throttle.h"
 #include "proto/util/units.h"
@@ -14,13 +14,13 @@
 enum { MIB = 1 << 20, CHUNK = 64 * 1024, MIN = 4 * MIB, MAX = 64 * MIB, READERS = 3 };
 static const uint64_t fast_ns = NS_PER_MS / 5, slow_ns = 50 * NS_PER_MS;
 
-/* Requests its next permit as soon as it has used one. */
+/* A reader that requests its next permit as soon as it has used one. */
 struct greedy_reader {
     struct throttle_req req;
     struct fixture *fixture;
     enum throttle_priority priority;
-    size_t actual_bytes; /* of each read, which is always estimated at CHUNK */
-    uint64_t bytes;      /* during the last run */
+    size_t actual_bytes; /* Actual size of each read. The estimate is always CHUNK. */
+    uint64_t bytes;      /* Bytes read during the last run. */
 };
 
 struct fixture {
@@ -68,7 +68,7 @@ static struct greedy_reader *start_reader(struct fixture *f, unsigned i, enum th
     return r;
 }
 
-/* Runs with 100 appends per second of the given latency; 0: without appends. */
+/* Runs with 100 appends per second of the given latency, or with none if it is 0. */
 static void run(struct fixture *f, unsigned seconds, uint64_t latency_ns)
 {
     for (unsigned i = 0; i < READERS; i++)

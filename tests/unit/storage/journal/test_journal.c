@@ -1,4 +1,4 @@
-/* The journal: what is durable survives, and many who write at once share few syncs. */
+/* Tests that durable journal state survives a restart, and that concurrent puts share syncs. */
 #include "node/storage/journal/journal_format.h"
 #include "proto/crc32c.h"
 #include "tests/unit/storage/helper_journal.h"
@@ -16,7 +16,7 @@ static void count_group(void *data, uint64_t raft_group_id)
     ++*(int *)data;
 }
 
-static void state_survives(void **state)
+static void test_journal_state_survives_reopen(void **state)
 {
     struct fixture *f = *state;
     struct slice snapshot = text_slice("a snapshot");
@@ -24,7 +24,7 @@ static void state_survives(void **state)
 
     fixture_expect_group(f, 7, 0, 0, 0, false, "");
     uint64_t first = journal_put_hard_state(f->journal, 7, 3, 1);
-    fixture_expect_group(f, 7, 3, 1, 0, false, ""); /* at once; durable later */
+    fixture_expect_group(f, 7, 3, 1, 0, false, ""); /* A put is visible before it is durable. */
     assert_true(journal_durable(f->journal) < first);
     journal_put_snapshot(f->journal, 7, snapshot);
     journal_put_floor_lazy(f->journal, 7, 55);
@@ -56,7 +56,7 @@ static void expect_fetched(struct fixture *f, uint64_t from, uint64_t after_term
     assert_int_equal(g.fetched_after_term, after_term);
 }
 
-static void what_was_fetched_survives(void **state)
+static void test_journal_fetched_index_survives_reopen(void **state)
 {
     struct fixture *f = *state;
 
@@ -88,11 +88,11 @@ static void make_version_1(struct fixture *f)
     store_be32(header + sizeof(header) - 4, crc32c(0, header, sizeof(header) - 4));
     helper_fill(f->journal_path, 0, header, sizeof(header));
     assert_int_equal(file_version(f), 1);
-    assert_int_equal(remove(fixture_journal_copy(f, 1)), 0); /* there was one only */
+    assert_int_equal(remove(fixture_journal_copy(f, 1)), 0); /* Version 1 had only one copy. */
 }
 
-/* What an older version cannot read must not stand in a file that looks as if it could. */
-static void an_older_version_s_file_is_rewritten_first(void **state)
+/* A file must not contain newer records while its header still shows an older version. */
+static void test_journal_of_older_version_is_rewritten_on_first_put(void **state)
 {
     struct fixture *f = *state;
 
@@ -111,8 +111,8 @@ static void an_older_version_s_file_is_rewritten_first(void **state)
     expect_fetched(f, 812, 3);
 }
 
-/* The view that get handed out may be put back. */
-static void a_snapshot_may_be_put_back(void **state)
+/* The snapshot slice from journal_get may be passed to a put. */
+static void test_journal_put_of_its_own_snapshot_slice_is_safe(void **state)
 {
     struct fixture *f = *state;
     struct slice snapshot = text_slice("the snapshot");
@@ -125,7 +125,7 @@ static void a_snapshot_may_be_put_back(void **state)
     fixture_expect_group(f, 7, 0, 0, 0, false, "the snapshot");
 }
 
-static void a_thousand_groups_cost_a_few_syncs(void **state)
+static void test_journal_puts_for_many_groups_share_syncs(void **state)
 {
     struct fixture *f = *state;
     uint64_t last = 0;
@@ -140,9 +140,9 @@ static void a_thousand_groups_cost_a_few_syncs(void **state)
         fixture_expect_group(f, id, id, id % 3, 0, false, "");
 }
 
-/* With the next one that somebody needs. False: that took so long, on a busy disk, that the lazy one may have
- * come by itself. */
-static bool lazy_put_comes_with_the_next(struct fixture *f)
+/* Checks that a lazy put shares the next urgent flush. Returns false if the disk was so slow that the lazy
+ * timer may have fired, which makes the check inconclusive. */
+static bool lazy_put_shares_next_flush(struct fixture *f)
 {
     f->faults.syncs = 0;
     uint64_t start_ns = env_clock_ns(f->env);
@@ -159,20 +159,20 @@ static bool lazy_put_comes_with_the_next(struct fixture *f)
     return true;
 }
 
-static void lazy_puts_need_no_sync_of_their_own(void **state)
+static void test_journal_lazy_put_triggers_no_immediate_sync(void **state)
 {
     struct fixture *f = *state;
     int attempts = 1;
 
-    while (!lazy_put_comes_with_the_next(f))
+    while (!lazy_put_shares_next_flush(f))
         assert_true(++attempts < 20);
-    /* Or by itself, after about a second. */
+    /* Without an urgent put, it is flushed after about a second. */
     uint64_t start_ns = env_clock_ns(f->env);
     fixture_sync_journal(f, journal_put_snapshot_lazy(f->journal, 7, slice_none()));
     assert_true(env_clock_ns(f->env) - start_ns >= 500 * MS);
 }
 
-static void closing_writes_lazy_puts(void **state)
+static void test_journal_close_flushes_lazy_puts(void **state)
 {
     struct fixture *f = *state;
 
@@ -195,7 +195,7 @@ static void on_waited(struct journal_wait *wait, int status)
     o->order = ++*o->counter;
 }
 
-static void waits_end_in_order(void **state)
+static void test_journal_waits_complete_in_sequence_order(void **state)
 {
     struct fixture *f = *state;
     int counter = 0;
@@ -216,7 +216,7 @@ static void waits_end_in_order(void **state)
     assert_int_equal(c.order, 3);
 }
 
-static void a_grown_journal_is_rewritten(void **state)
+static void test_journal_after_growth_is_compacted(void **state)
 {
     struct fixture *f = *state;
     uint64_t term = 0;
@@ -240,7 +240,7 @@ static void a_grown_journal_is_rewritten(void **state)
     }
     assert_true(before >= 768 << 10);
     assert_true(helper_file_size(f->journal_path) < before / 4);
-    /* It goes on in the new file. */
+    /* Later puts go to the new file. */
     fixture_sync_journal(f, journal_put_hard_state(f->journal, 500, term + 7, 500));
     fixture_reopen_journal(f);
     for (uint64_t id = 1; id < 500; id++)
@@ -256,8 +256,8 @@ static void a_grown_journal_is_rewritten(void **state)
     assert_int_equal(g.known_end_index, 100);
 }
 
-/* More of them than fit into the size at which an empty journal would have been rewritten. */
-static void a_journal_that_has_come_to_hold_many_groups_is_rewritten(void **state)
+/* The live state exceeds the size at which an empty journal would be compacted. */
+static void test_journal_with_many_groups_is_still_compacted(void **state)
 {
     struct fixture *f = *state;
     enum { GROUPS = 6000, MOST_BYTES = 8 << 20 };
@@ -277,16 +277,16 @@ static void a_journal_that_has_come_to_hold_many_groups_is_rewritten(void **stat
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(state_survives),
-        TEST(what_was_fetched_survives),
-        TEST(an_older_version_s_file_is_rewritten_first),
-        TEST(a_snapshot_may_be_put_back),
-        TEST(a_thousand_groups_cost_a_few_syncs),
-        TEST(lazy_puts_need_no_sync_of_their_own),
-        TEST(closing_writes_lazy_puts),
-        TEST(waits_end_in_order),
-        TEST(a_grown_journal_is_rewritten),
-        TEST(a_journal_that_has_come_to_hold_many_groups_is_rewritten),
+        TEST(test_journal_state_survives_reopen),
+        TEST(test_journal_fetched_index_survives_reopen),
+        TEST(test_journal_of_older_version_is_rewritten_on_first_put),
+        TEST(test_journal_put_of_its_own_snapshot_slice_is_safe),
+        TEST(test_journal_puts_for_many_groups_share_syncs),
+        TEST(test_journal_lazy_put_triggers_no_immediate_sync),
+        TEST(test_journal_close_flushes_lazy_puts),
+        TEST(test_journal_waits_complete_in_sequence_order),
+        TEST(test_journal_after_growth_is_compacted),
+        TEST(test_journal_with_many_groups_is_still_compacted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,12 @@
-/* Harm to the journal's files: torn tails are cut, damage to one copy heals, to both is refused. */
+/* Tests journal recovery: a torn tail is discarded, one corrupt copy is restored, and two corrupt copies are
+ * rejected. */
 #include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* Three frames: terms 1, 2, 3. Returns where each ends. */
+/* Writes three frames with terms 1, 2 and 3, and stores their end positions in `ends`. */
 static void three_frames(struct fixture *f, uint64_t ends[4])
 {
     ends[0] = JOURNAL_HEADER_SIZE;
@@ -26,7 +27,7 @@ static void read_file(const char *path, uint64_t position, unsigned char *data, 
     fclose(in);
 }
 
-/* Only the first `copies` of them: what the other one has is good. */
+/* Tears the last frame at every byte, in the first `copies` copies only. */
 static void tear_tail(struct fixture *f, unsigned copies)
 {
     static unsigned char zeros[64];
@@ -51,21 +52,21 @@ static void tear_tail(struct fixture *f, unsigned copies)
     fixture_expect_group(f, 1, 9, 1, 0, false, "");
 }
 
-static void a_tail_torn_at_any_byte_is_cut(void **state)
+static void test_journal_with_tail_torn_at_any_byte_discards_last_frame(void **state)
 {
     tear_tail(*state, JOURNAL_COPIES);
 }
 
-static void a_tail_torn_in_one_copy_is_in_the_other(void **state)
+static void test_journal_with_tail_torn_in_one_copy_uses_the_other(void **state)
 {
     tear_tail(*state, 1);
 }
 
-/* ---- damage to one copy ---- */
+/* ---- corruption of one copy ---- */
 
-enum { WAYS = 7 };
+enum { VARIANTS = 7 };
 
-/* Another node's, valid to the last byte, and with more in it. */
+/* Replaces the file with a valid, longer journal of another node. */
 static void put_foreign(const char *path)
 {
     struct bytes file, body, frame;
@@ -74,8 +75,8 @@ static void put_foreign(const char *path)
     bytes_init(&body);
     bytes_init(&frame);
     journal_header_encode(&file, 1, 8);
-    for (uint64_t round = 1; round < 9; round++) {
-        journal_frame_encode(&frame, round, &body);
+    for (uint64_t frame_number = 1; frame_number < 9; frame_number++) {
+        journal_frame_encode(&frame, frame_number, &body);
         bytes_append(&file, frame.data, frame.size);
     }
     helper_truncate(path, 0);
@@ -85,11 +86,11 @@ static void put_foreign(const char *path)
     bytes_close(&file);
 }
 
-static void harm(const char *path, unsigned way, uint64_t at, uint64_t end)
+static void corrupt_copy(const char *path, unsigned variant, uint64_t at, uint64_t end)
 {
     static const unsigned char zeros[256];
 
-    switch (way) {
+    switch (variant) {
     case 0:
         helper_flip(path, at, 16);
         return;
@@ -122,20 +123,22 @@ static void open_owned(struct fixture *f)
         fail_msg("%s", message);
 }
 
-/* Then the other copy is gone: what the first one was given again is all there is. */
-static void heal(struct fixture *f, unsigned copy, unsigned way, uint64_t at, uint64_t end)
+/* Corrupts one copy and lets the journal restore it. Then removes the other copy to prove that the restored
+ * one is complete. */
+static void check_copy_is_restored(struct fixture *f, unsigned copy, unsigned variant, uint64_t at,
+                                   uint64_t end)
 {
     struct journal_group g;
     uint64_t term;
 
-    harm(fixture_journal_copy(f, copy), way, at, end);
+    corrupt_copy(fixture_journal_copy(f, copy), variant, at, end);
     open_owned(f);
     journal_get(f->journal, 1, &g);
     if (g.term < 3)
-        fail_msg("copy %u, way %u, byte %llu: a vote is forgotten", copy, way, (unsigned long long)at);
+        fail_msg("copy %u, variant %u, byte %llu: a vote was lost", copy, variant, (unsigned long long)at);
     term = g.term;
-    fixture_sync_journal(f,
-                         journal_put_hard_state(f->journal, 2, 1, 1)); /* not before both are whole again */
+    /* This completes only when both copies are intact. */
+    fixture_sync_journal(f, journal_put_hard_state(f->journal, 2, 1, 1));
     fixture_close_journal(f);
     assert_int_equal(remove(fixture_journal_copy(f, !copy)), 0);
     open_owned(f);
@@ -146,21 +149,21 @@ static void heal(struct fixture *f, unsigned copy, unsigned way, uint64_t at, ui
     fixture_close_journal(f);
 }
 
-static void damage_to_one_copy_heals(void **state)
+static void test_journal_with_one_corrupt_copy_restores_it(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
 
     three_frames(f, ends);
-    for (unsigned way = 0; way < WAYS; way++)
+    for (unsigned variant = 0; variant < VARIANTS; variant++)
         for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
-            for (uint64_t at = 0; at < ends[3]; at += way < 4 ? 5 : ends[3])
-                heal(f, copy, way, at, ends[3]);
+            for (uint64_t at = 0; at < ends[3]; at += variant < 4 ? 5 : ends[3])
+                check_copy_is_restored(f, copy, variant, at, ends[3]);
     open_owned(f);
 }
 
-/* No round is lost while one of them has it. */
-static void damage_to_both_heals_where_one_has_what_the_other_lacks(void **state)
+/* A frame is not lost as long as one copy has it. */
+static void test_journal_with_different_frames_lost_in_each_copy_merges_them(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -174,9 +177,9 @@ static void damage_to_both_heals_where_one_has_what_the_other_lacks(void **state
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-/* The last round may be in the damaged copy alone, because there was no room for it in the other. That is no
- * reason not to start: nothing is durable before there is some. */
-static void damage_heals_once_there_is_room(void **state)
+/* The last frame may exist only in the corrupt copy, because the other had no space for it. The journal must
+ * still open, but no put becomes durable until there is space. */
+static void test_journal_corrupt_on_full_disk_is_restored_when_space_returns(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -199,8 +202,8 @@ static void damage_heals_once_there_is_room(void **state)
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-/* As from a backup: it is whole, and its votes are old. */
-static void an_old_copy_is_not_taken(void **state)
+/* A copy restored from a backup is valid, but its votes are outdated. */
+static void test_journal_with_stale_copy_does_not_use_it(void **state)
 {
     struct fixture *f = *state;
     unsigned char old[JOURNAL_HEADER_SIZE];
@@ -225,8 +228,8 @@ static void an_old_copy_is_not_taken(void **state)
     f->journal = NULL;
 }
 
-/* Nothing can be written in its place, and whose it is only a person can tell. */
-static void a_directory_in_place_of_a_copy_is_refused(void **state)
+/* The copy cannot be recreated, and only the operator can decide to remove the directory. */
+static void test_journal_with_directory_as_copy_is_rejected(void **state)
 {
     struct fixture *f = *state;
     char message[512];
@@ -248,9 +251,9 @@ static void a_directory_in_place_of_a_copy_is_refused(void **state)
     fixture_open_journal(f);
 }
 
-/* ---- damage to both ---- */
+/* ---- corruption of both copies ---- */
 
-static void damage_before_the_tail_is_refused(void **state)
+static void test_journal_with_both_copies_corrupt_is_rejected(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -263,7 +266,7 @@ static void damage_before_the_tail_is_refused(void **state)
             helper_flip(fixture_journal_copy(f, copy), at, mask);
         int status = fixture_try_journal(f, message, sizeof(message));
         if (status == 0)
-            print_error("flip at %llu was not seen\n", (unsigned long long)at);
+            print_error("flip at %llu was not detected\n", (unsigned long long)at);
         assert_int_equal(status, ERR_CORRUPT);
         assert_non_null(strstr(message, fixture_journal_copy(f, 0)));
         assert_non_null(strstr(message, fixture_journal_copy(f, 1)));
@@ -276,14 +279,14 @@ static void damage_before_the_tail_is_refused(void **state)
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-static void a_wrong_bit_in_memory_forgets_no_vote(void **state)
+static void test_journal_with_bit_flip_in_page_cache_loses_no_vote(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
 
     three_frames(f, ends);
     for (uint64_t at = 0; at < ends[3]; at++) {
-        f->faults.misread = (struct misread){.countdown = 1 + at % JOURNAL_COPIES, .place = at};
+        f->faults.misread = (struct misread){.countdown = 1 + at % JOURNAL_COPIES, .byte = at};
         fixture_open_journal(f);
         fixture_expect_group(f, 1, 3, 1, 0, false, "");
         fixture_close_journal(f);
@@ -293,7 +296,7 @@ static void a_wrong_bit_in_memory_forgets_no_vote(void **state)
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-static void files_that_are_no_journals_are_refused(void **state)
+static void test_journal_with_invalid_headers_is_rejected(void **state)
 {
     struct fixture *f = *state;
     char message[512];
@@ -309,7 +312,7 @@ static void files_that_are_no_journals_are_refused(void **state)
     f->journal = NULL;
 }
 
-static void another_nodes_journal_is_refused(void **state)
+static void test_journal_of_other_node_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = UINT64_C(2) << 32 | 5};
@@ -317,7 +320,7 @@ static void another_nodes_journal_is_refused(void **state)
 
     fixture_close_journal(f);
     for (unsigned copy = 0; copy < JOURNAL_COPIES; copy++)
-        put_foreign(fixture_journal_copy(f, copy)); /* node 0, cluster 8 */
+        put_foreign(fixture_journal_copy(f, copy)); /* Owned by node 0 of cluster 8. */
     assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), ERR_NODE_MISMATCH);
     assert_non_null(strstr(message, "journal belongs to node 0,"));
     options.owner = 9;
@@ -331,17 +334,17 @@ static void another_nodes_journal_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_tail_torn_at_any_byte_is_cut),
-        TEST(a_tail_torn_in_one_copy_is_in_the_other),
-        TEST(damage_to_one_copy_heals),
-        TEST(damage_to_both_heals_where_one_has_what_the_other_lacks),
-        TEST(damage_heals_once_there_is_room),
-        TEST(an_old_copy_is_not_taken),
-        TEST(a_directory_in_place_of_a_copy_is_refused),
-        TEST(damage_before_the_tail_is_refused),
-        TEST(a_wrong_bit_in_memory_forgets_no_vote),
-        TEST(files_that_are_no_journals_are_refused),
-        TEST(another_nodes_journal_is_refused),
+        TEST(test_journal_with_tail_torn_at_any_byte_discards_last_frame),
+        TEST(test_journal_with_tail_torn_in_one_copy_uses_the_other),
+        TEST(test_journal_with_one_corrupt_copy_restores_it),
+        TEST(test_journal_with_different_frames_lost_in_each_copy_merges_them),
+        TEST(test_journal_corrupt_on_full_disk_is_restored_when_space_returns),
+        TEST(test_journal_with_stale_copy_does_not_use_it),
+        TEST(test_journal_with_directory_as_copy_is_rejected),
+        TEST(test_journal_with_both_copies_corrupt_is_rejected),
+        TEST(test_journal_with_bit_flip_in_page_cache_loses_no_vote),
+        TEST(test_journal_with_invalid_headers_is_rejected),
+        TEST(test_journal_of_other_node_is_rejected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

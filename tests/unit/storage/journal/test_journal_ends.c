@@ -1,5 +1,5 @@
-/* What the journal keeps of a damaged replica: where its log had ended, if that is known, and whether its
- * disk is a new one. */
+/* Tests the journal's state for a corrupt replica: the known end of its log, and whether its disk was
+ * replaced. */
 #include "tests/unit/storage/helper_journal.h"
 
 static void expect_end(struct fixture *f, bool damaged, uint64_t term, uint64_t index)
@@ -17,8 +17,8 @@ static void put_end(struct fixture *f, uint64_t term, uint64_t index)
     fixture_sync_journal(f, journal_put_damaged_before(f->journal, 7, term, index));
 }
 
-/* It never goes back, and what is not known any more stays so until the replica is repaired. */
-static void a_known_end_survives(void **state)
+/* A known end never moves backwards, and an unknown end stays unknown until the replica is repaired. */
+static void test_journal_known_end_survives_reopen_and_never_decreases(void **state)
 {
     struct fixture *f = *state;
 
@@ -44,12 +44,12 @@ static void a_known_end_survives(void **state)
     expect_end(f, true, 0, 0);
 }
 
-static void put_end_at_rest(struct fixture *f, uint64_t term, uint64_t index)
+static void put_frozen_end(struct fixture *f, uint64_t term, uint64_t index)
 {
     fixture_sync_journal(f, journal_put_damaged_at_rest(f->journal, 7, term, index));
 }
 
-static void expect_rest(struct fixture *f, bool at_rest)
+static void expect_frozen(struct fixture *f, bool at_rest)
 {
     struct journal_group g;
 
@@ -57,60 +57,60 @@ static void expect_rest(struct fixture *f, bool at_rest)
     assert_int_equal(g.at_rest, at_rest);
 }
 
-/* While nothing is appended, the end stays known, whatever else turns out to be missing; and no longer. */
-static void an_end_at_rest_stays_known(void **state)
+/* The end stays known despite further losses, but only while the log is frozen. */
+static void test_journal_known_end_while_frozen_stays_known(void **state)
 {
     struct fixture *f = *state;
 
-    put_end_at_rest(f, 3, 100);
+    put_frozen_end(f, 3, 100);
     fixture_reopen_journal(f);
     expect_end(f, true, 3, 100);
-    expect_rest(f, true);
-    put_end_at_rest(f, 0, 0);
-    put_end_at_rest(f, 3, 50);
+    expect_frozen(f, true);
+    put_frozen_end(f, 0, 0);
+    put_frozen_end(f, 3, 50);
     expect_end(f, true, 3, 100);
-    put_end_at_rest(f, 3, 101);
+    put_frozen_end(f, 3, 101);
     fixture_reopen_journal(f);
     expect_end(f, true, 3, 101);
-    expect_rest(f, true);
+    expect_frozen(f, true);
     put_end(f, 0, 0);
     fixture_reopen_journal(f);
     expect_end(f, true, 3, 101);
-    expect_rest(f, false);
-    put_end_at_rest(f, 3, 60);
-    expect_rest(f, true);
+    expect_frozen(f, false);
+    put_frozen_end(f, 3, 60);
+    expect_frozen(f, true);
     put_end(f, 3, 101);
-    put_end_at_rest(f, 0, 0);
+    put_frozen_end(f, 0, 0);
     expect_end(f, true, 0, 0);
-    expect_rest(f, false);
+    expect_frozen(f, false);
 }
 
-/* Where no end is known, there is none to keep. */
-static void an_unknown_end_is_never_at_rest(void **state)
+/* An unknown end cannot be frozen, because there is nothing to preserve. */
+static void test_journal_unknown_end_is_never_frozen(void **state)
 {
     struct fixture *f = *state;
 
-    put_end_at_rest(f, 0, 0);
+    put_frozen_end(f, 0, 0);
     expect_end(f, true, 0, 0);
-    expect_rest(f, false);
-    put_end_at_rest(f, 3, 100);
-    expect_end(f, true, 0, 0);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
-    put_end_at_rest(f, 3, 100);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
-    expect_rest(f, false);
-    put_end_at_rest(f, 0, 0);
+    expect_frozen(f, false);
+    put_frozen_end(f, 3, 100);
     expect_end(f, true, 0, 0);
     fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
-    put_end_at_rest(f, 3, 100);
+    put_frozen_end(f, 3, 100);
+    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    expect_frozen(f, false);
+    put_frozen_end(f, 0, 0);
+    expect_end(f, true, 0, 0);
+    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    put_frozen_end(f, 3, 100);
     fixture_sync_journal(f, journal_put_emptied(f->journal, 7));
-    put_end_at_rest(f, 3, 100);
+    put_frozen_end(f, 3, 100);
     fixture_reopen_journal(f);
     expect_end(f, true, 0, 0);
-    expect_rest(f, false);
+    expect_frozen(f, false);
 }
 
-static void expect_emptied(struct fixture *f, bool damaged, bool emptied)
+static void expect_wiped(struct fixture *f, bool damaged, bool emptied)
 {
     struct journal_group g;
 
@@ -121,23 +121,23 @@ static void expect_emptied(struct fixture *f, bool damaged, bool emptied)
     assert_int_equal(g.known_end_index, 0);
 }
 
-/* More damage does not make a replaced disk an old one. */
-static void a_replaced_disk_is_one_until_it_is_repaired(void **state)
+/* Further corruption must not clear the wiped flag. */
+static void test_journal_wiped_flag_persists_until_repair(void **state)
 {
     struct fixture *f = *state;
 
     fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
-    expect_emptied(f, true, false);
+    expect_wiped(f, true, false);
     fixture_sync_journal(f, journal_put_emptied(f->journal, 7));
-    expect_emptied(f, true, true);
+    expect_wiped(f, true, true);
     put_end(f, 3, 100);
-    expect_emptied(f, true, true);
+    expect_wiped(f, true, true);
     fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
-    expect_emptied(f, true, true);
+    expect_wiped(f, true, true);
     fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
-    expect_emptied(f, false, false);
+    expect_wiped(f, false, false);
     fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
-    expect_emptied(f, true, false);
+    expect_wiped(f, true, false);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
@@ -145,10 +145,10 @@ static void a_replaced_disk_is_one_until_it_is_repaired(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_known_end_survives),
-        TEST(an_end_at_rest_stays_known),
-        TEST(an_unknown_end_is_never_at_rest),
-        TEST(a_replaced_disk_is_one_until_it_is_repaired),
+        TEST(test_journal_known_end_survives_reopen_and_never_decreases),
+        TEST(test_journal_known_end_while_frozen_stays_known),
+        TEST(test_journal_unknown_end_is_never_frozen),
+        TEST(test_journal_wiped_flag_persists_until_repair),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The journal on a disk that is full or fails, and the logs that wait for it. */
+/* Tests the journal, and the logs that wait for it, on a full or failing disk. */
 #include "node/storage/log/flusher.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
@@ -27,7 +27,7 @@ static void reopen_journal(struct fixture *f, struct journal_outcome *o)
     assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
 }
 
-static void a_journal_on_a_full_disk_waits(void **state)
+static void test_journal_on_full_disk_waits_for_space(void **state)
 {
     struct fixture *f = *state;
     struct journal_outcome o = {0};
@@ -68,9 +68,9 @@ static uint64_t journal_term(const struct fixture *f, uint64_t raft_group_id)
     return g.term;
 }
 
-/* Nothing is durable before there is room for both copies; and what could not be finished takes no room from
- * the partitions. */
-static void a_lost_copy_of_the_journal_waits_for_room(void **state)
+/* No put is durable until both copies fit, and incomplete new files must not take space from the
+ * partitions. */
+static void test_journal_with_missing_copy_on_full_disk_waits_for_space(void **state)
 {
     static const char *const copies[] = {"", ".copy"};
     struct fixture *f = *state;
@@ -106,7 +106,7 @@ static void on_waited(struct journal_wait *wait, int status)
     *(int *)wait->data = status;
 }
 
-static void a_failed_journal_sync_is_fatal(void **state)
+static void test_journal_sync_failure_is_fatal(void **state)
 {
     struct fixture *f = *state;
     struct journal_outcome o = {0};
@@ -130,8 +130,8 @@ static void a_failed_journal_sync_is_fatal(void **state)
     assert_int_equal(o.failures, 1);
 }
 
-/* Whichever of the copies it was of: what the other one has counts for nothing by itself. */
-static void a_failed_sync_of_one_copy_is_fatal(void **state)
+/* A put is not durable while only one of the copies has it. */
+static void test_journal_sync_failure_of_one_copy_is_fatal(void **state)
 {
     static const char *const copies[] = {"/journal", "/journal.copy"};
     struct fixture *f = *state;
@@ -158,9 +158,9 @@ static void a_failed_sync_of_one_copy_is_fatal(void **state)
     }
 }
 
-/* Where a full disk is told of so late (NFS, thin volumes), the kernel may have dropped what was written. So
- * all goes into new files, once there is room. */
-static void a_journal_whose_sync_finds_no_room_heals(void **state)
+/* If a sync reports ENOSPC (NFS, thin volumes), the kernel may have dropped the dirty pages. The journal must
+ * write new files once there is space. */
+static void test_journal_after_enospc_from_sync_recovers(void **state)
 {
     static const char *const copies[] = {"/journal", "/journal.copy", NULL};
     struct fixture *f = *state;
@@ -187,13 +187,13 @@ static void a_journal_whose_sync_finds_no_room_heals(void **state)
     }
 }
 
-/* A cut waits until the journal knows of it: with the journal, the log is lost, but it can be closed. */
-static void a_failed_journal_stops_a_log_that_waits_for_it(void **state)
+/* A truncation waits for the journal. If the journal fails, the log fails too, but can still be closed. */
+static void test_log_waiting_for_failed_journal_fails(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_with(f, 20);
-    fixture_reopen(f, true); /* leaves a floor */
+    fixture_reopen(f, true); /* Records a durable index. */
     f->faults.hold_syncs = true;
     f->faults.sync_error = ERR_IO;
     fixture_truncate(f, log_last_index(f->log) - 3);
@@ -204,8 +204,8 @@ static void a_failed_journal_stops_a_log_that_waits_for_it(void **state)
     f->faults.sync_error = 0;
 }
 
-/* Nor does a journal without room, for as long as the disk stays full. */
-static void a_log_that_waits_for_a_full_journal_can_be_closed(void **state)
+/* A journal on a full disk must not block closing the log. */
+static void test_log_waiting_for_journal_on_full_disk_can_close(void **state)
 {
     struct fixture *f = *state;
 
@@ -218,7 +218,7 @@ static void a_log_that_waits_for_a_full_journal_can_be_closed(void **state)
     fixture_open(f);
 }
 
-static void keep_the_turn(struct flusher_client *client)
+static void hold_flush_slot(struct flusher_client *client)
 {
     (void)client;
 }
@@ -228,9 +228,9 @@ static void note_closed(void *data)
     *(bool *)data = true;
 }
 
-static void also_when_it_has_waited_for_its_turn_first(void **state)
+static void test_log_waiting_for_flusher_and_full_journal_can_close(void **state)
 {
-    enum { OTHERS = 2 }; /* all turns that there are for logs that have had none */
+    enum { OTHERS = 2 }; /* Occupies all the flusher's slots for new clients. */
     struct fixture *f = *state;
     struct flusher_client others[OTHERS];
     bool closed = false;
@@ -239,7 +239,7 @@ static void also_when_it_has_waited_for_its_turn_first(void **state)
     fixture_reopen(f, true);
     f->faults.write_error = ERR_NO_SPACE;
     for (unsigned i = 0; i < OTHERS; i++) {
-        flusher_client_init(&others[i], keep_the_turn);
+        flusher_client_init(&others[i], hold_flush_slot);
         flusher_submit(f->flusher, &others[i]);
     }
     fixture_truncate(f, log_last_index(f->log) - 3);
@@ -251,8 +251,8 @@ static void also_when_it_has_waited_for_its_turn_first(void **state)
     RUN_UNTIL(f->env, closed);
 }
 
-/* Shutting down in the same moment does not cancel it. */
-static void closing_waits_for_a_cut_that_waits_for_the_journal(void **state)
+/* Closing the log must not cancel the truncation. */
+static void test_log_close_completes_pending_truncation(void **state)
 {
     struct fixture *f = *state;
 
@@ -272,15 +272,15 @@ static void closing_waits_for_a_cut_that_waits_for_the_journal(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_journal_on_a_full_disk_waits),
-        TEST(a_lost_copy_of_the_journal_waits_for_room),
-        TEST(a_failed_journal_sync_is_fatal),
-        TEST(a_failed_sync_of_one_copy_is_fatal),
-        TEST(a_journal_whose_sync_finds_no_room_heals),
-        TEST(a_failed_journal_stops_a_log_that_waits_for_it),
-        TEST(a_log_that_waits_for_a_full_journal_can_be_closed),
-        TEST(also_when_it_has_waited_for_its_turn_first),
-        TEST(closing_waits_for_a_cut_that_waits_for_the_journal),
+        TEST(test_journal_on_full_disk_waits_for_space),
+        TEST(test_journal_with_missing_copy_on_full_disk_waits_for_space),
+        TEST(test_journal_sync_failure_is_fatal),
+        TEST(test_journal_sync_failure_of_one_copy_is_fatal),
+        TEST(test_journal_after_enospc_from_sync_recovers),
+        TEST(test_log_waiting_for_failed_journal_fails),
+        TEST(test_log_waiting_for_journal_on_full_disk_can_close),
+        TEST(test_log_waiting_for_flusher_and_full_journal_can_close),
+        TEST(test_log_close_completes_pending_truncation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What a node has written it reads again, however much it is; and no file takes more memory than there is. */
+/* Tests that a node can read any journal that it has written, and rejects one that does not fit in memory. */
 #include "node/storage/inspect/inspect.h"
 #include "node/storage/journal/journal_format.h"
 #include "tests/unit/storage/helper_journal.h"
@@ -15,7 +15,7 @@ static void close_with_size(struct fixture *f, uint64_t file_bytes, uint64_t mem
     f->faults.memory_bytes = memory_bytes;
 }
 
-static void a_journal_that_fits_into_memory_is_read(void **state)
+static void test_large_journal_that_fits_in_memory_opens(void **state)
 {
     struct fixture *f = *state;
     char message[512];
@@ -27,7 +27,7 @@ static void a_journal_that_fits_into_memory_is_read(void **state)
     fixture_expect_group(f, 7, 3, 1, 0, false, "");
 }
 
-static void and_can_be_inspected(void **state)
+static void test_large_journal_that_fits_in_memory_can_be_inspected(void **state)
 {
     struct fixture *f = *state;
     const struct inspect_callbacks callbacks = {0};
@@ -41,7 +41,7 @@ static void and_can_be_inspected(void **state)
     assert_int_equal(summary.journal_records, 1);
 }
 
-static void one_that_does_not_is_refused_with_advice(void **state)
+static void test_large_journal_that_exceeds_memory_is_rejected_with_advice(void **state)
 {
     struct fixture *f = *state;
     char message[512];
@@ -55,11 +55,11 @@ static void one_that_does_not_is_refused_with_advice(void **state)
     fixture_expect_group(f, 7, 3, 1, 0, false, "");
 }
 
-/* ---- more than a frame holds ---- */
+/* ---- state that exceeds one frame ---- */
 
 enum { FRAME_BYTES = 200, GROUPS = 20 };
 
-static void put_in_one_round(struct fixture *f)
+static void put_in_one_flush(struct fixture *f)
 {
     struct journal_options options = {.env = f->env, .path = f->journal_path, .frame_bytes = FRAME_BYTES};
     char message[512];
@@ -72,15 +72,15 @@ static void put_in_one_round(struct fixture *f)
     fixture_sync_journal(f, sequence);
 }
 
-/* Gives where the last frame that has records ends. */
+/* Checks the frame sizes and returns the end of the last frame that has records. */
 static size_t check_frames(const struct fixture *f)
 {
     size_t size = (size_t)helper_file_size(f->journal_path), at = JOURNAL_HEADER_SIZE, end = 0;
     unsigned char *content = helper_content(f->journal_path, size);
     struct reader body;
-    uint64_t round;
+    uint64_t frame_number;
 
-    while (journal_frame_decode(content + at, size - at, &round, &body) == 0) {
+    while (journal_frame_decode(content + at, size - at, &frame_number, &body) == 0) {
         assert_in_range(reader_left(&body), 0, 2 * FRAME_BYTES);
         at += JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         end = reader_left(&body) > 0 ? at : end;
@@ -89,11 +89,11 @@ static size_t check_frames(const struct fixture *f)
     return end;
 }
 
-static void what_a_frame_cannot_hold_goes_into_several(void **state)
+static void test_journal_flush_above_frame_size_uses_several_frames(void **state)
 {
     struct fixture *f = *state;
 
-    put_in_one_round(f);
+    put_in_one_flush(f);
     fixture_sync_journal(f, journal_put_hard_state(f->journal, GROUPS + 1, 3, GROUPS + 1));
     check_frames(f);
     fixture_reopen_journal(f);
@@ -101,12 +101,12 @@ static void what_a_frame_cannot_hold_goes_into_several(void **state)
         fixture_expect_group(f, id, 3, id, 0, false, "");
 }
 
-static void damage_in_the_last_of_them_is_no_torn_tail(void **state)
+static void test_journal_corruption_in_last_compacted_frame_is_detected(void **state)
 {
     struct fixture *f = *state;
     char message[512];
 
-    put_in_one_round(f);
+    put_in_one_flush(f);
     fixture_close_journal(f);
     size_t end = check_frames(f);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
@@ -122,9 +122,11 @@ static void damage_in_the_last_of_them_is_no_torn_tail(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_journal_that_fits_into_memory_is_read),    TEST(and_can_be_inspected),
-        TEST(one_that_does_not_is_refused_with_advice),   TEST(what_a_frame_cannot_hold_goes_into_several),
-        TEST(damage_in_the_last_of_them_is_no_torn_tail),
+        TEST(test_large_journal_that_fits_in_memory_opens),
+        TEST(test_large_journal_that_fits_in_memory_can_be_inspected),
+        TEST(test_large_journal_that_exceeds_memory_is_rejected_with_advice),
+        TEST(test_journal_flush_above_frame_size_uses_several_frames),
+        TEST(test_journal_corruption_in_last_compacted_frame_is_detected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

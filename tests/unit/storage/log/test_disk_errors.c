@@ -1,8 +1,9 @@
-/* Failed writes, syncs and reads of a log are final: nobody knows what is on the disk. */
+/* Tests that a failed write, sync or read permanently fails the log, because the state of the disk is then
+ * unknown. */
 #include "tests/unit/storage/helper_recovery.h"
 #include <sys/stat.h>
 
-static void fails_for_good(struct fixture *f, int expected)
+static void expect_permanent_failure(struct fixture *f, int expected)
 {
     unsigned before = f->appended;
 
@@ -12,7 +13,7 @@ static void fails_for_good(struct fixture *f, int expected)
     assert_int_equal(log_writable(f->log), expected);
     RUN_UNTIL(f->env, f->appended == before + 10);
     assert_int_equal(f->append_status, expected);
-    /* The disk works again; the log does not: what it lost is not known. */
+    /* The disk works again, but the log stays failed, because it may have lost data. */
     f->faults.sync_error = 0;
     f->faults.write_error = 0;
     uint64_t durable = log_durable_index(f->log);
@@ -24,16 +25,16 @@ static void fails_for_good(struct fixture *f, int expected)
     assert_int_equal(f->failures, 1);
 }
 
-static void a_failed_write_is_final(void **state)
+static void test_log_write_failure_is_permanent(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_with(f, 20);
     f->faults.write_error = ERR_IO;
-    fails_for_good(f, ERR_IO);
+    expect_permanent_failure(f, ERR_IO);
 }
 
-static void a_failed_read_is_final(void **state)
+static void test_log_read_failure_is_permanent(void **state)
 {
     struct fixture *f = *state;
     struct log_read_req req;
@@ -46,7 +47,7 @@ static void a_failed_read_is_final(void **state)
     assert_int_equal(log_writable(f->log), ERR_IO);
 }
 
-static void failed_logs_close_and_leave_what_was_synced(void **state)
+static void test_log_after_failure_closes_and_keeps_synced_entries(void **state)
 {
     struct fixture *f = *state;
 
@@ -60,30 +61,29 @@ static void failed_logs_close_and_leave_what_was_synced(void **state)
     fixture_expect_unsynced_end(f, durable);
 }
 
-static void a_failed_sync_is_final(void **state)
+static void test_log_sync_failure_is_permanent(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_with(f, 20);
     f->faults.sync_error = ERR_IO;
-    fails_for_good(f, ERR_IO);
+    expect_permanent_failure(f, ERR_IO);
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-/* Whichever file it was of: here of one that is cut, ... */
-static void a_failed_sync_of_a_cut_is_final_and_counted(void **state)
+static void test_log_sync_failure_during_truncation_is_permanent_and_counted(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_with(f, 20);
-    f->faults.sync_error = ERR_NO_SPACE; /* no reason to try again either */
+    f->faults.sync_error = ERR_NO_SPACE; /* Even ENOSPC is permanent when a sync reports it. */
     fixture_truncate(f, log_last_index(f->log) - 5);
     RUN_UNTIL(f->env, f->failures > 0);
     assert_int_equal(f->failure, ERR_NO_SPACE);
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-/* The segment has room for one batch, not for two: it is finished, and a new one made. */
+/* Rolls the segment, which holds only one batch, while the given fault is active. */
 static void begin_second_segment(struct fixture *f, _Atomic int *fault, int error)
 {
     f->options.segment_bytes = 4096;
@@ -101,24 +101,22 @@ static void expect_failed_sync_at_second_segment(struct fixture *f, _Atomic int 
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-/* ... of a segment that is full, ... */
-static void a_failed_sync_of_a_finished_segment_is_counted(void **state)
+static void test_log_sync_failure_of_sealed_segment_is_counted(void **state)
 {
     struct fixture *f = *state;
 
     expect_failed_sync_at_second_segment(f, &f->faults.sync_error);
 }
 
-/* ... or of the directory of a new one. */
-static void a_failed_sync_of_the_directory_is_counted(void **state)
+static void test_log_sync_failure_of_directory_is_counted(void **state)
 {
     struct fixture *f = *state;
 
     expect_failed_sync_at_second_segment(f, &f->faults.dir_sync_error);
 }
 
-/* Without a descriptor for the directory, nothing was synced, and nothing has failed. */
-static void no_descriptor_for_the_directory_is_no_failed_sync(void **state)
+/* If the directory cannot be opened, no sync is attempted, so the error is transient. */
+static void test_log_directory_sync_without_descriptor_is_retried(void **state)
 {
     struct fixture *f = *state;
 
@@ -131,13 +129,13 @@ static void no_descriptor_for_the_directory_is_no_failed_sync(void **state)
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 0);
 }
 
-/* fdatasync may say ENOSPC after it has dropped the pages: no reason to try again. But the log can be opened
- * again, which writes what was not synced once more. */
-static void a_sync_that_finds_no_space_is_final_until_the_log_is_reopened(void **state)
+/* fdatasync may report ENOSPC after it has dropped the pages, so it must not be retried. Reopening the log is
+ * safe, because recovery rewrites the unsynced data. */
+static void test_log_after_enospc_from_sync_stays_failed_until_reopened(void **state)
 {
     struct fixture *f = *state;
 
-    f->options.segment_bytes = 8192; /* some rounds write to more than one */
+    f->options.segment_bytes = 8192; /* Makes some flushes span several segments. */
     fixture_open(f);
     for (int i = 0; i < 5; i++) {
         fixture_barrier(f, f->model.term + 1);
@@ -146,7 +144,7 @@ static void a_sync_that_finds_no_space_is_final_until_the_log_is_reopened(void *
         size_t durable = f->model.n;
         f->failures = 0;
         f->faults.sync_error = ERR_NO_SPACE;
-        fails_for_good(f, ERR_NO_SPACE);
+        expect_permanent_failure(f, ERR_NO_SPACE);
         assert_int_equal(log_durable_index(f->log), durable);
         fixture_close(f, false);
         fixture_open(f);
@@ -157,9 +155,9 @@ static void a_sync_that_finds_no_space_is_final_until_the_log_is_reopened(void *
     }
 }
 
-/* ---- the names of a new log's files ---- */
+/* ---- syncing the directory of a new log ---- */
 
-/* A new log, in a directory that is there. */
+/* Opens a new log in an existing directory. */
 static void open_first(struct fixture *f)
 {
     assert_int_equal(mkdir(f->log_directory, 0755), 0);
@@ -167,8 +165,8 @@ static void open_first(struct fixture *f)
     f->faults.dir_syncs = 0;
 }
 
-/* The names of its first files come after what is in them, ... */
-static void the_first_data_is_synced_before_its_name(void **state)
+/* The directory entries of a log's first files are synced after their data. */
+static void test_new_log_syncs_data_before_directory(void **state)
 {
     struct fixture *f = *state;
 
@@ -180,8 +178,8 @@ static void the_first_data_is_synced_before_its_name(void **state)
     assert_int_equal(f->faults.dir_syncs, 0);
 }
 
-/* ... and nothing is durable without them. */
-static void nothing_is_durable_without_its_name(void **state)
+/* No entry is durable until the directory is synced. */
+static void test_new_log_without_directory_sync_acknowledges_nothing(void **state)
 {
     struct fixture *f = *state;
 
@@ -195,8 +193,8 @@ static void nothing_is_durable_without_its_name(void **state)
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-/* A disk that is full in between does not make them be forgotten. */
-static void a_name_is_synced_when_there_is_room_at_last(void **state)
+/* A temporarily full disk must not cause the directory sync to be skipped. */
+static void test_new_log_syncs_directory_when_space_returns(void **state)
 {
     struct fixture *f = *state;
 
@@ -213,8 +211,8 @@ static void a_name_is_synced_when_there_is_room_at_last(void **state)
     assert_int_equal(f->faults.dir_syncs, 1);
 }
 
-/* Nor does a want of descriptors, or make anything durable. */
-static void a_name_is_synced_when_there_are_descriptors_at_last(void **state)
+/* A temporary lack of descriptors must neither skip the directory sync nor acknowledge the entry early. */
+static void test_new_log_syncs_directory_when_descriptors_return(void **state)
 {
     struct fixture *f = *state;
 
@@ -240,19 +238,19 @@ static void a_name_is_synced_when_there_are_descriptors_at_last(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_failed_write_is_final),
-        TEST(a_failed_read_is_final),
-        TEST(failed_logs_close_and_leave_what_was_synced),
-        TEST(a_failed_sync_is_final),
-        TEST(a_failed_sync_of_a_cut_is_final_and_counted),
-        TEST(a_failed_sync_of_a_finished_segment_is_counted),
-        TEST(a_failed_sync_of_the_directory_is_counted),
-        TEST(no_descriptor_for_the_directory_is_no_failed_sync),
-        TEST(a_sync_that_finds_no_space_is_final_until_the_log_is_reopened),
-        TEST(the_first_data_is_synced_before_its_name),
-        TEST(nothing_is_durable_without_its_name),
-        TEST(a_name_is_synced_when_there_is_room_at_last),
-        TEST(a_name_is_synced_when_there_are_descriptors_at_last),
+        TEST(test_log_write_failure_is_permanent),
+        TEST(test_log_read_failure_is_permanent),
+        TEST(test_log_after_failure_closes_and_keeps_synced_entries),
+        TEST(test_log_sync_failure_is_permanent),
+        TEST(test_log_sync_failure_during_truncation_is_permanent_and_counted),
+        TEST(test_log_sync_failure_of_sealed_segment_is_counted),
+        TEST(test_log_sync_failure_of_directory_is_counted),
+        TEST(test_log_directory_sync_without_descriptor_is_retried),
+        TEST(test_log_after_enospc_from_sync_stays_failed_until_reopened),
+        TEST(test_new_log_syncs_data_before_directory),
+        TEST(test_new_log_without_directory_sync_acknowledges_nothing),
+        TEST(test_new_log_syncs_directory_when_space_returns),
+        TEST(test_new_log_syncs_directory_when_descriptors_return),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

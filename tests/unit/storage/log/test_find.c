@@ -1,4 +1,4 @@
-/* Looking up offsets by time, against the model. */
+/* Tests the lookup of offsets by timestamp against the model. */
 #include "tests/unit/storage/helper_log.h"
 
 #include "node/storage/log/flusher.h"
@@ -36,7 +36,7 @@ static int64_t find(struct fixture *f, int64_t target_ms, int64_t limit, int64_t
     return find_from(f, target_ms, 0, limit, timestamp_ms);
 }
 
-/* All records of a batch of the model have the batch's timestamp. */
+/* Returns the expected offset. In the model, all records of a batch have the same timestamp. */
 static int64_t model_find(const struct fixture *f, int64_t target_ms, int64_t limit)
 {
     for (size_t i = 0; i < f->model.n; i++) {
@@ -82,7 +82,7 @@ static void check_finds(struct fixture *f)
     }
 }
 
-static void finds_what_the_model_finds(void **state)
+static void test_find_timestamp_matches_model(void **state)
 {
     struct fixture *f = *state;
 
@@ -90,7 +90,7 @@ static void finds_what_the_model_finds(void **state)
     fixture_open(f);
     for (int i = 0; i < 6; i++) {
         fixture_random(f, 60);
-        check_finds(f); /* appends are in flight */
+        check_finds(f); /* Appends are still in flight. */
         if (i % 2 == 0)
             fixture_reopen(f, i % 4 == 0);
         else
@@ -100,7 +100,7 @@ static void finds_what_the_model_finds(void **state)
     }
 }
 
-static void an_empty_log_has_no_times(void **state)
+static void test_find_timestamp_in_empty_log_finds_nothing(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -113,7 +113,7 @@ static void an_empty_log_has_no_times(void **state)
     assert_int_equal(find(f, 0, 0, &timestamp_ms), -1);
 }
 
-/* 100 records, so many milliseconds apart. */
+/* Returns a batch of 100 records whose timestamps are `step_ms` apart. */
 static struct slice spread_batch(enum batch_codec codec, int step_ms)
 {
     struct batch_options options = {
@@ -150,8 +150,8 @@ static void only_batch(struct fixture *f, struct slice batch)
     RUN_UNTIL(f->env, appended == 0);
 }
 
-/* Record by record inside a batch, compressed or not. */
-static void finds_the_record_inside_a_batch(void **state)
+/* The search must find the exact record within a batch, with every codec. */
+static void test_find_timestamp_inside_batch_returns_exact_record(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -173,7 +173,7 @@ static void finds_the_record_inside_a_batch(void **state)
     }
 }
 
-static void finds_a_batch_without_readable_records_as_a_whole(void **state)
+static void test_find_timestamp_in_undecodable_batch_returns_its_start(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -192,7 +192,7 @@ static void finds_a_batch_without_readable_records_as_a_whole(void **state)
     assert_int_equal(find(f, -3, 100, &timestamp_ms), 70);
 }
 
-static void the_youngest_is_one_of_those_that_are_left_of_a_batch(void **state)
+static void test_find_max_timestamp_ignores_deleted_records(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -208,8 +208,8 @@ static void count_close(void *data)
     ++*(unsigned *)data;
 }
 
-/* The search ends from within the close, in a turn in which another log has called the flusher. */
-static void a_search_that_waits_for_room_ends_with_its_log(void **state)
+/* The close cancels the search in a loop iteration in which another log has already scheduled the flusher. */
+static void test_find_timestamp_on_full_disk_is_canceled_by_close(void **state)
 {
     struct fixture *f = *state;
     struct find_wait w = {0};
@@ -218,11 +218,11 @@ static void a_search_that_waits_for_room_ends_with_its_log(void **state)
     unsigned closed = 0;
 
     fixture_open_with(f, 1);
-    uint64_t rounds = flusher_stats(f->flusher)->rounds;
+    uint64_t flushes = flusher_stats(f->flusher)->flushes;
     f->faults.write_error = ERR_NO_SPACE;
     fixture_data(f, 1, 10);
     assert_int_equal(log_find_timestamp(f->log, &req, 0, 0, INT64_MAX, on_find), 0);
-    RUN_UNTIL(f->env, flusher_stats(f->flusher)->rounds > rounds);
+    RUN_UNTIL(f->env, flusher_stats(f->flusher)->flushes > flushes);
     log_close(f->log, false, count_close, &closed);
     f->log = NULL;
     flusher_client_init(&other, NULL);
@@ -240,12 +240,12 @@ static void a_search_that_waits_for_room_ends_with_its_log(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(finds_what_the_model_finds),
-        TEST(an_empty_log_has_no_times),
-        TEST(finds_the_record_inside_a_batch),
-        TEST(the_youngest_is_one_of_those_that_are_left_of_a_batch),
-        TEST(a_search_that_waits_for_room_ends_with_its_log),
-        TEST(finds_a_batch_without_readable_records_as_a_whole),
+        TEST(test_find_timestamp_matches_model),
+        TEST(test_find_timestamp_in_empty_log_finds_nothing),
+        TEST(test_find_timestamp_inside_batch_returns_exact_record),
+        TEST(test_find_max_timestamp_ignores_deleted_records),
+        TEST(test_find_timestamp_on_full_disk_is_canceled_by_close),
+        TEST(test_find_timestamp_in_undecodable_batch_returns_its_start),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Who gets the flusher's turns: those that are written to before those that are being created. */
+/* Tests the flusher's scheduling: established logs take priority over logs that are being created. */
 #include "node/base/memory.h"
 #include "node/storage/log/flusher.h"
 #include "tests/sim/env/env_sim.h"
@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { PARALLEL = 4, WIDEST = 12, NEWCOMERS = 200, TURN_NS = 1000 };
+enum { PARALLEL = 4, MAX_CONCURRENCY = 12, NEW_CLIENTS = 200, ITERATION_NS = 1000 };
 
 struct client {
     struct flusher_client base;
@@ -18,7 +18,7 @@ struct client {
 
 static struct sim *sim;
 static struct flusher *flusher;
-static struct client old, fresh[NEWCOMERS];
+static struct client old, fresh[NEW_CLIENTS];
 static unsigned running;
 
 static void on_start(struct flusher_client *base)
@@ -32,22 +32,22 @@ static void submit(struct client *client)
     flusher_submit(flusher, &client->base);
 }
 
-static void turn(void)
+static void run_loop(void)
 {
-    sim_run_for(sim, TURN_NS);
+    sim_run_for(sim, ITERATION_NS);
 }
 
 static void finish_one(void)
 {
     running--;
     flusher_finished(flusher, NULL);
-    turn();
+    run_loop();
 }
 
-static unsigned newcomers_started(void)
+static unsigned new_clients_started(void)
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < NEWCOMERS; i++)
+    for (unsigned i = 0; i < NEW_CLIENTS; i++)
         n += fresh[i].started;
     return n;
 }
@@ -60,14 +60,14 @@ static int set_up(void **state)
     old = (struct client){.started = 0};
     flusher_client_init(&old.base, on_start);
     submit(&old);
-    turn();
+    run_loop();
     finish_one();
-    for (unsigned i = 0; i < NEWCOMERS; i++) {
+    for (unsigned i = 0; i < NEW_CLIENTS; i++) {
         fresh[i] = (struct client){.started = 0};
         flusher_client_init(&fresh[i].base, on_start);
         submit(&fresh[i]);
     }
-    turn();
+    run_loop();
     return 0;
 }
 
@@ -81,60 +81,60 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_newcomers_leave_turns_free(void **state)
+static void test_flusher_with_many_new_clients_keeps_slots_free(void **state)
 {
     (void)state;
-    assert_int_equal(newcomers_started(), WIDEST / 2);
+    assert_int_equal(new_clients_started(), MAX_CONCURRENCY / 2);
     submit(&old);
-    turn();
-    assert_int_equal(old.started, 2); /* at once, beside all those that wait */
+    run_loop();
+    assert_int_equal(old.started, 2); /* It starts immediately, although new clients are waiting. */
 }
 
-static void test_all_get_their_turn_once(void **state)
+static void test_flusher_starts_each_queued_client_once(void **state)
 {
     (void)state;
     while (running > 0) {
-        assert_true(running <= WIDEST / 2);
+        assert_true(running <= MAX_CONCURRENCY / 2);
         finish_one();
     }
-    assert_int_equal(newcomers_started(), NEWCOMERS);
+    assert_int_equal(new_clients_started(), NEW_CLIENTS);
 }
 
-static void test_who_had_a_turn_is_no_newcomer(void **state)
+static void test_flusher_after_first_flush_gives_client_normal_priority(void **state)
 {
     (void)state;
     assert_int_equal(fresh[0].started, 1);
     submit(&fresh[0]);
-    turn();
+    run_loop();
     assert_int_equal(fresh[0].started, 2);
 }
 
-/* However much there is to do, a new leader's first write has its turn. */
-static void test_newcomers_are_not_starved(void **state)
+/* A new log's first flush must run even when the flusher is saturated. */
+static void test_flusher_when_saturated_does_not_starve_new_clients(void **state)
 {
-    static struct client busy[2 * WIDEST];
+    static struct client busy[2 * MAX_CONCURRENCY];
     (void)state;
     while (running > 0)
         finish_one();
-    for (unsigned i = 0; i < 2 * WIDEST; i++) {
+    for (unsigned i = 0; i < 2 * MAX_CONCURRENCY; i++) {
         busy[i] = (struct client){.started = 0};
         flusher_client_init(&busy[i].base, on_start);
-        busy[i].base.had_a_turn = true;
+        busy[i].base.has_started = true;
         submit(&busy[i]);
     }
-    for (unsigned i = 0; i < NEWCOMERS; i++) {
-        fresh[i].base.had_a_turn = false;
+    for (unsigned i = 0; i < NEW_CLIENTS; i++) {
+        fresh[i].base.has_started = false;
         submit(&fresh[i]);
     }
-    turn();
-    unsigned before = newcomers_started();
+    run_loop();
+    unsigned before = new_clients_started();
     for (unsigned i = 0; i < 100; i++) {
-        for (unsigned k = 0; k < 2 * WIDEST; k++)
+        for (unsigned k = 0; k < 2 * MAX_CONCURRENCY; k++)
             submit(&busy[k]);
         finish_one();
     }
-    assert_in_range(newcomers_started() - before, 15, 25);
-    for (unsigned k = 0; k < 2 * WIDEST; k++)
+    assert_in_range(new_clients_started() - before, 15, 25);
+    for (unsigned k = 0; k < 2 * MAX_CONCURRENCY; k++)
         flusher_withdraw(flusher, &busy[k].base);
 }
 
@@ -144,17 +144,17 @@ static unsigned running_of(unsigned submitted)
         finish_one();
     for (unsigned i = 0; i < submitted; i++)
         submit(&fresh[i]);
-    turn();
+    run_loop();
     return running;
 }
 
-static void test_only_a_long_backlog_gets_more_rounds_at_a_time(void **state)
+static void test_flusher_raises_concurrency_only_for_long_backlog(void **state)
 {
     (void)state;
     assert_int_equal(running_of(12), PARALLEL);
-    assert_in_range(running_of(60), PARALLEL + 1, WIDEST - 1);
-    assert_int_equal(running_of(NEWCOMERS), WIDEST);
-    for (unsigned i = 0; i < NEWCOMERS; i++)
+    assert_in_range(running_of(60), PARALLEL + 1, MAX_CONCURRENCY - 1);
+    assert_int_equal(running_of(NEW_CLIENTS), MAX_CONCURRENCY);
+    for (unsigned i = 0; i < NEW_CLIENTS; i++)
         flusher_withdraw(flusher, &fresh[i].base);
     assert_int_equal(running_of(12), PARALLEL);
 }
@@ -164,11 +164,11 @@ static void test_only_a_long_backlog_gets_more_rounds_at_a_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_newcomers_leave_turns_free),
-        TEST(test_all_get_their_turn_once),
-        TEST(test_who_had_a_turn_is_no_newcomer),
-        TEST(test_newcomers_are_not_starved),
-        TEST(test_only_a_long_backlog_gets_more_rounds_at_a_time),
+        TEST(test_flusher_with_many_new_clients_keeps_slots_free),
+        TEST(test_flusher_starts_each_queued_client_once),
+        TEST(test_flusher_after_first_flush_gives_client_normal_priority),
+        TEST(test_flusher_when_saturated_does_not_starve_new_clients),
+        TEST(test_flusher_raises_concurrency_only_for_long_backlog),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,21 @@
-/* A disk without room, or a process without descriptors: logs wait, say so, and heal. */
+/* Tests that logs wait, report the condition and recover when disk space or file descriptors run out. */
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <string.h>
 
-static void a_full_disk_waits_and_heals(void **state)
+static void test_log_on_full_disk_waits_and_recovers(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_with(f, 20);
     unsigned before = f->appended;
     f->faults.allocate_error = ERR_NO_SPACE;
-    fixture_random(f, 400); /* more than is allocated */
+    fixture_random(f, 400); /* Exceeds the preallocated space. */
     RUN_UNTIL(f->env, log_writable(f->log) == ERR_NO_SPACE);
     assert_int_equal(f->failures, 0);
     assert_true(f->appended < before + 400);
-    fixture_check_reads(f); /* what waits is in memory */
-    /* What had room has been acknowledged, and nothing behind it. */
+    fixture_check_reads(f); /* Pending entries are served from memory. */
+    /* Only the entries that had disk space are acknowledged. */
     assert_true(log_durable_index(f->log) > 0);
     assert_true(log_durable_index(f->log) < log_last_index(f->log));
     f->faults.allocate_error = 0;
@@ -29,22 +29,22 @@ static void a_full_disk_waits_and_heals(void **state)
     fixture_check(f);
 }
 
-static int64_t midnight(void *data)
+static int64_t zero_clock(void *data)
 {
     (void)data;
     return 0;
 }
 
-/* What is said of a partition names it as its users do. */
-static void a_full_disk_is_told_with_the_partition_s_name(void **state)
+/* Log lines must identify the partition by its user-visible name. */
+static void test_log_on_full_disk_logs_partition_name(void **state)
 {
     struct fixture *f = *state;
     char text[1024] = "";
-    FILE *said = tmpfile();
+    FILE *log_output = tmpfile();
 
-    assert_non_null(said);
+    assert_non_null(log_output);
     f->options.name = "orders/3";
-    f->options.logger = logger_create(fileno(said), 1, LOG_INFO, midnight, NULL);
+    f->options.logger = logger_create(fileno(log_output), 1, LOG_INFO, zero_clock, NULL);
     fixture_open(f);
     f->faults.write_error = ERR_NO_SPACE;
     fixture_barrier(f, 1);
@@ -53,15 +53,15 @@ static void a_full_disk_is_told_with_the_partition_s_name(void **state)
     fixture_sync(f);
     fixture_close(f, true);
     logger_destroy(f->options.logger);
-    rewind(said);
-    assert_true(fread(text, 1, sizeof(text) - 1, said) > 0);
-    fclose(said);
+    rewind(log_output);
+    assert_true(fread(text, 1, sizeof(text) - 1, log_output) > 0);
+    fclose(log_output);
     assert_non_null(strstr(text, "group=orders/3 msg=\"disk full"));
-    assert_non_null(strstr(text, "group=orders/3 msg=\"disk has room again"));
+    assert_non_null(strstr(text, "group=orders/3 msg=\"disk space is available again"));
 }
 
-/* A log's first index says nothing at first that is not known without it. */
-static void a_log_is_opened_on_a_full_disk(void **state)
+/* The index header of a log's first segment can be derived, so failing to write it is harmless. */
+static void test_log_on_full_disk_can_open(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -73,14 +73,14 @@ static void a_log_is_opened_on_a_full_disk(void **state)
     f->faults.only = ".idx";
     f->faults.write_error = ERR_NO_SPACE;
     fixture_open(f);
-    assert_int_equal(remove(path), 0); /* the disk may lack room for the empty file as well */
+    assert_int_equal(remove(path), 0); /* The disk may lack space even for the empty file. */
     fixture_truncate(f, log_last_index(f->log));
     fixture_data(f, 1, 10);
     fixture_sync(f);
     fixture_check(f);
 }
 
-static void a_full_disk_at_a_write_heals_too(void **state)
+static void test_log_after_enospc_from_write_recovers(void **state)
 {
     struct fixture *f = *state;
 
@@ -94,8 +94,8 @@ static void a_full_disk_at_a_write_heals_too(void **state)
     fixture_check(f);
 }
 
-/* What waits is a write to the last segment, or the making of it. */
-static void deleting_makes_room_on_a_full_disk(void **state)
+/* The blocked operation is either a write to the last segment or its creation. */
+static void test_log_on_full_disk_can_delete_old_segments(void **state)
 {
     struct fixture *f = *state;
 
@@ -113,7 +113,7 @@ static void deleting_makes_room_on_a_full_disk(void **state)
         log_truncate_prefix(f->log, log_end_offset(f->log), log_durable_index(f->log));
         RUN_UNTIL(f->env, fixture_count_files(f, ".log") <= 2);
         fixture_check_reads(f);
-        /* What is left is a log, also when the power is lost now. */
+        /* The remaining files must form a valid log, also after a crash. */
         f->faults.write_error = f->faults.allocate_error = 0;
         fixture_sync(f);
         fixture_check(f);
@@ -124,7 +124,7 @@ static void deleting_makes_room_on_a_full_disk(void **state)
     }
 }
 
-static void no_free_descriptor_waits_and_heals(void **state)
+static void test_log_without_descriptors_waits_and_recovers(void **state)
 {
     struct fixture *f = *state;
 
@@ -139,7 +139,7 @@ static void no_free_descriptor_waits_and_heals(void **state)
     fixture_check(f);
 }
 
-static void a_log_on_a_full_disk_can_be_closed(void **state)
+static void test_log_on_full_disk_can_close(void **state)
 {
     struct fixture *f = *state;
 
@@ -160,10 +160,13 @@ static void a_log_on_a_full_disk_can_be_closed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_full_disk_waits_and_heals),        TEST(a_full_disk_is_told_with_the_partition_s_name),
-        TEST(a_log_is_opened_on_a_full_disk),     TEST(a_full_disk_at_a_write_heals_too),
-        TEST(deleting_makes_room_on_a_full_disk), TEST(no_free_descriptor_waits_and_heals),
-        TEST(a_log_on_a_full_disk_can_be_closed),
+        TEST(test_log_on_full_disk_waits_and_recovers),
+        TEST(test_log_on_full_disk_logs_partition_name),
+        TEST(test_log_on_full_disk_can_open),
+        TEST(test_log_after_enospc_from_write_recovers),
+        TEST(test_log_on_full_disk_can_delete_old_segments),
+        TEST(test_log_without_descriptors_waits_and_recovers),
+        TEST(test_log_on_full_disk_can_close),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
-/* The log against a model: append, read, roll, truncate, reset, retention, reopen. */
+/* Tests the log against a model: append, read, roll, truncate, reset, retention and reopen. */
 #include "tests/unit/storage/helper_log.h"
 
-static void a_new_log_is_empty(void **state)
+static void test_log_when_new_is_empty(void **state)
 {
     struct fixture *f = *state;
 
@@ -38,7 +38,7 @@ static void random_entries_survive(void **state, bool clean)
     assert_true(fixture_count_files(f, ".log") > 2);
 }
 
-static void a_blank_log_is_opened_without_a_look_at_its_directory(void **state)
+static void test_log_in_blank_directory_opens_without_recovery(void **state)
 {
     struct fixture *f = *state;
 
@@ -52,17 +52,17 @@ static void a_blank_log_is_opened_without_a_look_at_its_directory(void **state)
     fixture_check(f);
 }
 
-static void entries_survive_a_clean_restart(void **state)
+static void test_log_entries_survive_clean_restart(void **state)
 {
     random_entries_survive(state, true);
 }
 
-static void entries_survive_an_unclean_restart(void **state)
+static void test_log_entries_survive_unclean_restart(void **state)
 {
     random_entries_survive(state, false);
 }
 
-static void entries_survive_kill_9(void **state)
+static void test_log_entries_survive_kill_9(void **state)
 {
     struct fixture *f = *state;
 
@@ -77,7 +77,7 @@ static void entries_survive_kill_9(void **state)
     }
 }
 
-static void what_is_on_its_way_is_loaded_too(void **state)
+static void test_log_load_includes_entries_in_flight(void **state)
 {
     struct fixture *f = *state;
 
@@ -89,7 +89,7 @@ static void what_is_on_its_way_is_loaded_too(void **state)
     fixture_check_load(f);
 }
 
-static void a_clean_restart_reads_no_segment(void **state)
+static void test_log_after_clean_restart_scans_no_segment(void **state)
 {
     struct fixture *f = *state;
 
@@ -100,7 +100,7 @@ static void a_clean_restart_reads_no_segment(void **state)
     assert_true(f->recovery.clean);
     assert_int_equal(f->recovery.scanned_bytes, 0);
     assert_true(f->faults.bytes_read < log_size_bytes(f->log) / 2);
-    /* The marker outlives a kill as long as nothing is written. */
+    /* The marker stays valid across a kill as long as nothing is written. */
     fixture_crash(f);
     fixture_open(f);
     assert_true(f->recovery.clean);
@@ -112,7 +112,7 @@ static void a_clean_restart_reads_no_segment(void **state)
     fixture_check(f);
 }
 
-static void append_callbacks_come_in_order(void **state)
+static void test_log_append_callbacks_run_in_order(void **state)
 {
     struct fixture *f = *state;
     uint64_t last = 0;
@@ -128,12 +128,12 @@ static void append_callbacks_come_in_order(void **state)
     }
     assert_int_equal(f->append_status, 0);
     assert_int_equal(last, log_last_index(f->log));
-    /* Far fewer rounds than calls: group commit. */
-    assert_true(flusher_stats(f->flusher)->rounds < calls / 4);
+    /* Group commit needs far fewer flushes than appends. */
+    assert_true(flusher_stats(f->flusher)->flushes < calls / 4);
 }
 
-/* What a peer sends need not be true. */
-static void what_does_not_continue_the_log_is_told(void **state)
+/* Entries from a peer cannot be trusted. */
+static void test_log_continues_stops_at_first_invalid_entry(void **state)
 {
     struct fixture *f = *state;
     fixture_open(f);
@@ -147,10 +147,10 @@ static void what_does_not_continue_the_log_is_told(void **state)
     two[0].bytes = good;
     two[1].index = 4;
     assert_int_equal(log_continues(f->log, two, 2), 2);
-    two[1].term = 4; /* terms do not go back */
+    two[1].term = 4; /* Terms must not decrease. */
     assert_int_equal(log_continues(f->log, two, 2), 1);
     two[1] = (struct log_entry){.index = 4, .term = 6, .kind = LOG_DATA, .bytes = newer};
-    assert_int_equal(log_continues(f->log, two, 2), 1); /* and begin with a barrier */
+    assert_int_equal(log_continues(f->log, two, 2), 1); /* A new term must start with a barrier. */
     two[0].index = 2;
     assert_int_equal(log_continues(f->log, two, 2), 0);
     two[0] = next;
@@ -159,14 +159,14 @@ static void what_does_not_continue_the_log_is_told(void **state)
     two[0].bytes = (struct slice){good.owner, good.data, good.size - 1};
     assert_int_equal(log_continues(f->log, two, 1), 0);
     two[0].bytes = good;
-    two[0].term = 6; /* not what the batch says */
+    two[0].term = 6; /* This differs from the term in the batch. */
     assert_int_equal(log_continues(f->log, two, 1), 0);
     slice_unref(&good);
     slice_unref(&newer);
     slice_unref(&gap);
 }
 
-static void truncates_at_random_with_appends_in_flight(void **state)
+static void test_log_truncation_with_appends_in_flight_matches_model(void **state)
 {
     struct fixture *f = *state;
 
@@ -198,7 +198,7 @@ static void truncates_at_random_with_appends_in_flight(void **state)
     assert_int_equal(f->failures, 0);
 }
 
-static void truncation_cuts_everything(void **state)
+static void test_log_truncation_at_first_index_removes_all_entries(void **state)
 {
     struct fixture *f = *state;
 
@@ -214,9 +214,9 @@ static void truncation_cuts_everything(void **state)
     fixture_check(f);
 }
 
-/* The old suffix must be gone from the file before the new one is there, or a crash could bring it back
- * behind it. */
-static void a_truncated_suffix_leaves_no_trace(void **state)
+/* The old suffix must be removed from the file before the new one is written, or it could reappear after a
+ * crash. */
+static void test_log_truncated_suffix_is_removed_from_file(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -234,7 +234,7 @@ static void a_truncated_suffix_leaves_no_trace(void **state)
     fixture_check(f);
 }
 
-static void reset_starts_anew(void **state)
+static void test_log_reset_restarts_at_given_position(void **state)
 {
     struct fixture *f = *state;
 
@@ -246,7 +246,7 @@ static void reset_starts_anew(void **state)
     assert_int_equal(log_durable_index(f->log), 4999);
     assert_int_equal(log_start_offset(f->log), 123456);
     assert_int_equal(log_last_term(f->log), 7);
-    fixture_data(f, 3, 100); /* the same term goes on */
+    fixture_data(f, 3, 100); /* Continue in the same term. */
     fixture_random(f, 50);
     fixture_sync(f);
     fixture_check(f);
@@ -255,7 +255,7 @@ static void reset_starts_anew(void **state)
     assert_false(f->recovery.damaged);
     assert_int_equal(log_first_index(f->log), 5000);
     fixture_check(f);
-    /* Backwards too, and an empty log remembers where it stands. */
+    /* A reset can also move backwards, and an empty log keeps its position across a restart. */
     fixture_reset(f, 20, 3, 7);
     RUN_UNTIL(f->env, fixture_count_files(f, ".log") == 1);
     fixture_reopen(f, false);
@@ -265,7 +265,7 @@ static void reset_starts_anew(void **state)
     assert_false(f->recovery.damaged);
 }
 
-static void segments_roll_by_size(void **state)
+static void test_log_segment_at_size_limit_rolls(void **state)
 {
     struct fixture *f = *state;
 
@@ -278,7 +278,7 @@ static void segments_roll_by_size(void **state)
     fixture_sync(f);
     assert_in_range(fixture_count_files(f, ".log"), 11, 13);
     fixture_check(f);
-    /* A batch larger than a segment gets one of its own. */
+    /* A batch larger than the segment size gets its own segment. */
     log_configure(f->log, 1000, 0);
     fixture_data(f, 1, 50000);
     fixture_data(f, 1, 50000);
@@ -287,7 +287,7 @@ static void segments_roll_by_size(void **state)
     fixture_check(f);
 }
 
-static void segments_roll_by_age(void **state)
+static void test_log_segment_at_age_limit_rolls(void **state)
 {
     struct fixture *f = *state;
     uint64_t start_ms;
@@ -304,7 +304,7 @@ static void segments_roll_by_age(void **state)
     fixture_check(f);
 }
 
-static void an_idle_partition_costs_little(void **state)
+static void test_log_with_one_entry_uses_little_disk_space(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -319,7 +319,7 @@ static void an_idle_partition_costs_little(void **state)
     assert_in_range(helper_file_size(path), 1, 1024);
 }
 
-static void prefix_goes_by_whole_segments(void **state)
+static void test_log_prefix_truncation_deletes_only_entire_segments(void **state)
 {
     struct fixture *f = *state;
 
@@ -333,7 +333,7 @@ static void prefix_goes_by_whole_segments(void **state)
     fixture_check(f);
     struct log_read_req req;
     assert_int_equal(fixture_read(f, &req, 100, 200, 1000), ERR_OFFSET_OUT_OF_RANGE);
-    /* The limit holds: nothing from this entry on may go. */
+    /* The entry at the limit and all later ones must be kept. */
     uint64_t limit = 60;
     log_truncate_prefix(f->log, 200, limit);
     assert_true(log_first_index(f->log) <= limit);
@@ -348,7 +348,7 @@ static void prefix_goes_by_whole_segments(void **state)
     fixture_check_state(f);
 }
 
-static void retention_follows_size_and_time(void **state)
+static void test_log_retention_applies_size_and_time_limits(void **state)
 {
     struct fixture *f = *state;
 
@@ -367,7 +367,8 @@ static void retention_follows_size_and_time(void **state)
     assert_true(log_retention_offset(f->log, -1, 1070, 30) <= 30);
     log_truncate_prefix(f->log, by_time, UINT64_MAX);
     assert_int_equal(log_start_offset(f->log), by_time);
-    /* When even the newest record has expired, and this stands in the log, all can go before it. */
+    /* Once the newest record has expired and a start command covers it, all earlier segments can be
+     * deleted. */
     assert_int_equal(log_retention_offset(f->log, -1, 5000, 100), 100);
     assert_int_equal(log_retention_offset(f->log, 0, -1, 100), 100);
     fixture_start(f, 99);
@@ -383,7 +384,7 @@ static void retention_follows_size_and_time(void **state)
     fixture_check(f);
 }
 
-static void reads_respect_limits(void **state)
+static void test_log_read_respects_offset_limits(void **state)
 {
     struct fixture *f = *state;
     struct log_read_req req;
@@ -404,11 +405,11 @@ static void reads_respect_limits(void **state)
         assert_int_equal(req.next_offset, end);
         assert_int_equal(fixture_read(f, &req, end + 1, end + 1, 1000), ERR_OFFSET_OUT_OF_RANGE);
         assert_int_equal(fixture_read(f, &req, -1, end, 1000), ERR_OFFSET_OUT_OF_RANGE);
-        /* A batch that ends above the limit is not there. */
+        /* A batch that ends above the limit is not returned. */
         assert_int_equal(fixture_read(f, &req, end - 3, end - 1, 1000), 0);
         assert_int_equal(req.n, 0);
         assert_int_equal(req.next_offset, end - 3);
-        /* Offsets inside a batch give the whole batch; control batches are cut out. */
+        /* An offset inside a batch returns the entire batch. Control batches are omitted. */
         assert_int_equal(fixture_read(f, &req, end - 4, end, 100000), 0);
         assert_int_equal(req.size, 2 * f->model.entries[f->model.n - 1].entry.bytes.size);
         assert_int_equal(req.n, 2);
@@ -418,7 +419,7 @@ static void reads_respect_limits(void **state)
     }
 }
 
-static void the_tail_is_served_from_memory(void **state)
+static void test_log_read_of_recent_entries_uses_tail_cache(void **state)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -429,11 +430,11 @@ static void the_tail_is_served_from_memory(void **state)
     f->faults.hold_syncs = true;
     fixture_data(f, 1, 1000);
     helper_turn(f->env);
-    /* Not durable here yet, but perhaps committed by the others. */
+    /* The entry is not durable here yet, but the other replicas may have committed it. */
     assert_int_equal(log_durable_index(f->log), 0);
     assert_int_equal(log_read(f->log, &req, 0, 1, 1 << 20, NULL), 1);
     assert_int_equal(req.n, 1);
-    /* No copy: the very bytes that were appended. */
+    /* The read returns the appended buffer itself, without a copy. */
     assert_ptr_equal(req.slices[0].data, f->model.entries[1].entry.bytes.data);
     helper_read_close(&req);
     f->faults.hold_syncs = false;
@@ -444,7 +445,7 @@ static void the_tail_is_served_from_memory(void **state)
     assert_int_equal(f->faults.reads, 0);
 }
 
-static void a_log_that_has_gone_quiet_holds_little(void **state)
+static void test_log_when_idle_shrinks_tail_cache(void **state)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -453,7 +454,7 @@ static void a_log_that_has_gone_quiet_holds_little(void **state)
     fixture_open_filled(f, 20, 1, 10000);
     int64_t end = log_end_offset(f->log);
     RUN_UNTIL(f->env, !log_is_cached(f->log, end - 7));
-    /* Who waits at the end still finds the newest. */
+    /* The newest entries stay cached for readers at the end of the log. */
     assert_true(log_is_cached(f->log, end - 5));
     assert_int_equal(fixture_read(f, &req, end - 20, end, 1 << 20), 0);
     assert_true(req.next_offset > end - 20);
@@ -492,7 +493,7 @@ static void on_canceled(struct log_read_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void close_cancels_reads_and_completes_appends(void **state)
+static void test_log_close_cancels_reads_and_completes_appends(void **state)
 {
     struct fixture *f = *state;
     int outcome = 1;
@@ -512,8 +513,8 @@ static void close_cancels_reads_and_completes_appends(void **state)
     fixture_check(f);
 }
 
-/* One pwritev and one sync for whatever gathered, and nothing per record. */
-static void a_round_is_one_write_and_one_sync(void **state)
+/* All appends of one flush share one pwritev and one sync. */
+static void test_log_flush_uses_one_write_and_one_sync(void **state)
 {
     struct fixture *f = *state;
 
@@ -528,8 +529,9 @@ static void a_round_is_one_write_and_one_sync(void **state)
     assert_int_equal(f->faults.syncs, 1);
 }
 
-/* A file system has to note where a file's content ends: most small appends find zeros there. */
-static void small_writes_find_their_space_written(void **state)
+/* Extending a file's written range updates its metadata, so most small appends should overwrite zeros
+ * instead. */
+static void test_log_small_appends_rarely_extend_written_range(void **state)
 {
     struct fixture *f = *state;
 
@@ -541,12 +543,13 @@ static void small_writes_find_their_space_written(void **state)
         fixture_sync(f);
     }
     assert_int_equal(f->faults.writes, 300);
-    assert_in_range(f->faults.extending_writes, 1, 10); /* 4 KiB, and twice as much each time up to 64 */
+    /* The zeros start at 4 KiB and double up to 64 KiB. */
+    assert_in_range(f->faults.extending_writes, 1, 10);
     f->faults.extending_writes = 0;
     fixture_data(f, 1, 200000);
     fixture_sync(f);
     assert_int_equal(f->faults.extending_writes, 1);
-    fixture_data(f, 1, 200000); /* large ones leave nothing behind that would have to be written twice */
+    fixture_data(f, 1, 200000); /* Large writes add no zeros, which would double the I/O. */
     fixture_sync(f);
     assert_int_equal(f->faults.extending_writes, 2);
     fixture_crash(f);
@@ -559,31 +562,31 @@ static void small_writes_find_their_space_written(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_new_log_is_empty),
-        TEST(a_blank_log_is_opened_without_a_look_at_its_directory),
-        TEST(entries_survive_a_clean_restart),
-        TEST(entries_survive_an_unclean_restart),
-        TEST(entries_survive_kill_9),
-        TEST(what_is_on_its_way_is_loaded_too),
-        TEST(a_clean_restart_reads_no_segment),
-        TEST(append_callbacks_come_in_order),
-        TEST(what_does_not_continue_the_log_is_told),
-        TEST(truncates_at_random_with_appends_in_flight),
-        TEST(truncation_cuts_everything),
-        TEST(a_truncated_suffix_leaves_no_trace),
-        TEST(reset_starts_anew),
-        TEST(segments_roll_by_size),
-        TEST(segments_roll_by_age),
-        TEST(an_idle_partition_costs_little),
-        TEST(prefix_goes_by_whole_segments),
-        TEST(retention_follows_size_and_time),
-        TEST(reads_respect_limits),
-        TEST(the_tail_is_served_from_memory),
-        TEST(a_log_that_has_gone_quiet_holds_little),
+        TEST(test_log_when_new_is_empty),
+        TEST(test_log_in_blank_directory_opens_without_recovery),
+        TEST(test_log_entries_survive_clean_restart),
+        TEST(test_log_entries_survive_unclean_restart),
+        TEST(test_log_entries_survive_kill_9),
+        TEST(test_log_load_includes_entries_in_flight),
+        TEST(test_log_after_clean_restart_scans_no_segment),
+        TEST(test_log_append_callbacks_run_in_order),
+        TEST(test_log_continues_stops_at_first_invalid_entry),
+        TEST(test_log_truncation_with_appends_in_flight_matches_model),
+        TEST(test_log_truncation_at_first_index_removes_all_entries),
+        TEST(test_log_truncated_suffix_is_removed_from_file),
+        TEST(test_log_reset_restarts_at_given_position),
+        TEST(test_log_segment_at_size_limit_rolls),
+        TEST(test_log_segment_at_age_limit_rolls),
+        TEST(test_log_with_one_entry_uses_little_disk_space),
+        TEST(test_log_prefix_truncation_deletes_only_entire_segments),
+        TEST(test_log_retention_applies_size_and_time_limits),
+        TEST(test_log_read_respects_offset_limits),
+        TEST(test_log_read_of_recent_entries_uses_tail_cache),
+        TEST(test_log_when_idle_shrinks_tail_cache),
         TEST(test_read_cached_on_page_cache_miss_reads_nothing),
-        TEST(close_cancels_reads_and_completes_appends),
-        TEST(a_round_is_one_write_and_one_sync),
-        TEST(small_writes_find_their_space_written),
+        TEST(test_log_close_cancels_reads_and_completes_appends),
+        TEST(test_log_flush_uses_one_write_and_one_sync),
+        TEST(test_log_small_appends_rarely_extend_written_range),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

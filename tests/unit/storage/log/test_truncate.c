@@ -1,6 +1,5 @@
-/* Damage is cut off, and the power is lost meanwhile, once or several times, in the simulator: whatever the
- * cut has left of the log by then, it stays known where the log had ended. And only as long as nothing has
- * been appended since: what is lost later is not covered by it. */
+/* Tests power loss, once or repeatedly, while recovery truncates a corrupt log in the simulator. The known
+ * end must survive however far the truncation got. It must not cover entries that are appended later. */
 #include "node/base/memory.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
@@ -19,77 +18,77 @@
 
 enum { SEEDS = 60, GROUP = 7, ENTRIES = 60, MORE_ENTRIES = 7, ENTRY_BYTES = 400, MAX_LOSSES = 4 };
 
-/* A process. What it has in memory when it is killed is never freed, as by a kernel; the list keeps it in
- * sight of the leak checker. */
-struct life {
-    struct life *before;
+/* One simulated process. Its memory is never freed when it is killed, so a list keeps it reachable for the
+ * leak checker. */
+struct process {
+    struct process *before;
     struct journal *journal;
     struct flusher *flusher;
-    struct log *log; /* NULL until it is open */
+    struct log *log; /* NULL until the log is open. */
     struct log_open_req open;
     struct log_recovery recovery;
     struct log_append_req append;
     struct log_range_req read;
 };
 
-static struct life *lives;
+static struct process *processes;
 
 struct cut_test {
     struct sim *sim;
     struct sim_host *host;
-    struct life *life;
+    struct process *process;
 };
 
 static void on_open(struct log_open_req *req, int status, struct log *log,
                     const struct log_recovery *recovery)
 {
-    struct life *life = req->data;
+    struct process *process = req->data;
 
     assert_int_equal(status, 0);
-    life->recovery = *recovery;
-    life->log = log;
+    process->recovery = *recovery;
+    process->log = log;
 }
 
-static void begin_life(struct cut_test *t)
+static void start_process(struct cut_test *t)
 {
     struct env *env = sim_host_env(t->host);
-    struct life *life = memory_zalloc(sizeof(*life));
+    struct process *process = memory_zalloc(sizeof(*process));
     char message[256];
 
     if (env == NULL)
         env = sim_host_restart(t->host);
-    life->before = lives;
-    lives = t->life = life;
+    process->before = processes;
+    processes = t->process = process;
     struct journal_options journal_options = {.env = env, .path = "/journal"};
-    assert_int_equal(journal_open(&journal_options, &life->journal, message, sizeof(message)), 0);
-    life->flusher = flusher_create(env, 4);
+    assert_int_equal(journal_open(&journal_options, &process->journal, message, sizeof(message)), 0);
+    process->flusher = flusher_create(env, 4);
     struct log_options options = {.env = env,
-                                  .flusher = life->flusher,
-                                  .journal = life->journal,
+                                  .flusher = process->flusher,
+                                  .journal = process->journal,
                                   .raft_group_id = GROUP,
                                   .directory = "/log",
                                   .segment_bytes = 4000,
                                   .max_batch_bytes = 1 << 20};
-    life->open.data = life;
-    assert_int_equal(log_open(&options, &life->open, on_open), 0);
+    process->open.data = process;
+    assert_int_equal(log_open(&options, &process->open, on_open), 0);
 }
 
 static bool is_open(void *data)
 {
-    return ((struct cut_test *)data)->life->log != NULL;
+    return ((struct cut_test *)data)->process->log != NULL;
 }
 
 static void open_log(struct cut_test *t)
 {
-    begin_life(t);
+    start_process(t);
     assert_true(sim_run_until(t->sim, 10000 * MS, is_open, t));
 }
 
-static struct journal_group on_record(const struct cut_test *t)
+static struct journal_group journal_state(const struct cut_test *t)
 {
     struct journal_group state;
 
-    journal_get(t->life->journal, GROUP, &state);
+    journal_get(t->process->journal, GROUP, &state);
     return state;
 }
 
@@ -101,33 +100,33 @@ static void on_appended(struct log_append_req *req, int status)
 
 static bool is_appended(void *data)
 {
-    return ((struct cut_test *)data)->life->append.data == NULL;
+    return ((struct cut_test *)data)->process->append.data == NULL;
 }
 
-/* Until they are acknowledged, and the floor says so. */
+/* Appends `n` entries and waits until the journal records them as durable. */
 static void append(struct cut_test *t, unsigned n, uint64_t term)
 {
     static const unsigned char bytes[ENTRY_BYTES];
-    struct life *life = t->life;
+    struct process *process = t->process;
 
     for (unsigned i = 0; i < n; i++) {
-        struct log_entry entry = {.index = log_last_index(life->log) + 1,
+        struct log_entry entry = {.index = log_last_index(process->log) + 1,
                                   .term = term,
                                   .kind = LOG_BARRIER,
                                   .bytes = slice_copy(bytes, sizeof(bytes))};
-        life->append.data = t;
-        log_append(life->log, &life->append, &entry, 1, on_appended);
+        process->append.data = t;
+        log_append(process->log, &process->append, &entry, 1, on_appended);
         slice_unref(&entry.bytes);
         assert_true(sim_run_until(t->sim, 10000 * MS, is_appended, t));
     }
     sim_run_for(t->sim, 5000 * MS);
-    assert_int_equal(on_record(t).floor_index, log_last_index(life->log));
+    assert_int_equal(journal_state(t).floor_index, log_last_index(process->log));
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
-struct damage {
-    unsigned victim; /* which segment */
+struct corruption {
+    unsigned victim; /* Number of the segment to corrupt, from 0. */
     unsigned seen;
     uint64_t base_index;
     char path[64];
@@ -135,7 +134,7 @@ struct damage {
 
 static void count_segment(void *data, const char *name)
 {
-    struct damage *d = data;
+    struct corruption *d = data;
     uint64_t base_index;
     char suffix[5];
 
@@ -148,10 +147,10 @@ static void count_segment(void *data, const char *name)
     snprintf(d->path, sizeof(d->path), "/log/%.24s", name);
 }
 
-/* Of the segment with this number, or of the last one. */
-static void find_segment(struct cut_test *t, unsigned victim, struct damage *d)
+/* Finds the segment with this number, or the last one if there are fewer. */
+static void find_segment(struct cut_test *t, unsigned victim, struct corruption *d)
 {
-    *d = (struct damage){.victim = victim};
+    *d = (struct corruption){.victim = victim};
     assert_int_equal(env_dir_list(sim_host_env(t->host), "/log", count_segment, d), 0);
     if (d->path[0] == '\0')
         find_segment(t, d->seen - 1, d);
@@ -164,23 +163,23 @@ static void on_read(struct log_range_req *req, int status)
     req->data = NULL;
 }
 
-/* An index vouches for the bytes until they are read. */
-static void read_damage(struct cut_test *t, const struct damage *d)
+/* Reads the corrupt segment. The log trusts its finalized index, so only a read detects the corruption. */
+static void read_corrupt_segment(struct cut_test *t, const struct corruption *d)
 {
-    struct life *life = t->life;
+    struct process *process = t->process;
 
-    life->read.data = t;
-    assert_int_equal(
-        log_read_range(life->log, &life->read, d->base_index, log_last_index(life->log), 1 << 20, on_read),
-        0);
+    process->read.data = t;
+    assert_int_equal(log_read_range(process->log, &process->read, d->base_index, log_last_index(process->log),
+                                    1 << 20, on_read),
+                     0);
     sim_run_for(t->sim, 100 * MS);
-    assert_true(life->read.data == NULL && on_record(t).at_rest);
+    assert_true(process->read.data == NULL && journal_state(t).at_rest);
 }
 
-/* Not the last one: the end is intact. */
-static void damage_segment(struct cut_test *t, unsigned victim)
+/* Corrupts a segment other than the last, so the end of the log stays intact. */
+static void corrupt_segment(struct cut_test *t, unsigned victim)
 {
-    struct damage d;
+    struct corruption d;
 
     find_segment(t, victim, &d);
     assert_true(d.seen > victim + 1);
@@ -190,7 +189,7 @@ static void damage_segment(struct cut_test *t, unsigned victim)
         assert_int_equal(sim_disk_damage(t->host, d.path, position, SIM_CUT_FILE), 0);
     } else {
         assert_int_equal(sim_disk_flip(t->host, d.path, position), 0);
-        read_damage(t, &d);
+        read_corrupt_segment(t, &d);
         sim_host_crash(t->host);
     }
 }
@@ -206,14 +205,14 @@ static void make_log(struct cut_test *t, uint64_t seed)
     append(t, ENTRIES, 1);
 }
 
-/* Counts the starts that found a cut under way. */
+/* Cuts the power during several starts. Returns how many of them found an unfinished truncation. */
 static unsigned lose_power_while_opening(struct cut_test *t)
 {
     unsigned interrupted = 0;
 
     for (uint64_t losses = 1 + sim_random(t->sim, MAX_LOSSES); losses > 0; losses--) {
-        begin_life(t);
-        interrupted += on_record(t).at_rest;
+        start_process(t);
+        interrupted += journal_state(t).at_rest;
         sim_run_for(t->sim, sim_random(t->sim, 40 * MS));
         sim_host_crash(t->host);
     }
@@ -222,7 +221,7 @@ static unsigned lose_power_while_opening(struct cut_test *t)
 
 static void expect_end(const struct cut_test *t, uint64_t term, uint64_t index)
 {
-    struct journal_group state = on_record(t);
+    struct journal_group state = journal_state(t);
 
     assert_true(state.damaged);
     assert_false(state.at_rest);
@@ -230,7 +229,7 @@ static void expect_end(const struct cut_test *t, uint64_t term, uint64_t index)
     assert_int_equal(state.known_end_index, index);
 }
 
-static void power_losses_leave_the_end_known(void **state)
+static void test_known_end_survives_power_loss_during_truncation(void **state)
 {
     unsigned interrupted = 0;
 
@@ -238,19 +237,19 @@ static void power_losses_leave_the_end_known(void **state)
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct cut_test t;
         make_log(&t, seed);
-        damage_segment(&t, (unsigned)sim_random(t.sim, 3));
+        corrupt_segment(&t, (unsigned)sim_random(t.sim, 3));
         interrupted += lose_power_while_opening(&t);
         open_log(&t);
         expect_end(&t, 1, ENTRIES);
-        assert_true(on_record(&t).floor_index <= log_last_index(t.life->log));
-        /* The repair may begin, and be interrupted: nothing is damaged any more. */
+        assert_true(journal_state(&t).floor_index <= log_last_index(t.process->log));
+        /* A repair that is interrupted by a crash must not be reported as new corruption. */
         append(&t, MORE_ENTRIES, 2);
-        uint64_t last = log_last_index(t.life->log);
+        uint64_t last = log_last_index(t.process->log);
         sim_host_crash(t.host);
         open_log(&t);
-        if (t.life->recovery.damaged)
-            fail_msg("seed %" PRIu64 ": %s", seed, t.life->recovery.message);
-        assert_int_equal(log_last_index(t.life->log), last);
+        if (t.process->recovery.damaged)
+            fail_msg("seed %" PRIu64 ": %s", seed, t.process->recovery.message);
+        assert_int_equal(log_last_index(t.process->log), last);
         expect_end(&t, 1, ENTRIES);
         sim_host_kill(t.host);
         sim_destroy(t.sim);
@@ -258,15 +257,16 @@ static void power_losses_leave_the_end_known(void **state)
     assert_true(interrupted > SEEDS / 4);
 }
 
-/* What was acknowledged after the cut is not at or before the end that was noted before it. */
-static void an_end_does_not_cover_what_was_appended_since(void **state)
+/* Entries acknowledged after the truncation may lie beyond the old known end, so losing them makes the end
+ * unknown. */
+static void test_known_end_after_loss_of_later_appends_is_unknown(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS / 4; seed++) {
         struct cut_test t;
-        struct damage last;
+        struct corruption last;
         make_log(&t, seed);
-        damage_segment(&t, 0);
+        corrupt_segment(&t, 0);
         (void)lose_power_while_opening(&t);
         open_log(&t);
         append(&t, ENTRIES, 2);
@@ -284,8 +284,8 @@ static void an_end_does_not_cover_what_was_appended_since(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(power_losses_leave_the_end_known),
-        cmocka_unit_test(an_end_does_not_cover_what_was_appended_since),
+        cmocka_unit_test(test_known_end_survives_power_loss_during_truncation),
+        cmocka_unit_test(test_known_end_after_loss_of_later_appends_is_unknown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,22 +1,21 @@
-/* Bytes that had been synced and are wrong: they are found, the log ends before them, and it is known how far
- * it had reached. */
+/* Tests that corruption of synced data is detected, that the log is truncated before it, and that its former
+ * end is recorded. */
 #include "proto/bytes.h"
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* As after kill -9; all that the log had is known to have been durable. Gives the path of its first segment.
- */
-static void crash_with_floor(struct fixture *f, char *path)
+/* Records the entire log as durable and simulates kill -9. Writes the first segment's path to `path`. */
+static void crash_when_durable(struct fixture *f, char *path)
 {
-    fixture_put_floor(f, log_last_index(f->log));
+    fixture_put_durable_index(f, log_last_index(f->log));
     fixture_crash(f);
     fixture_segment_path(f, 1, ".log", path);
 }
 
-/* Any flipped bit of a batch at or below the floor, in whatever field, is found and is damage. */
-static void flips_below_the_floor_are_damage(void **state)
+/* A flipped bit in any field of a batch at or below the recorded durable index is reported as corruption. */
+static void test_recovery_with_bit_flip_below_durable_index_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -25,25 +24,25 @@ static void flips_below_the_floor_are_damage(void **state)
     size_t size = f->model.entries[2].entry.bytes.size;
     uint64_t last_index = log_last_index(f->log);
     uint64_t end = log_size_bytes(f->log);
-    uint64_t third = end - 2 * size; /* of entries 2 .. 5, the 4th */
-    crash_with_floor(f, path);
+    uint64_t third = end - 2 * size; /* Position of entry 4, the third data batch. */
+    crash_when_durable(f, path);
     unsigned char *content = helper_content(path, end);
-    struct model whole = f->model;
-    struct model_entry *copy = malloc(whole.n * sizeof(*copy));
+    struct model intact = f->model;
+    struct model_entry *copy = malloc(intact.n * sizeof(*copy));
     size_t known = 0;
     for (size_t i = 0; i < size; i++) {
-        fixture_put_floor(f, last_index);
+        fixture_put_durable_index(f, last_index);
         journal_put_damaged(f->journal, f->options.raft_group_id, false);
         helper_fill(path, 0, content, end);
         helper_flip(path, third + i, (unsigned char)(1u << prng_below(&f->prng, 8)));
-        memcpy(copy, whole.entries, whole.n * sizeof(*copy));
-        for (size_t k = 0; k < whole.n; k++)
+        memcpy(copy, intact.entries, intact.n * sizeof(*copy));
+        for (size_t k = 0; k < intact.n; k++)
             slice_ref(copy[k].entry.bytes);
-        f->model = whole;
+        f->model = intact;
         f->model.entries = copy;
-        fixture_expect_damage(f, 4);
-        /* No entry too early, whatever the bit says; and most bits say nothing of where the next batch
-         * begins. */
+        fixture_expect_corruption(f, 4);
+        /* The known end is either exact or unknown. Most flips do not affect the position of the next batch,
+         * so it is usually known. */
         uint64_t end_index = fixture_known_end(f);
         assert_true(end_index == 0 || (end_index == last_index && f->recovery.known_end_term == 1));
         known += end_index != 0;
@@ -54,18 +53,18 @@ static void flips_below_the_floor_are_damage(void **state)
     assert_true(known > size / 2);
     free(copy);
     free(content);
-    f->model = whole;
+    f->model = intact;
 }
 
-/* What the bytes were is worth less than the replica: nobody could repair it otherwise before there is room.
- */
-static void damage_is_cut_off_on_a_full_disk(void **state)
+/* The copy of the corrupt bytes is skipped, because otherwise the repair would have to wait for disk
+ * space. */
+static void test_recovery_on_full_disk_truncates_corrupt_data(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
 
     fixture_open_filled(f, 4, 2, 30);
-    crash_with_floor(f, path);
+    crash_when_durable(f, path);
     helper_flip(path, 100, 1);
     f->faults.only = ".damaged";
     f->faults.write_error = ERR_NO_SPACE;
@@ -74,8 +73,8 @@ static void damage_is_cut_off_on_a_full_disk(void **state)
     assert_int_equal(fixture_count_files(f, ".damaged"), 0);
 }
 
-/* Offsets go on where a damaged size leads to, although an entry is passed over. */
-static void a_wrong_size_hides_no_entry(void **state)
+/* The corrupt size skips a control batch, so the offsets still agree although an entry is hidden. */
+static void test_recovery_with_corrupt_batch_size_reports_unknown_end(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -92,15 +91,15 @@ static void a_wrong_size_hides_no_entry(void **state)
     size_t barrier = log_size_bytes(f->log) - before;
     fixture_data(f, 2, 30);
     fixture_sync(f);
-    crash_with_floor(f, path);
+    crash_when_durable(f, path);
     store_be32(length, (uint32_t)(size + barrier - 12));
     helper_fill(path, at + 8, length, sizeof(length));
-    fixture_expect_damage(f, 5);
+    fixture_expect_corruption(f, 5);
     assert_int_equal(fixture_known_end(f), 0);
 }
 
-/* A flip, and the end of the file is gone: what remains behind the flip is not all. */
-static void an_end_below_the_floor_is_not_known(void **state)
+/* A bit is flipped and the file is also truncated, so the last intact batch is not the true end. */
+static void test_recovery_with_end_below_durable_index_reports_unknown_end(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -108,14 +107,14 @@ static void an_end_below_the_floor_is_not_known(void **state)
     fixture_open_filled(f, 9, 2, 100);
     size_t size = f->model.entries[1].entry.bytes.size;
     uint64_t end = log_size_bytes(f->log);
-    crash_with_floor(f, path);
+    crash_when_durable(f, path);
     helper_flip(path, end - 5 * size + 100, 4);
     helper_truncate(path, end - size);
-    fixture_expect_damage(f, 6);
+    fixture_expect_corruption(f, 6);
     assert_int_equal(fixture_known_end(f), 0);
 }
 
-static void flips_of_a_control_batch_are_damage(void **state)
+static void test_recovery_with_bit_flip_in_control_batch_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -124,13 +123,13 @@ static void flips_of_a_control_batch_are_damage(void **state)
     fixture_barrier(f, 3);
     fixture_data(f, 1, 50);
     fixture_sync(f);
-    crash_with_floor(f, path);
+    crash_when_durable(f, path);
     helper_flip(path, prng_below(&f->prng, BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 7), 1);
-    fixture_expect_damage(f, 1);
+    fixture_expect_corruption(f, 1);
     assert_int_equal(log_last_index(f->log), 0);
 }
 
-static void zeros_in_place_of_synced_entries_are_damage(void **state)
+static void test_recovery_with_zeroed_synced_entries_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -139,18 +138,18 @@ static void zeros_in_place_of_synced_entries_are_damage(void **state)
     fixture_open_filled(f, 10, 2, 100);
     uint64_t end = log_size_bytes(f->log);
     size_t size = f->model.entries[1].entry.bytes.size;
-    crash_with_floor(f, path);
+    crash_when_durable(f, path);
     helper_fill(path, end - 3 * size, zeros, 3 * size);
-    fixture_expect_damage(f, 9);
+    fixture_expect_corruption(f, 9);
     assert_int_equal(fixture_known_end(f), 0);
-    /* Once on record, and cut, the next start goes on from there. */
+    /* The corruption is recorded and truncated, so the next recovery finds none. */
     fixture_reopen(f, false);
     assert_false(f->recovery.damaged);
-    assert_true(fixture_is_marked_damaged(f));
+    assert_true(fixture_is_marked_corrupt(f));
     fixture_check(f);
 }
 
-static void a_read_that_finds_damage_stops_the_replica(void **state)
+static void test_read_of_corrupt_batch_fails_the_log(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -162,16 +161,16 @@ static void a_read_that_finds_damage_stops_the_replica(void **state)
     helper_flip(path, 2500, 8);
     f->options.cache_bytes = 0;
     fixture_open(f);
-    assert_true(f->recovery.clean); /* sealed segments are trusted until they are read */
+    assert_true(f->recovery.clean); /* Sealed segments are trusted until they are read. */
     assert_int_equal(fixture_read(f, &req, 0, 100, 1 << 20), ERR_CORRUPT);
     assert_int_equal(f->failures, 1);
     assert_int_equal(f->failure, ERR_CORRUPT);
-    assert_true(fixture_is_marked_damaged(f));
+    assert_true(fixture_is_marked_corrupt(f));
     assert_int_equal(log_writable(f->log), ERR_CORRUPT);
 }
 
-/* Nothing has been appended since, so that what is lost until the next start tells nothing new. */
-static void where_a_log_ended_stays_known_when_its_end_is_lost(void **state)
+/* Nothing was appended after the end was recorded, so further losses do not invalidate it. */
+static void test_known_end_survives_later_loss_of_last_segments(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -185,7 +184,7 @@ static void where_a_log_ended_stays_known_when_its_end_is_lost(void **state)
     f->options.cache_bytes = 0;
     fixture_open(f);
     uint64_t last = log_last_index(f->log);
-    fixture_put_floor(f, last);
+    fixture_put_durable_index(f, last);
     assert_int_equal(fixture_read(f, &req, 0, 100, 1 << 20), ERR_CORRUPT);
     fixture_crash(f);
     for (uint64_t i = inner.third; i <= last; i++) {
@@ -201,8 +200,9 @@ static void where_a_log_ended_stays_known_when_its_end_is_lost(void **state)
     assert_false(group.at_rest);
 }
 
-/* Once damage is on record, the next opening checks every byte, whatever indexes and marker say. */
-static void known_damage_is_searched_for(void **state)
+/* Once corruption is recorded, the next recovery checks every batch and ignores the indexes and the
+ * marker. */
+static void test_recovery_with_recorded_corruption_scans_all_segments(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -213,7 +213,7 @@ static void known_damage_is_searched_for(void **state)
     journal_put_damaged(f->journal, f->options.raft_group_id, true);
     fixture_open(f);
     assert_false(f->recovery.clean);
-    assert_false(f->recovery.damaged); /* nothing was found after all */
+    assert_false(f->recovery.damaged); /* The full scan found no corruption. */
     fixture_check(f);
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
@@ -223,22 +223,22 @@ static void known_damage_is_searched_for(void **state)
     assert_true(log_last_index(f->log) < f->recovery.damaged_index);
 }
 
-static void a_few_entries(struct fixture *f, uint64_t term)
+static void append_few_entries(struct fixture *f, uint64_t term)
 {
     fixture_barrier(f, term);
     fixture_data_at(f, 3, 50, 1000);
     fixture_sync(f);
 }
 
-/* What takes the place of entries that were cut for damage may be just as long: no index of the old ones may
- * vouch for it. */
-static void a_cut_for_damage_unfinishes_the_index(void **state)
+/* The entries that replace truncated ones may have the same size, so the old index must not be trusted for
+ * them. */
+static void test_recovery_after_truncating_corruption_invalidates_index(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
 
     fixture_open(f);
-    a_few_entries(f, 4);
+    append_few_entries(f, 4);
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, 30, 8);
@@ -247,7 +247,7 @@ static void a_cut_for_damage_unfinishes_the_index(void **state)
     assert_true(f->recovery.damaged);
     assert_int_equal(log_last_index(f->log), 0);
     model_truncate(&f->model, 1);
-    a_few_entries(f, 6);
+    append_few_entries(f, 6);
     journal_put_damaged(f->journal, f->options.raft_group_id, false);
     fixture_crash(f);
     fixture_open(f);
@@ -260,16 +260,16 @@ static void a_cut_for_damage_unfinishes_the_index(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(flips_below_the_floor_are_damage),
-        TEST(damage_is_cut_off_on_a_full_disk),
-        TEST(a_wrong_size_hides_no_entry),
-        TEST(an_end_below_the_floor_is_not_known),
-        TEST(flips_of_a_control_batch_are_damage),
-        TEST(zeros_in_place_of_synced_entries_are_damage),
-        TEST(a_read_that_finds_damage_stops_the_replica),
-        TEST(where_a_log_ended_stays_known_when_its_end_is_lost),
-        TEST(known_damage_is_searched_for),
-        TEST(a_cut_for_damage_unfinishes_the_index),
+        TEST(test_recovery_with_bit_flip_below_durable_index_reports_corruption),
+        TEST(test_recovery_on_full_disk_truncates_corrupt_data),
+        TEST(test_recovery_with_corrupt_batch_size_reports_unknown_end),
+        TEST(test_recovery_with_end_below_durable_index_reports_unknown_end),
+        TEST(test_recovery_with_bit_flip_in_control_batch_reports_corruption),
+        TEST(test_recovery_with_zeroed_synced_entries_reports_corruption),
+        TEST(test_read_of_corrupt_batch_fails_the_log),
+        TEST(test_known_end_survives_later_loss_of_last_segments),
+        TEST(test_recovery_with_recorded_corruption_scans_all_segments),
+        TEST(test_recovery_after_truncating_corruption_invalidates_index),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

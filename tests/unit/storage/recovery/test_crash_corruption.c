@@ -1,5 +1,5 @@
-/* Power loss, and a file that is damaged on top of it: whatever is lost, no wrong data comes of it, and what
- * is missing is known to be. */
+/* Tests power loss combined with a corrupt file. The log must never return wrong data, and any loss must be
+ * detected. */
 #include "node/base/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-enum { HARMED_SEEDS = 200 };
+enum { SEEDS = 200 };
 
 struct files {
     struct sim *sim;
@@ -51,12 +51,12 @@ static bool begins_with_a_batch(struct env *env, const char *path)
     return n == 1 && magic == 2;
 }
 
-/* Any of the log's files, or one copy of the journal. Returns whether a segment was harmed: the others can be
- * made anew. Only of an empty log they cannot: where that begins stands in its index alone. */
-static bool harm_a_file(struct crash_test *t, struct env *env)
+/* Corrupts one of the log's files or one journal copy. Returns true if it was a segment, the only kind that
+ * cannot be rebuilt. An empty log is left alone, because only its index records where it starts. */
+static bool corrupt_random_file(struct crash_test *t, struct env *env)
 {
     struct files f = {.sim = t->sim};
-    enum sim_damage damage = (enum sim_damage)prng_below(&t->prng, SIM_CUT_FILE + 1);
+    enum sim_damage corruption = (enum sim_damage)prng_below(&t->prng, SIM_CUT_FILE + 1);
     uint64_t position = prng_below(&t->prng, 4) == 0 ? 0 : prng_below(&t->prng, 5000);
 
     (void)env_dir_list(env, "/log", note_log_file, &f);
@@ -64,8 +64,8 @@ static bool harm_a_file(struct crash_test *t, struct env *env)
         return false;
     note_file(&f, "/journal");
     note_file(&f, "/journal.copy");
-    if (sim_disk_damage(t->host, f.chosen, position, damage) == 0)
-        printf("%s: damage %d at %" PRIu64 "\n", f.chosen, damage, position);
+    if (sim_disk_damage(t->host, f.chosen, position, corruption) == 0)
+        printf("%s: disk fault %d at %" PRIu64 "\n", f.chosen, corruption, position);
     return strstr(f.chosen, ".log") != NULL;
 }
 
@@ -79,61 +79,62 @@ static bool is_closed(void *data)
     return ((struct crash_test *)data)->closed;
 }
 
-/* What only a read finds ends the log; its replica opens it again. */
+/* Reopens a log that failed because a read found corruption, as its replica would. */
 static void open_again(struct crash_test *t)
 {
     struct journal_group g;
 
     assert_int_equal(t->failures, 1);
     t->closed = false;
-    log_close(t->life.log, false, on_closed, t);
+    log_close(t->process.log, false, on_closed, t);
     assert_true(sim_run_until(t->sim, 10000 * MS, is_closed, t));
     t->failures = 0;
     crash_open_log(t);
-    journal_get(t->life.journal, GROUP, &g);
+    journal_get(t->process.journal, GROUP, &g);
     assert_true(g.damaged);
 }
 
-static uint64_t floor_of(const struct crash_test *t)
+static uint64_t durable_index_of(const struct crash_test *t)
 {
     struct journal_group g;
 
-    journal_get(t->life.journal, GROUP, &g);
+    journal_get(t->process.journal, GROUP, &g);
     return g.floor_index;
 }
 
-/* What is there is right, what is missing up to the index `vouched` is known to be missing, and of what was
- * acknowledged nothing stood behind the end that is on record. And so it goes on. */
-static void check_what_is_left(struct crash_test *t, uint64_t vouched)
+/* Checks that the remaining entries are correct, that any loss up to `required_index` was detected, and that
+ * no acknowledged entry lies beyond the known end. Then runs another crash cycle. */
+static void check_remaining_log(struct crash_test *t, uint64_t required_index)
 {
-    struct snapshot_of_log *s = memory_zalloc(sizeof(*s));
+    struct log_state *s = memory_zalloc(sizeof(*s));
     struct journal_group g;
 
     if (crash_load(t, s) != 0) {
         open_again(t);
         assert_int_equal(crash_load(t, s), 0);
     }
-    journal_get(t->life.journal, GROUP, &g);
-    assert_true(vouched < UINT64_MAX || !g.damaged);
-    crash_check_states(t, s, g.damaged ? 0 : vouched);
+    journal_get(t->process.journal, GROUP, &g);
+    assert_true(required_index < UINT64_MAX || !g.damaged);
+    crash_check_states(t, s, g.damaged ? 0 : required_index);
     if (g.known_end_index > 0)
-        assert_true(g.known_end_index >= crash_must_have(t, t->count - 1));
+        assert_true(g.known_end_index >= crash_last_required_index(t, t->count - 1));
     crash_begin_states(t, s);
-    crash_live_on(t);
+    crash_and_recover(t);
 }
 
-/* Whatever was being written, finished, made or deleted. With no segment harmed, nothing is missing. */
-static void crash_and_harm(struct crash_test *t)
+/* Crashes during arbitrary operations and then corrupts a file. Unless that file is a segment, no entry may
+ * be lost. */
+static void crash_and_corrupt(struct crash_test *t)
 {
-    for (uint64_t lives = prng_below(&t->prng, 4); lives > 0; lives--)
-        crash_live_on(t);
-    crash_live(t);
+    for (uint64_t processes = prng_below(&t->prng, 4); processes > 0; processes--)
+        crash_and_recover(t);
+    crash_run_until_crash(t);
     struct env *env = sim_host_restart(t->host);
-    bool is_segment = harm_a_file(t, env);
+    bool is_segment = corrupt_random_file(t, env);
     crash_open_journal(t, env);
-    uint64_t vouched = is_segment ? floor_of(t) : UINT64_MAX;
+    uint64_t required_index = is_segment ? durable_index_of(t) : UINT64_MAX;
     crash_open_log(t);
-    check_what_is_left(t, vouched);
+    check_remaining_log(t, required_index);
 }
 
 static void on_read(struct log_range_req *req, int status)
@@ -145,7 +146,7 @@ static void on_read(struct log_range_req *req, int status)
 
 static void read_somewhere(struct crash_test *t)
 {
-    struct log *log = t->life.log;
+    struct log *log = t->process.log;
     uint64_t first = log_first_index(log), last = log_last_index(log);
     struct log_range_req *req = memory_zalloc(sizeof(*req));
 
@@ -154,55 +155,56 @@ static void read_somewhere(struct crash_test *t)
         free(req);
 }
 
-/* Found by a reader while segments are finished, made, cut and deleted; or not before the next start. */
-static void harm_it_alive(struct crash_test *t)
+/* Corrupts a file while segments are sealed, created, truncated and deleted. Either a read or the next start
+ * detects it. */
+static void corrupt_while_running(struct crash_test *t)
 {
     for (unsigned i = 0; i < 40; i++)
-        crash_do_something(t);
+        crash_random_operation(t);
     sim_run_for(t->sim, prng_below(&t->prng, 1500 * MS));
-    (void)harm_a_file(t, t->life.env);
+    (void)corrupt_random_file(t, t->process.env);
     for (unsigned i = 0; i < 40 && t->failures == 0; i++) {
-        crash_do_something(t);
+        crash_random_operation(t);
         read_somewhere(t);
         sim_run_for(t->sim, prng_below(&t->prng, 2 * MS));
     }
-    uint64_t vouched = floor_of(t);
+    uint64_t required_index = durable_index_of(t);
     if (t->failures > 0) {
         open_again(t);
     } else {
         sim_host_crash(t->host);
-        crash_end_life(t);
+        crash_end_process(t);
         crash_open_journal(t, sim_host_restart(t->host));
-        vouched = floor_of(t);
+        required_index = durable_index_of(t);
         crash_open_log(t);
     }
-    check_what_is_left(t, vouched);
+    check_remaining_log(t, required_index);
 }
 
-static void damage_in_a_living_log_is_no_wrong_data(void **state)
+static void test_corruption_of_open_log_never_returns_wrong_data(void **state)
 {
     uint64_t first = unit_seed();
 
     (void)state;
-    for (uint64_t i = 0; i < HARMED_SEEDS; i++)
-        crash_run(first + i, harm_it_alive);
+    for (uint64_t i = 0; i < SEEDS; i++)
+        crash_run(first + i, corrupt_while_running);
 }
 
-static void damage_after_a_crash_is_no_wrong_data(void **state)
+static void test_corruption_after_crash_never_returns_wrong_data(void **state)
 {
     uint64_t first = unit_seed();
 
     (void)state;
-    for (uint64_t i = 0; i < HARMED_SEEDS; i++)
-        crash_run(first + i, crash_and_harm);
+    for (uint64_t i = 0; i < SEEDS; i++)
+        crash_run(first + i, crash_and_corrupt);
 }
 
 int main(void)
 {
-    setvbuf(stdout, NULL, _IONBF, 0); /* the seed must be seen even when an assertion ends it all */
+    setvbuf(stdout, NULL, _IONBF, 0); /* Show the seed even if an assertion aborts the process. */
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(damage_after_a_crash_is_no_wrong_data),
-        cmocka_unit_test(damage_in_a_living_log_is_no_wrong_data),
+        cmocka_unit_test(test_corruption_after_crash_never_returns_wrong_data),
+        cmocka_unit_test(test_corruption_of_open_log_never_returns_wrong_data),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,10 @@
-/* Indexes and the marker of a clean end can be made anew: whatever happens to them, the log is the same. */
+/* Tests that indexes and the clean shutdown marker are rebuilt, so their corruption never changes the log. */
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* Index files are derived: whatever happens to them, the log is the same. */
-static void index_files_are_rebuilt(void **state)
+static void test_recovery_with_missing_or_corrupt_indexes_rebuilds_them(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -33,9 +32,9 @@ static void index_files_are_rebuilt(void **state)
     }
 }
 
-/* A batch's checksum leaves out its base offset: nothing but its place tells that it is wrong. The very first
- * one has none before it, and offset 0 is where every log has begun. */
-static void the_first_of_all_segments_begins_at_0(void **state)
+/* A batch's checksum does not cover its base offset, so only its position reveals a wrong one. The very first
+ * batch has no predecessor, but must have offset 0. */
+static void test_recovery_requires_first_segment_to_start_at_offset_0(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -60,7 +59,7 @@ static void the_first_of_all_segments_begins_at_0(void **state)
     }
 }
 
-static void leftovers_of_a_died_creation_are_removed(void **state)
+static void test_recovery_with_orphaned_index_removes_it(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -75,7 +74,7 @@ static void leftovers_of_a_died_creation_are_removed(void **state)
     fixture_check(f);
 }
 
-static void a_stale_or_broken_marker_is_not_believed(void **state)
+static void test_recovery_with_stale_or_corrupt_marker_ignores_it(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -90,7 +89,7 @@ static void a_stale_or_broken_marker_is_not_believed(void **state)
     assert_false(f->recovery.clean);
     fixture_check(f);
     fixture_close(f, true);
-    /* A file that is not the size that the marker knows. */
+    /* Make the file size differ from the size in the marker. */
     helper_fill(path, helper_file_size(path), "\0\0\0", 3);
     fixture_open(f);
     assert_false(f->recovery.clean);
@@ -99,7 +98,7 @@ static void a_stale_or_broken_marker_is_not_believed(void **state)
     fixture_check(f);
 }
 
-/* ---- what is no file ---- */
+/* ---- directories and pipes in place of files ---- */
 
 static void make_directory(const char *path)
 {
@@ -117,15 +116,14 @@ static void make_pipe(const char *path)
 
 static void (*const makers[])(const char *path) = {make_directory, make_pipe};
 
-static void put_in_place(const char *path, int kind)
+static void replace_with_special_file(const char *path, int kind)
 {
     remove(path);
     makers[kind](path);
 }
 
-/* An index is made anew, and what stood in its place set aside; likewise the marker, and what belongs to no
- * segment. */
-static void what_is_no_file_does_not_stand_in_the_way(void **state)
+/* A directory or pipe in place of an index, an orphaned index or the marker is moved away or removed. */
+static void test_recovery_with_special_file_as_index_or_marker_succeeds(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -134,11 +132,11 @@ static void what_is_no_file_does_not_stand_in_the_way(void **state)
     for (int kind = 0; kind < 2; kind++) {
         fixture_close(f, true);
         fixture_segment_path(f, kind == 0 ? inner.second : inner.third, ".idx", path);
-        put_in_place(path, kind);
+        replace_with_special_file(path, kind);
         fixture_segment_path(f, 999999, ".idx", path);
-        put_in_place(path, kind);
+        replace_with_special_file(path, kind);
         snprintf(path, sizeof(path), "%.400s/clean", f->log_directory);
-        put_in_place(path, kind);
+        replace_with_special_file(path, kind);
         fixture_open(f);
         assert_false(f->recovery.damaged);
         fixture_check(f);
@@ -147,16 +145,16 @@ static void what_is_no_file_does_not_stand_in_the_way(void **state)
     }
 }
 
-/* In place of a segment it is as good as none. */
-static void what_is_no_file_is_no_segment(void **state)
+/* A directory or pipe in place of a segment counts as a missing segment. */
+static void test_recovery_with_special_file_as_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
 
     for (int i = 0; i < 2; i++) {
         fixture_close(f, false);
-        put_in_place(i == 0 ? inner.third_path : inner.second_path, i);
-        fixture_expect_damage(f, i == 0 ? inner.third : inner.second);
+        replace_with_special_file(i == 0 ? inner.third_path : inner.second_path, i);
+        fixture_expect_corruption(f, i == 0 ? inner.third : inner.second);
         assert_non_null(strstr(f->recovery.message, "not a regular file"));
     }
 }
@@ -166,12 +164,12 @@ static void what_is_no_file_is_no_segment(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(index_files_are_rebuilt),
-        TEST(the_first_of_all_segments_begins_at_0),
-        TEST(leftovers_of_a_died_creation_are_removed),
-        TEST(a_stale_or_broken_marker_is_not_believed),
-        TEST(what_is_no_file_does_not_stand_in_the_way),
-        TEST(what_is_no_file_is_no_segment),
+        TEST(test_recovery_with_missing_or_corrupt_indexes_rebuilds_them),
+        TEST(test_recovery_requires_first_segment_to_start_at_offset_0),
+        TEST(test_recovery_with_orphaned_index_removes_it),
+        TEST(test_recovery_with_stale_or_corrupt_marker_ignores_it),
+        TEST(test_recovery_with_special_file_as_index_or_marker_succeeds),
+        TEST(test_recovery_with_special_file_as_segment_reports_corruption),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
-/* What is right on the disk, and read wrongly or not at all. */
+/* Tests recovery when intact data on the disk is read incorrectly or cannot be read. */
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 
-/* True: fewer reads than that were needed. */
+/* Opens the log with a bit flip in the given read. Returns true if recovery needed fewer reads than that. */
 static bool open_with_wrong_bit(struct fixture *f, unsigned read)
 {
-    f->faults.misread = (struct misread){.countdown = read, .place = prng_next(&f->prng)};
+    f->faults.misread = (struct misread){.countdown = read, .byte = prng_next(&f->prng)};
     fixture_open(f);
     bool is_over = f->faults.misread.countdown > 0;
     f->faults.misread = (struct misread){0};
@@ -16,10 +16,10 @@ static bool open_with_wrong_bit(struct fixture *f, unsigned read)
     return is_over;
 }
 
-/* Whichever read it is, and whether it decides about the log's end or copies what is kept. */
-static void one_wrong_bit_on_the_way_from_the_disk_loses_nothing(void **state)
+/* Covers every read, both those that find the end of the log and those that rewrite its data. */
+static void test_recovery_with_bit_flip_during_read_loses_nothing(void **state)
 {
-    enum { PLACES = 8 };
+    enum { POSITIONS = 8 };
     struct fixture *f = *state;
     bool is_over = false;
 
@@ -27,17 +27,17 @@ static void one_wrong_bit_on_the_way_from_the_disk_loses_nothing(void **state)
     fixture_open_filled(f, 30, 2, 500);
     fixture_crash(f);
     for (unsigned read = 1; !is_over; read++) {
-        for (int i = 0; i < PLACES; i++) {
-            fixture_put_floor(f, 20);
+        for (int i = 0; i < POSITIONS; i++) {
+            fixture_put_durable_index(f, 20);
             is_over = open_with_wrong_bit(f, read);
-            open_with_wrong_bit(f, 0); /* it was not written back either */
+            open_with_wrong_bit(f, 0); /* The flipped bit must not have been written back. */
         }
     }
 }
 
-/* Nor does one that fails: the log is not opened then, or it is whole. Without an index file, the first batch
- * of all tells where the log begins. */
-static void one_read_that_fails_loses_nothing(void **state)
+/* After a failed read, the log either fails to open or is intact. The index is removed, so the start offset
+ * must be read from the first batch. */
+static void test_recovery_with_one_failed_read_loses_nothing(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -69,8 +69,8 @@ static void one_read_that_fails_loses_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(one_wrong_bit_on_the_way_from_the_disk_loses_nothing),
-        TEST(one_read_that_fails_loses_nothing),
+        TEST(test_recovery_with_bit_flip_during_read_loses_nothing),
+        TEST(test_recovery_with_one_failed_read_loses_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What a power loss must not take: found by seeds of the simulated cluster. */
+/* Regression tests for data that must survive a power loss, found by the cluster simulator. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -15,8 +15,8 @@
 enum { SEEDS = 40 };
 static const uint64_t wait_ns = UINT64_C(10000000000);
 
-/* A data directory is bound to its node for good as soon as it was opened. */
-static void a_new_data_directory_stays(void **state)
+/* A data directory's identity is durable as soon as it has been opened. */
+static void test_new_data_directory_survives_power_loss(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -34,9 +34,9 @@ static void a_new_data_directory_stays(void **state)
     }
 }
 
-/* ---- a sync that failed, and a process that starts again without a restart of the machine ---- */
+/* ---- a failed sync, followed by a process restart without a reboot ---- */
 
-struct life {
+struct process {
     struct journal *journal;
     uint64_t awaited;
     bool failed;
@@ -50,44 +50,44 @@ static void on_durable(void *data, uint64_t sequence)
 static void on_failed(void *data, int status)
 {
     (void)status;
-    ((struct life *)data)->failed = true;
+    ((struct process *)data)->failed = true;
 }
 
 static bool is_failed(void *data)
 {
-    return ((struct life *)data)->failed;
+    return ((struct process *)data)->failed;
 }
 
 static bool is_durable(void *data)
 {
-    const struct life *l = data;
+    const struct process *l = data;
     return journal_durable(l->journal) >= l->awaited;
 }
 
-static void begin(struct life *l, struct env *env, uint64_t seed)
+static void begin(struct process *l, struct env *env, uint64_t seed)
 {
     const struct journal_options options = {
         .env = env, .path = "/journal", .durable = on_durable, .failed = on_failed, .data = l};
     char message[512];
-    *l = (struct life){.journal = NULL};
+    *l = (struct process){.journal = NULL};
     if (journal_open(&options, &l->journal, message, sizeof(message)) != 0)
         fail_msg("seed %llu: %s", (unsigned long long)seed, message);
 }
 
-static uint64_t term_of(const struct life *l)
+static uint64_t term_of(const struct process *l)
 {
     struct journal_group group;
     journal_get(l->journal, 7, &group);
     return group.term;
 }
 
-static void a_failed_sync_leaves_no_hole(void **state)
+static void test_journal_reopened_after_failed_sync_survives_power_loss(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
-        struct life l;
+        struct process l;
         begin(&l, sim_host_env(host), seed);
         l.awaited = journal_put_hard_state(l.journal, 7, 1, 1);
         assert_true(sim_run_until(sim, wait_ns, is_durable, &l));
@@ -108,10 +108,10 @@ static void a_failed_sync_leaves_no_hole(void **state)
     }
 }
 
-/* ---- damage to one copy of the journal, whatever was going on when the power went ---- */
+/* ---- corruption of one journal copy after a power loss ---- */
 
-/* Returns the last term that was durable. */
-static uint64_t vote_until_the_power_goes(struct sim *sim, struct sim_host *host, struct life *l)
+/* Writes votes and then cuts the power. Returns the last durable term. */
+static uint64_t vote_until_power_loss(struct sim *sim, struct sim_host *host, struct process *l)
 {
     uint64_t first = term_of(l);
     uint64_t puts = 1 + sim_random(sim, 150);
@@ -124,7 +124,7 @@ static uint64_t vote_until_the_power_goes(struct sim *sim, struct sim_host *host
     return durable;
 }
 
-static void damage_after_a_power_loss_forgets_no_vote(void **state)
+static void test_journal_corruption_after_power_loss_loses_no_vote(void **state)
 {
     static const char *const copies[] = {"/journal", "/journal.copy"};
     (void)state;
@@ -132,14 +132,14 @@ static void damage_after_a_power_loss_forgets_no_vote(void **state)
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
         struct env *env = sim_host_env(host);
-        struct life l;
+        struct process l;
         uint64_t durable = 0;
-        for (unsigned life = 0; life < 8; life++) {
-            env->small_bounds = 1u << BOUND_JOURNAL; /* it is often rewritten */
+        for (unsigned process = 0; process < 8; process++) {
+            env->small_bounds = 1u << BOUND_JOURNAL; /* Force frequent compactions. */
             begin(&l, env, seed);
             if (term_of(&l) < durable)
-                fail_msg("seed %llu, life %u: a vote is forgotten", (unsigned long long)seed, life);
-            durable = vote_until_the_power_goes(sim, host, &l);
+                fail_msg("seed %llu, restart %u: a vote was lost", (unsigned long long)seed, process);
+            durable = vote_until_power_loss(sim, host, &l);
             (void)sim_disk_damage(host, copies[seed % 2], sim_random(sim, 4096),
                                   (enum sim_damage)sim_random(sim, SIM_CUT_FILE + 1));
             env = sim_host_restart(host);
@@ -151,9 +151,9 @@ static void damage_after_a_power_loss_forgets_no_vote(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_data_directory_stays),
-        cmocka_unit_test(a_failed_sync_leaves_no_hole),
-        cmocka_unit_test(damage_after_a_power_loss_forgets_no_vote),
+        cmocka_unit_test(test_new_data_directory_survives_power_loss),
+        cmocka_unit_test(test_journal_reopened_after_failed_sync_survives_power_loss),
+        cmocka_unit_test(test_journal_corruption_after_power_loss_loses_no_vote),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

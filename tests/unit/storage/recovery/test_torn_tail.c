@@ -1,9 +1,9 @@
-/* The end of a log after a crash: what was being written is cut off, and that is no damage. */
+/* Tests that an interrupted write at the end of a log is discarded and not reported as corruption. */
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-static void a_tail_torn_at_any_byte_is_cut(void **state)
+static void test_recovery_with_tail_torn_at_any_byte_discards_last_batch(void **state)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -17,19 +17,20 @@ static void a_tail_torn_at_any_byte_is_cut(void **state)
     fixture_segment_path(f, 1, ".log", path);
     snprintf(saved, sizeof(saved), "%s.saved", path);
     unsigned char *content = helper_content(path, end);
-    fixture_put_floor(f, 3);
+    fixture_put_durable_index(f, 3);
     model_truncate(&f->model, f->model.n);
-    /* It ends with zeros: the last record's number of headers, and what its random value may end with.
-     * Without those nothing is missing. */
-    size_t whole = last;
-    while (content[end - last + whole - 1] == 0)
-        whole--;
-    for (size_t kept = 0; kept < whole; kept++) {
+    /* The batch ends in zeros: the last record's header count, and possibly the end of its random value.
+     * Zeroing those bytes would not change it. */
+    size_t intact = last;
+    while (content[end - last + intact - 1] == 0)
+        intact--;
+    for (size_t kept = 0; kept < intact; kept++) {
         helper_fill(path, 0, content, end);
         helper_fill(path, end - last + kept, zeros, last - kept);
         fixture_open(f);
         assert_int_equal(f->recovery.damaged, false);
-        assert_int_equal(f->recovery.torn_bytes > 0, kept >= 8); /* the first byte that is not zero */
+        /* The first nonzero byte is the eighth. */
+        assert_int_equal(f->recovery.torn_bytes > 0, kept >= 8);
         fixture_check_state(f);
         fixture_close(f, false);
         assert_int_equal(fixture_count_files(f, ".damaged"), 0);
@@ -41,7 +42,7 @@ static void a_tail_torn_at_any_byte_is_cut(void **state)
     fixture_check(f);
 }
 
-static void a_file_cut_at_any_byte_loses_only_the_last_batch(void **state)
+static void test_recovery_with_file_ending_inside_batch_loses_only_that_batch(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -52,7 +53,7 @@ static void a_file_cut_at_any_byte_loses_only_the_last_batch(void **state)
     fixture_crash(f);
     fixture_segment_path(f, 1, ".log", path);
     helper_truncate(path, end - 1);
-    fixture_put_floor(f, 3);
+    fixture_put_durable_index(f, 3);
     model_truncate(&f->model, f->model.n);
     for (size_t kept = last - 1; kept > 0; kept -= kept > 10 ? 7 : 1) {
         fixture_open(f);
@@ -64,7 +65,7 @@ static void a_file_cut_at_any_byte_loses_only_the_last_batch(void **state)
     }
 }
 
-static void garbage_behind_the_end_is_cut(void **state)
+static void test_recovery_with_garbage_after_last_batch_discards_it(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -86,8 +87,8 @@ static void garbage_behind_the_end_is_cut(void **state)
     fixture_check(f);
 }
 
-/* As after kill -9, without any floor, and with a wrong bit in the `back`th batch from the end; gives the
- * size of a batch. */
+/* Simulates kill -9 with no recorded durable index, and flips a bit in batch number `back` from the end.
+ * Returns the batch size. */
 static size_t crash_and_flip(struct fixture *f, unsigned back)
 {
     char path[HELPER_PATH_MAX];
@@ -95,13 +96,13 @@ static size_t crash_and_flip(struct fixture *f, unsigned back)
     uint64_t end = log_size_bytes(f->log);
 
     fixture_crash(f);
-    fixture_put_floor(f, 0);
+    fixture_put_durable_index(f, 0);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, end - back * size + 200, 4);
     return size;
 }
 
-static void a_bad_batch_within_reach_of_a_round_is_a_torn_tail(void **state)
+static void test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail(void **state)
 {
     struct fixture *f = *state;
 
@@ -110,25 +111,25 @@ static void a_bad_batch_within_reach_of_a_round_is_a_torn_tail(void **state)
     size_t size = crash_and_flip(f, 10);
     fixture_open(f);
     assert_false(f->recovery.damaged);
-    assert_in_range(f->recovery.torn_bytes, 10 * size - 8, 10 * size - 1); /* it ends in a zero, or several */
+    /* The trailing zeros of the last batch are not counted. */
+    assert_in_range(f->recovery.torn_bytes, 10 * size - 8, 10 * size - 1);
     model_truncate(&f->model, 32);
     fixture_check(f);
 }
 
-/* What stands further behind than one round can reach proves that the bad batch had been
- * synced. */
-static void a_valid_batch_far_behind_proves_damage(void **state)
+/* A valid batch further away than one flush can cover proves that the invalid batch had been synced. */
+static void test_recovery_with_valid_batch_far_after_invalid_one_reports_corruption(void **state)
 {
     struct fixture *f = *state;
 
     f->options.segment_bytes = 64 << 20;
     fixture_open_filled(f, 40, 1, 500000);
     crash_and_flip(f, 38);
-    fixture_expect_damage(f, 4);
+    fixture_expect_corruption(f, 4);
 }
 
-/* A node that dies again and again within a second would never note it later. */
-static void what_was_recovered_is_noted_at_once(void **state)
+/* A node that keeps crashing within a second would otherwise never record the index. */
+static void test_recovery_records_durable_index_immediately(void **state)
 {
     struct fixture *f = *state;
     struct journal_group group;
@@ -137,7 +138,7 @@ static void what_was_recovered_is_noted_at_once(void **state)
     journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.floor_index, 0);
     fixture_crash(f);
-    fixture_put_floor(f, 0);
+    fixture_put_durable_index(f, 0);
     fixture_open(f);
     journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.floor_index, log_last_index(f->log));
@@ -148,12 +149,12 @@ static void what_was_recovered_is_noted_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_tail_torn_at_any_byte_is_cut),
-        TEST(a_file_cut_at_any_byte_loses_only_the_last_batch),
-        TEST(garbage_behind_the_end_is_cut),
-        TEST(a_bad_batch_within_reach_of_a_round_is_a_torn_tail),
-        TEST(a_valid_batch_far_behind_proves_damage),
-        TEST(what_was_recovered_is_noted_at_once),
+        TEST(test_recovery_with_tail_torn_at_any_byte_discards_last_batch),
+        TEST(test_recovery_with_file_ending_inside_batch_loses_only_that_batch),
+        TEST(test_recovery_with_garbage_after_last_batch_discards_it),
+        TEST(test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail),
+        TEST(test_recovery_with_valid_batch_far_after_invalid_one_reports_corruption),
+        TEST(test_recovery_records_durable_index_immediately),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,10 @@
-/* Segments that are missing, or whole and in the wrong place. */
+/* Tests recovery with segments that are missing, or intact but misplaced. */
 #include "tests/unit/storage/helper_forge.h"
 #include "tests/unit/storage/helper_recovery.h"
 #include <stdio.h>
 #include <string.h>
 
-static void a_missing_segment_is_damage(void **state)
+static void test_recovery_with_missing_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -12,7 +12,7 @@ static void a_missing_segment_is_damage(void **state)
     uint64_t last = log_last_index(f->log);
     fixture_crash(f);
     remove(inner.second_path);
-    fixture_expect_damage(f, inner.second);
+    fixture_expect_corruption(f, inner.second);
     assert_int_equal(fixture_known_end(f), last);
     assert_int_equal(f->recovery.known_end_term, 1);
     assert_non_null(strstr(f->recovery.message, "missing"));
@@ -24,14 +24,14 @@ static void a_missing_segment_is_damage(void **state)
     fixture_check(f);
 }
 
-static void a_missing_last_segment_is_damage_below_the_floor(void **state)
+static void test_recovery_with_missing_durable_last_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
     uint64_t last = 0;
 
     fixture_several_segments(f);
-    fixture_put_floor(f, log_last_index(f->log));
+    fixture_put_durable_index(f, log_last_index(f->log));
     for (uint64_t i = 1; i <= log_last_index(f->log); i++) {
         fixture_segment_path(f, i, ".log", path);
         if (helper_file_exists(path))
@@ -40,21 +40,21 @@ static void a_missing_last_segment_is_damage_below_the_floor(void **state)
     fixture_crash(f);
     fixture_segment_path(f, last, ".log", path);
     remove(path);
-    fixture_expect_damage(f, last);
+    fixture_expect_corruption(f, last);
 }
 
-static void all_files_missing_is_damage(void **state)
+static void test_recovery_with_all_files_missing_reports_corruption(void **state)
 {
     struct fixture *f = *state;
 
     fixture_open_filled(f, 5, 2, 100);
-    fixture_put_floor(f, 6);
+    fixture_put_durable_index(f, 6);
     fixture_close(f, true);
     assert_int_equal(env_dir_remove(f->env, f->log_directory), 0);
-    fixture_expect_damage(f, 1);
+    fixture_expect_corruption(f, 1);
 }
 
-static void swapped_segments_are_damage(void **state)
+static void test_recovery_with_swapped_segments_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -65,27 +65,27 @@ static void swapped_segments_are_damage(void **state)
     assert_int_equal(rename(inner.second_path, aside), 0);
     assert_int_equal(rename(inner.third_path, inner.second_path), 0);
     assert_int_equal(rename(aside, inner.third_path), 0);
-    fixture_expect_damage(f, inner.second);
+    fixture_expect_corruption(f, inner.second);
 }
 
-static void an_empty_segment_in_the_middle_is_damage(void **state)
+static void test_recovery_with_empty_middle_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
 
     fixture_crash(f);
     helper_truncate(inner.second_path, 0);
-    fixture_expect_damage(f, inner.second);
+    fixture_expect_corruption(f, inner.second);
 }
 
-static void another_groups_files_are_damage(void **state)
+static void test_recovery_with_files_of_other_raft_group_reports_corruption(void **state)
 {
     struct fixture *f = *state;
 
     fixture_several_segments(f);
     fixture_sync(f);
     fixture_close(f, true);
-    f->options.raft_group_id++; /* as if the directories had been swapped */
+    f->options.raft_group_id++; /* Simulates swapped replica directories. */
     fixture_open(f);
     assert_true(f->recovery.damaged);
     assert_int_equal(log_last_index(f->log), 0);
@@ -95,12 +95,12 @@ static void another_groups_files_are_damage(void **state)
 
 static void expect_another_file(struct fixture *f, uint64_t index)
 {
-    fixture_expect_damage(f, index);
+    fixture_expect_corruption(f, index);
     assert_non_null(strstr(f->recovery.message, "another"));
     assert_true(fixture_count_files(f, ".damaged") > 0);
 }
 
-static void a_fitting_file_of_another_log_is_damage(void **state)
+static void test_recovery_with_forged_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -111,8 +111,8 @@ static void a_fitting_file_of_another_log_is_damage(void **state)
     assert_true(fixture_known_end(f) > inner.third);
 }
 
-/* It begins as it should: what had been there before a part of it was replaced. */
-static void an_older_copy_of_a_segment_is_damage(void **state)
+/* The first half matches, as in a copy taken before a suffix was truncated and rewritten. */
+static void test_recovery_with_older_copy_of_segment_reports_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -122,7 +122,7 @@ static void an_older_copy_of_a_segment_is_damage(void **state)
     expect_another_file(f, inner.second);
 }
 
-static void a_fitting_last_file_is_damage_and_no_end(void **state)
+static void test_recovery_with_forged_last_segment_reports_unknown_end(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -140,15 +140,15 @@ static void a_fitting_last_file_is_damage_and_no_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_missing_segment_is_damage),
-        TEST(a_missing_last_segment_is_damage_below_the_floor),
-        TEST(all_files_missing_is_damage),
-        TEST(swapped_segments_are_damage),
-        TEST(an_empty_segment_in_the_middle_is_damage),
-        TEST(another_groups_files_are_damage),
-        TEST(a_fitting_file_of_another_log_is_damage),
-        TEST(an_older_copy_of_a_segment_is_damage),
-        TEST(a_fitting_last_file_is_damage_and_no_end),
+        TEST(test_recovery_with_missing_segment_reports_corruption),
+        TEST(test_recovery_with_missing_durable_last_segment_reports_corruption),
+        TEST(test_recovery_with_all_files_missing_reports_corruption),
+        TEST(test_recovery_with_swapped_segments_reports_corruption),
+        TEST(test_recovery_with_empty_middle_segment_reports_corruption),
+        TEST(test_recovery_with_files_of_other_raft_group_reports_corruption),
+        TEST(test_recovery_with_forged_segment_reports_corruption),
+        TEST(test_recovery_with_older_copy_of_segment_reports_corruption),
+        TEST(test_recovery_with_forged_last_segment_reports_unknown_end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
