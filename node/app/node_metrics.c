@@ -131,7 +131,7 @@ static void add_flusher(struct node *n, struct node_metrics *m)
                           "Time of the fdatasync that ends one flush of a log.", "", &stats->sync_ns);
     metrics_add_counter(&n->metrics, &m->rounds, "flotilla_log_rounds_total",
                         "Log flushes (group commits), each of which is a write followed by a sync.", "",
-                        &stats->rounds);
+                        &stats->flushes);
     metrics_add_counter(&n->metrics, &m->bytes, "flotilla_log_written_bytes_total", "Bytes written to logs.",
                         "", &stats->bytes);
     metrics_add_counter(&n->metrics, &m->failures, "flotilla_log_sync_failures_total",

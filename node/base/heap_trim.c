@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { WORTH_BYTES = 12 * 1024 * 1024, KEEP_BYTES = 4 * 1024 * 1024 };
+enum { MIN_TRIM_BYTES = 12 * 1024 * 1024, KEEP_BYTES = 4 * 1024 * 1024 };
 
-size_t slack_anonymous_bytes(void)
+size_t heap_anonymous_bytes(void)
 {
     unsigned long total, resident, shared;
     FILE *f = fopen("/proc/self/statm", "re");
@@ -17,33 +17,33 @@ size_t slack_anonymous_bytes(void)
     return n == 3 && resident > shared ? (resident - shared) * (size_t)sysconf(_SC_PAGESIZE) : 0;
 }
 
-size_t slack_bytes(void)
+size_t heap_unused_bytes(void)
 {
     struct mallinfo2 info = mallinfo2();
-    size_t used = info.uordblks + info.hblkhd, held = slack_anonymous_bytes();
+    size_t used = info.uordblks + info.hblkhd, held = heap_anonymous_bytes();
     return held > used ? held - used : 0;
 }
 
-bool slack_look(struct slack *s, size_t bytes)
+bool heap_trim_sample(struct heap_trim *s, size_t bytes)
 {
-    if (bytes < s->left)
-        s->left = bytes;
-    s->bytes[s->looks++ % SLACK_LOOKS] = bytes;
-    if (s->looks < SLACK_LOOKS)
+    if (bytes < s->unreleasable_bytes)
+        s->unreleasable_bytes = bytes;
+    s->bytes[s->sample_count++ % HEAP_TRIM_SAMPLES] = bytes;
+    if (s->sample_count < HEAP_TRIM_SAMPLES)
         return false;
-    for (unsigned i = 0; i < SLACK_LOOKS; i++)
-        if (s->bytes[i] < s->left + WORTH_BYTES)
+    for (unsigned i = 0; i < HEAP_TRIM_SAMPLES; i++)
+        if (s->bytes[i] < s->unreleasable_bytes + MIN_TRIM_BYTES)
             return false;
-    s->looks = 0;
+    s->sample_count = 0;
     return true;
 }
 
-void slack_release(void)
+void heap_trim_release(void)
 {
     malloc_trim(KEEP_BYTES);
 }
 
-void slack_note_left(struct slack *s, size_t bytes)
+void heap_trim_set_unreleasable(struct heap_trim *s, size_t bytes)
 {
-    s->left = bytes;
+    s->unreleasable_bytes = bytes;
 }

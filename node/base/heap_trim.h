@@ -9,27 +9,28 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { SLACK_LOOKS = 4 };
+enum { HEAP_TRIM_SAMPLES = 4 };
 
 /* The most recent samples of unused heap memory. Must be zero-initialized. */
-struct slack {
-    size_t bytes[SLACK_LOOKS];
-    unsigned looks;
-    size_t left; /* Unused bytes that the last trim could not release because of fragmentation. */
+struct heap_trim {
+    size_t bytes[HEAP_TRIM_SAMPLES];
+    unsigned sample_count;
+    size_t
+        unreleasable_bytes; /* Unused bytes that the last trim could not release because of fragmentation. */
 };
 
 /* Returns the resident memory of the process that is not backed by a file, or 0 if that is unknown. */
-size_t slack_anonymous_bytes(void);
+size_t heap_anonymous_bytes(void);
 /* Returns the resident memory that is not allocated, in bytes, or 0 if that is unknown. */
-size_t slack_bytes(void);
+size_t heap_unused_bytes(void);
 /* Records a sample of the unused bytes; call it at regular intervals. Returns true if the last
  * HEAP_TRIM_SAMPLES samples were all large enough to justify a trim, and then restarts the count. */
-bool slack_look(struct slack *s, size_t bytes);
+bool heap_trim_sample(struct heap_trim *s, size_t bytes);
 /* Returns unused heap memory to the operating system. This takes a few milliseconds per 100 MB, and longer if
  * the heap is fragmented. Small free blocks are not returned. */
-void slack_release(void);
+void heap_trim_release(void);
 /* Records how many bytes were still unused right after a trim. That amount does not count toward the next
  * trim. */
-void slack_note_left(struct slack *s, size_t bytes);
+void heap_trim_set_unreleasable(struct heap_trim *s, size_t bytes);
 
 #endif

@@ -39,11 +39,11 @@ int64_t log_limit_pass(struct log_limit *l, uint64_t now_ms, const char *message
 {
     struct log_limit_slot *slot = find(l, key_of(message, peer), now_ms);
     if (now_ms < slot->until_ms) {
-        slot->held_back++;
+        slot->suppressed++;
         return -1;
     }
-    int64_t held_back = (int64_t)slot->held_back;
-    slot->held_back = 0;
+    int64_t suppressed = (int64_t)slot->suppressed;
+    slot->suppressed = 0;
     slot->until_ms = now_ms + LOG_LIMIT_INTERVAL_MS;
-    return held_back;
+    return suppressed;
 }

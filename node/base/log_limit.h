@@ -15,7 +15,7 @@ struct log_limit {
     struct log_limit_slot {
         uint64_t key; /* Hash of the message and host; 0 if the slot is free. */
         uint64_t until_ms;
-        uint64_t held_back;
+        uint64_t suppressed;
     } slots[LOG_LIMIT_HOSTS + 1]; /* Private. The last slot is the shared overflow slot. */
 };
 
@@ -26,9 +26,10 @@ int64_t log_limit_pass(struct log_limit *l, uint64_t now_ms, const char *message
 /* Calls LOG subject to the rate limit. `fields` must be a string literal. */
 #define LOG_LIMITED(limit, now_ms, peer, logger, level, message, fields, ...)                                \
     do {                                                                                                     \
-        int64_t held_back_ = log_limit_pass((limit), (now_ms), (message), (peer));                           \
-        if (held_back_ >= 0)                                                                                 \
-            LOG((logger), (level), (message), fields " held_back=%lld", __VA_ARGS__, (long long)held_back_); \
+        int64_t suppressed_ = log_limit_pass((limit), (now_ms), (message), (peer));                          \
+        if (suppressed_ >= 0)                                                                                \
+            LOG((logger), (level), (message), fields " suppressed=%lld", __VA_ARGS__,                        \
+                (long long)suppressed_);                                                                     \
     } while (0)
 
 #endif

@@ -115,11 +115,11 @@ char *logger_quote(char *out, unsigned long out_size, const char *text)
     unsigned long at = 0;
     out[at++] = '"';
     for (; *text != '\0'; text++) {
-        char piece[5];
-        unsigned long size = escape((unsigned char)*text, piece);
+        char escaped[5];
+        unsigned long size = escape((unsigned char)*text, escaped);
         if (size > out_size - at - 2)
             break;
-        memcpy(out + at, piece, size);
+        memcpy(out + at, escaped, size);
         at += size;
     }
     out[at++] = '"';

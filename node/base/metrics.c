@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* One step takes about 100 us. */
-enum { PRINTED_AT_A_TIME = 500 };
+enum { METRICS_PER_STEP = 500 };
 
 /* Printed histograms have a bucket boundary at every power of two from 2^15 ns (33 us) to 2^34 ns (17 s). */
 enum { PRINTED_FIRST_BITS = 15, PRINTED_LAST_BITS = 34 };
@@ -117,7 +117,7 @@ static void print_text(struct bytes *out, const char *text)
     bytes_append(out, text, strlen(text));
 }
 
-static void print_whole(struct bytes *out, uint64_t value)
+static void print_integer(struct bytes *out, uint64_t value)
 {
     char digits[20];
     char *first = digits + sizeof(digits);
@@ -132,7 +132,7 @@ static void print_double(struct bytes *out, double value)
 {
     if (value >= 0 && value < 1e15 && value == (double)(uint64_t)value)
         /* Most values are integers, which are much faster to print. */
-        print_whole(out, (uint64_t)value);
+        print_integer(out, (uint64_t)value);
     else if (isnan(value))
         print_text(out, "NaN");
     else if (isinf(value))
@@ -159,7 +159,7 @@ static void print_series(struct bytes *out, const struct metric_family *family, 
 
 static void print_count(struct bytes *out, uint64_t count)
 {
-    print_whole(out, count);
+    print_integer(out, count);
     print_text(out, "\n");
 }
 
@@ -201,20 +201,20 @@ static void print_value(struct bytes *out, const struct metric_family *family, c
     case METRIC_HISTOGRAM:
         print_histogram(out, family, metric);
         break;
-    case METRIC_MARK:
+    case METRIC_CURSOR:
         break;
     }
 }
 
-static void print_head(struct bytes *out, const struct metric_family *family)
+static void print_header(struct bytes *out, const struct metric_family *family)
 {
     static const char *const kinds[] = {"counter", "gauge", "histogram"};
     print_text(out, "# HELP ");
     print_text(out, family->name);
     print_text(out, " ");
     for (const char *c = family->help; *c != '\0'; c++) {
-        char piece[2] = {*c};
-        bytes_append(out, piece, *c == '"' ? 1 : escape(*c, piece));
+        char escaped[2] = {*c};
+        bytes_append(out, escaped, *c == '"' ? 1 : escape(*c, escaped));
     }
     print_text(out, "\n# TYPE ");
     print_text(out, family->name);
@@ -226,43 +226,43 @@ static void print_head(struct bytes *out, const struct metric_family *family)
 static void begin_family(struct metrics_printer *p, struct metric_family *family)
 {
     p->family = family;
-    p->has_head = false;
+    p->has_header = false;
     if (family != NULL)
-        queue_push_front(&family->metrics, &p->mark.node);
+        queue_push_front(&family->metrics, &p->cursor.node);
 }
 
 void metrics_print_start(const struct metrics *m, struct metrics_printer *p)
 {
-    p->mark = (struct metric){.kind = METRIC_MARK};
-    queue_init(&p->mark.node);
+    p->cursor = (struct metric){.kind = METRIC_CURSOR};
+    queue_init(&p->cursor.node);
     begin_family(p, m->families);
 }
 
 void metrics_print_stop(struct metrics_printer *p)
 {
-    queue_remove(&p->mark.node);
+    queue_remove(&p->cursor.node);
 }
 
 static void print_next(struct metrics_printer *p, struct bytes *out)
 {
-    struct queue *node = p->mark.node.next;
-    queue_remove(&p->mark.node);
+    struct queue *node = p->cursor.node.next;
+    queue_remove(&p->cursor.node);
     if (node == &p->family->metrics) {
         begin_family(p, p->family->hh.next);
         return;
     }
-    queue_push_front(node, &p->mark.node); /* Move the cursor past this metric. */
+    queue_push_front(node, &p->cursor.node); /* Move the cursor past this metric. */
     const struct metric *metric = QUEUE_ENTRY(node, struct metric, node);
-    if (!p->has_head && metric->kind != METRIC_MARK) {
-        print_head(out, p->family);
-        p->has_head = true;
+    if (!p->has_header && metric->kind != METRIC_CURSOR) {
+        print_header(out, p->family);
+        p->has_header = true;
     }
     print_value(out, p->family, metric);
 }
 
 bool metrics_print_some(struct metrics_printer *p, struct bytes *out)
 {
-    for (unsigned i = 0; i < PRINTED_AT_A_TIME && p->family != NULL; i++)
+    for (unsigned i = 0; i < METRICS_PER_STEP && p->family != NULL; i++)
         print_next(p, out);
     return p->family != NULL;
 }

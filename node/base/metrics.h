@@ -14,7 +14,7 @@ enum metric_kind {
     METRIC_COUNTER,
     METRIC_GAUGE,
     METRIC_HISTOGRAM,
-    METRIC_MARK /* A printer's position in a list. */
+    METRIC_CURSOR /* A printer's position in a list. */
 };
 
 /* Log-linear buckets of nanoseconds: 8 per power of two from 1 us to 64 s, as in Gil Tene's HdrHistogram. */
@@ -79,9 +79,9 @@ void metrics_remove(struct metric *metric);
  * A node has about ten metrics for each of thousands of partitions, so printing is incremental. Metrics may
  * be added and removed between steps. */
 struct metrics_printer {
-    struct metric mark;           /* Private. Linked into the family's list after the last metric printed. */
+    struct metric cursor;         /* Private. Linked into the family's list after the last metric printed. */
     struct metric_family *family; /* The family being printed; NULL when printing is complete. */
-    bool has_head;
+    bool has_header;
 };
 void metrics_print_start(const struct metrics *m, struct metrics_printer *p);
 /* Appends the next metrics to `out`. Returns true if more remain. */

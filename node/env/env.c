@@ -24,14 +24,14 @@ bool env_sabotaged(const struct env *env, enum sabotage sabotage)
     return (env->sabotage >> sabotage & 1) != 0;
 }
 
-size_t env_bound(const struct env *env, enum bound bound, size_t usual, size_t small)
+size_t env_bound(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)
 {
-    return (env->small_bounds >> bound & 1) != 0 ? small : usual;
+    return (env->small_bounds >> scaled_limit & 1) != 0 ? small : usual;
 }
 
-void env_bound_passed(struct env *env, enum bound bound)
+void env_bound_passed(struct env *env, enum scaled_limit scaled_limit)
 {
-    env->bounds_passed[bound]++;
+    env->bounds_passed[scaled_limit]++;
 }
 
 /* ---- clock and randomness ---- */
@@ -104,8 +104,8 @@ void env_task_cancel(struct env *env, struct env_task *task)
 
 void env_run_deferred(struct env *env)
 {
-    enum { ROUNDS = 8 };
-    for (int round = 0; round < ROUNDS && !queue_empty(&env->deferred); round++) {
+    enum { MAX_PASSES = 8 };
+    for (int pass = 0; pass < MAX_PASSES && !queue_empty(&env->deferred); pass++) {
         struct queue batch;
         queue_init(&batch);
         queue_move(&env->deferred, &batch);
@@ -157,7 +157,7 @@ bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size)
 
 void env_file_forget(struct env_file *file, uint64_t position, uint64_t size)
 {
-    file->ops->forget(file, position, size);
+    file->ops->drop_cache(file, position, size);
 }
 
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position)

@@ -70,7 +70,7 @@ struct env_file_ops {
     void (*close)(struct env_file *file);
     ssize_t (*read)(struct env_file *file, void *data, size_t size, uint64_t position);
     bool (*is_cached)(struct env_file *file, uint64_t position, size_t size);
-    void (*forget)(struct env_file *file, uint64_t position, uint64_t size);
+    void (*drop_cache)(struct env_file *file, uint64_t position, uint64_t size);
     int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
     int (*sync)(struct env_file *file);
     int (*allocate)(struct env_file *file, uint64_t position, uint64_t size);

@@ -65,7 +65,7 @@ static bool file_is_cached(struct env_file *file, uint64_t position, size_t size
     return cached;
 }
 
-static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
+static void file_drop_cache(struct env_file *file, uint64_t position, uint64_t size)
 {
     (void)posix_fadvise(fd_of(file), (off_t)position, (off_t)size, POSIX_FADV_DONTNEED);
 }
@@ -187,7 +187,7 @@ static const struct env_file_ops file_ops = {
     .close = file_close,
     .read = file_read,
     .is_cached = file_is_cached,
-    .forget = file_forget,
+    .drop_cache = file_drop_cache,
     .write = file_write,
     .sync = file_sync,
     .allocate = file_allocate,

@@ -31,5 +31,5 @@ void posix_process_usage(struct env *env, struct env_process_usage *usage)
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
         usage->max_fds = limit.rlim_cur;
     usage->open_fds = count_fds(env, usage->max_fds);
-    usage->resident_bytes = slack_anonymous_bytes();
+    usage->resident_bytes = heap_anonymous_bytes();
 }

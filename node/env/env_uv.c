@@ -28,7 +28,7 @@ static uint64_t clock_ns(struct env *env)
 static uint64_t now_ns(struct env *env)
 {
     struct env_uv *e = env_uv_of(env);
-    if (!e->turning) /* Do not cache the time outside the loop, because start-up may take long. */
+    if (!e->in_iteration) /* Do not cache the time outside the loop, because start-up may take long. */
         return posix_clock_ns();
     if (e->now_ns == 0)
         e->now_ns = posix_clock_ns();
@@ -145,9 +145,9 @@ static bool alive(struct env_uv *e)
            work_pool_outstanding(e->pool) > 0 || uv_loop_alive(&e->loop);
 }
 
-static void turn(struct env_uv *e, bool wait)
+static void run_iteration(struct env_uv *e, bool wait)
 {
-    e->turning = true;
+    e->in_iteration = true;
     env_run_deferred(&e->base);
     /* The deferred tasks may have closed the last event source, in which case waiting would block forever. */
     wait = wait && alive(e) && timers_prepare(e) && !env_has_deferred(&e->base);
@@ -158,7 +158,7 @@ static void turn(struct env_uv *e, bool wait)
     uv_unref((uv_handle_t *)&e->timer_poll);
     timer_heap_run(&e->base.timers, now_ns(&e->base));
     env_run_deferred(&e->base);
-    e->turning = false;
+    e->in_iteration = false;
     e->now_ns = 0;
 }
 
@@ -168,12 +168,12 @@ static void run(struct env *env)
     e->stopping = false;
     posix_shorten_time_slice();
     while (!e->stopping && alive(e))
-        turn(e, true);
+        run_iteration(e, true);
 }
 
 static void run_once(struct env *env, bool wait)
 {
-    turn(env_uv_of(env), wait);
+    run_iteration(env_uv_of(env), wait);
 }
 
 static void stop(struct env *env)
@@ -239,7 +239,7 @@ static void destroy(struct env *env)
     struct env_uv *e = env_uv_of(env);
     ASSERT(e->open == 0);
     while (uv_loop_alive(&e->loop) || env_has_deferred(env) || work_pool_outstanding(e->pool) > 0)
-        turn(e, true);
+        run_iteration(e, true);
     signals_close(e);
     work_pool_destroy(e->pool);
     post_box_destroy(e->posts);

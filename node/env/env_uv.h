@@ -14,7 +14,7 @@ struct remover;
 struct env_uv {
     struct env base;
     uv_loop_t loop;
-    bool turning;
+    bool in_iteration;
     uint64_t now_ns; /* Cached time of this loop iteration; 0 until first requested. */
     bool stopping;
     struct prng prng;

@@ -81,13 +81,13 @@ static void finish(struct uv_connecting *c, int status)
  * kernel may choose that same port as the source port. */
 static bool connected_to_itself(const uv_tcp_t *tcp)
 {
-    struct sockaddr_storage own = {0};
+    struct sockaddr_storage local = {0};
     struct sockaddr_storage peer = {0};
-    int own_size = sizeof(own);
+    int local_size = sizeof(local);
     int peer_size = sizeof(peer);
-    return uv_tcp_getsockname(tcp, (struct sockaddr *)&own, &own_size) == 0 &&
-           uv_tcp_getpeername(tcp, (struct sockaddr *)&peer, &peer_size) == 0 && own_size == peer_size &&
-           memcmp(&own, &peer, (size_t)own_size) == 0;
+    return uv_tcp_getsockname(tcp, (struct sockaddr *)&local, &local_size) == 0 &&
+           uv_tcp_getpeername(tcp, (struct sockaddr *)&peer, &peer_size) == 0 && local_size == peer_size &&
+           memcmp(&local, &peer, (size_t)local_size) == 0;
 }
 
 static void attempt_next(struct uv_connecting *c);

@@ -149,7 +149,7 @@ static int open_socket(const char *host, uint16_t port, int *fd)
     return rv;
 }
 
-static uint16_t bound_port(int fd)
+static uint16_t local_port(int fd)
 {
     struct sockaddr_storage address = {0};
     socklen_t size = sizeof(address);
@@ -170,7 +170,7 @@ int uv_listener_listen(struct env *env, const char *host, uint16_t port, struct 
     l->base.ops = &listener_ops;
     l->env = env_uv_of(env);
     l->fd = fd;
-    l->port = bound_port(fd);
+    l->port = local_port(fd);
     l->cb = cb;
     l->data = data;
     rv = uv_poll_init(&l->env->loop, &l->poll, fd);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 /* Time budget for posts in one loop iteration, so a fast poster cannot starve sockets and timers. */
-enum { POSTS_TURN_NS = 10 * 1000 * 1000 };
+enum { POSTS_TIME_SLICE_NS = 10 * 1000 * 1000 };
 
 struct post_box {
     struct loop_wake wake;
@@ -30,7 +30,7 @@ static struct env_post *take_first(struct post_box *box)
 static void on_wake(struct loop_wake *wake)
 {
     struct post_box *box = container_of(wake, struct post_box, wake);
-    uint64_t end_ns = uv_hrtime() + POSTS_TURN_NS;
+    uint64_t end_ns = uv_hrtime() + POSTS_TIME_SLICE_NS;
     struct env_post *post;
     while ((post = take_first(box)) != NULL) {
         post->cb(post); /* The callback may free the post. */

@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 enum {
-    PIECE_BYTES = 1024 * 1024,
+    CHUNK_BYTES = 1024 * 1024,
     PAUSE_FACTOR = 50, /* The longest pause, as a multiple of the time that the last chunk took. */
 };
 /* With a large backlog, the pauses are shortened to free all of it in about this time. */
@@ -29,7 +29,7 @@ static const uint64_t spread_ns = 60 * NS_PER_S;
 static const uint64_t in_use_pause_ns = 50 * NS_PER_MS;
 
 /* An unlinked file that is still open and holds disk space. */
-struct remnant {
+struct unlinked_file {
     struct queue node;
     int fd;
     uint64_t size;
@@ -41,7 +41,7 @@ struct remover {
     bool ending;
     unsigned count; /* Number of unlinked files, including the one being truncated. */
     uint64_t bytes;
-    struct queue remnants;
+    struct queue files;
     pthread_cond_t changed;
     pthread_mutex_t lock;
 };
@@ -51,7 +51,7 @@ struct remover {
 /* Checks whether the file is open elsewhere, in this or another process; such a reader must still find its
  * data. The kernel grants a write lease only if it is not. Returns 0 if the file is unused, EAGAIN if it is
  * in use, or another errno value if the check failed. */
-static int look_for_readers(int fd)
+static int check_for_readers(int fd)
 {
     if (fcntl(fd, F_SETLEASE, F_WRLCK) != 0)
         return errno;
@@ -61,11 +61,11 @@ static int look_for_readers(int fd)
 
 /* Truncates the file by one chunk. Returns the time to pause afterwards, or 0 if the file should be closed
  * now. */
-static uint64_t cut_piece(struct remnant *f)
+static uint64_t truncate_chunk(struct unlinked_file *f)
 {
-    uint64_t left = f->size > PIECE_BYTES ? f->size - PIECE_BYTES : 0;
+    uint64_t left = f->size > CHUNK_BYTES ? f->size - CHUNK_BYTES : 0;
     uint64_t began_ns = posix_clock_ns();
-    int status = look_for_readers(f->fd);
+    int status = check_for_readers(f->fd);
     if (status == EAGAIN)
         return in_use_pause_ns;
     if (status != 0 || left == 0 || ftruncate(f->fd, (off_t)left) != 0)
@@ -84,13 +84,13 @@ static void wait_for(struct remover *r, uint64_t ns)
 }
 
 /* Processes the next file. The caller holds the lock, which is released during the disk operation. */
-static void cut_next(struct remover *r)
+static void truncate_next(struct remover *r)
 {
-    struct remnant *f = QUEUE_ENTRY(queue_first(&r->remnants), struct remnant, node);
+    struct unlinked_file *f = QUEUE_ENTRY(queue_first(&r->files), struct unlinked_file, node);
     uint64_t size = f->size;
     queue_remove(&f->node);
     pthread_mutex_unlock(&r->lock);
-    uint64_t pause_ns = cut_piece(f);
+    uint64_t pause_ns = truncate_chunk(f);
     if (pause_ns == 0)
         close(f->fd);
     pthread_mutex_lock(&r->lock);
@@ -102,8 +102,8 @@ static void cut_next(struct remover *r)
         return;
     }
     r->bytes -= size - f->size;
-    queue_push(&r->remnants, &f->node);
-    uint64_t even_ns = spread_ns / (r->bytes / PIECE_BYTES + 1);
+    queue_push(&r->files, &f->node);
+    uint64_t even_ns = spread_ns / (r->bytes / CHUNK_BYTES + 1);
     wait_for(r, pause_ns < even_ns ? pause_ns : even_ns);
 }
 
@@ -112,10 +112,10 @@ static void *remover_main(void *data)
     struct remover *r = data;
     pthread_mutex_lock(&r->lock);
     while (!r->ending) {
-        if (queue_empty(&r->remnants))
+        if (queue_empty(&r->files))
             pthread_cond_wait(&r->changed, &r->lock);
         else
-            cut_next(r);
+            truncate_next(r);
     }
     pthread_mutex_unlock(&r->lock);
     return NULL;
@@ -132,7 +132,7 @@ struct remover *remover_create(void)
     pthread_cond_init(&r->changed, &attributes);
     pthread_condattr_destroy(&attributes);
     pthread_mutex_init(&r->lock, NULL);
-    queue_init(&r->remnants);
+    queue_init(&r->files);
     return r;
 }
 
@@ -144,8 +144,8 @@ void remover_destroy(struct remover *r)
     pthread_cond_signal(&r->changed);
     if (r->started)
         pthread_join(r->thread, NULL);
-    while (!queue_empty(&r->remnants)) {
-        struct remnant *f = QUEUE_ENTRY(queue_first(&r->remnants), struct remnant, node);
+    while (!queue_empty(&r->files)) {
+        struct unlinked_file *f = QUEUE_ENTRY(queue_first(&r->files), struct unlinked_file, node);
         queue_remove(&f->node);
         close(f->fd);
         free(f);
@@ -159,7 +159,7 @@ void remover_destroy(struct remover *r)
 
 /* Returns true if the thread can take another file, and starts the thread if necessary. The count is limited
  * to leave enough descriptors for the logs. The caller holds the lock. */
-static bool has_room(struct remover *r)
+static bool can_take_file(struct remover *r)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || r->count >= limit.rlim_cur / ENV_REMOVAL_FILES_PART)
@@ -170,14 +170,14 @@ static bool has_room(struct remover *r)
 
 /* Passes the file to the thread, or closes it if the thread is at its limit. Takes ownership of the
  * descriptor. */
-static void leave_to_thread(struct remover *r, int fd, uint64_t size)
+static void pass_to_thread(struct remover *r, int fd, uint64_t size)
 {
     pthread_mutex_lock(&r->lock);
-    bool taken = has_room(r);
+    bool taken = can_take_file(r);
     if (taken) {
-        struct remnant *f = memory_alloc(sizeof(*f));
-        *f = (struct remnant){.fd = fd, .size = size};
-        queue_push(&r->remnants, &f->node);
+        struct unlinked_file *f = memory_alloc(sizeof(*f));
+        *f = (struct unlinked_file){.fd = fd, .size = size};
+        queue_push(&r->files, &f->node);
         r->bytes += size;
         r->count++;
     }
@@ -192,7 +192,7 @@ static void leave_to_thread(struct remover *r, int fd, uint64_t size)
 static int open_large_file(const char *path)
 {
     struct stat status;
-    if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size <= PIECE_BYTES)
+    if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size <= CHUNK_BYTES)
         return -1;
     return open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 }
@@ -206,7 +206,7 @@ int uv_remove(struct env *env, const char *path)
         return rv;
     /* Never truncate a file that has another hard link, which may be a backup. */
     if (rv == 0 && fstat(fd, &status) == 0 && status.st_nlink == 0)
-        leave_to_thread(env_uv_of(env)->remover, fd, (uint64_t)status.st_size);
+        pass_to_thread(env_uv_of(env)->remover, fd, (uint64_t)status.st_size);
     else
         close(fd);
     return rv;

@@ -78,11 +78,11 @@ static void peer_print(struct uv_stream *s, const struct sockaddr_storage *addre
     }
 }
 
-static void local_host_print(struct uv_stream *s, const struct sockaddr_storage *own)
+static void local_host_print(struct uv_stream *s, const struct sockaddr_storage *local)
 {
-    const struct in6_addr *in6 = &((const struct sockaddr_in6 *)own)->sin6_addr;
-    if (own->ss_family != AF_INET6)
-        inet_ntop(AF_INET, &((const struct sockaddr_in *)own)->sin_addr, s->local_host,
+    const struct in6_addr *in6 = &((const struct sockaddr_in6 *)local)->sin6_addr;
+    if (local->ss_family != AF_INET6)
+        inet_ntop(AF_INET, &((const struct sockaddr_in *)local)->sin_addr, s->local_host,
                   sizeof(s->local_host));
     else if (IN6_IS_ADDR_V4MAPPED(in6))
         inet_ntop(AF_INET, &in6->s6_addr[12], s->local_host, sizeof(s->local_host));
@@ -103,17 +103,17 @@ static bool same_host(const struct sockaddr_storage *a, const struct sockaddr_st
 
 void uv_stream_connected(struct uv_stream *s)
 {
-    struct sockaddr_storage address = {0}, own = {0};
-    int size = sizeof(address), own_size = sizeof(own);
+    struct sockaddr_storage address = {0}, local = {0};
+    int size = sizeof(address), local_size = sizeof(local);
     s->connected = true;
     if (uv_tcp_getpeername(&s->socket->tcp, (struct sockaddr *)&address, &size) != 0)
         return;
     peer_print(s, &address);
     /* A connection to this machine's own address has that address as its source, so treat it as loopback. */
-    if (uv_tcp_getsockname(&s->socket->tcp, (struct sockaddr *)&own, &own_size) != 0)
+    if (uv_tcp_getsockname(&s->socket->tcp, (struct sockaddr *)&local, &local_size) != 0)
         return;
-    s->loopback = s->loopback || same_host(&address, &own);
-    local_host_print(s, &own);
+    s->loopback = s->loopback || same_host(&address, &local);
+    local_host_print(s, &local);
 }
 
 static void uv_stream_free(struct uv_stream *s)

@@ -5,9 +5,9 @@
 static void on_timer(struct env_timer *timer)
 {
     struct slack_timer *t = container_of(timer, struct slack_timer, timer);
-    if (slack_look(&t->slack, slack_bytes())) {
-        slack_release();
-        slack_note_left(&t->slack, slack_bytes());
+    if (heap_trim_sample(&t->heap_trim, heap_unused_bytes())) {
+        heap_trim_release();
+        heap_trim_set_unreleasable(&t->heap_trim, heap_unused_bytes());
     }
     env_timer_start(t->env, timer, t->interval_ns, on_timer);
 }

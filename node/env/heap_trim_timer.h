@@ -10,7 +10,7 @@ struct slack_timer {
     struct env *env; /* private from here */
     uint64_t interval_ns;
     struct env_timer timer;
-    struct slack slack;
+    struct heap_trim heap_trim;
 };
 
 /* Starts the timer. `t` must stay valid until the timer is stopped. */

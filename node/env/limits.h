@@ -9,7 +9,7 @@
 
 /* X(NAME, "name of the counter of times that the limit was exceeded") */
 #define BOUND_TABLE(X)                                                                                       \
-    X(APPEND_PIECE, "append_pieces")                                                                         \
+    X(APPEND_PIECE, "append_chunks")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
     X(LOAD_CHUNK, "load_chunks")                                                                             \
     X(INLINE_VALIDATION, "worker_validations")                                                               \
@@ -17,16 +17,16 @@
     X(COMPACTED_LOG, "log_compactions")                                                                      \
     X(METADATA_LOG, "metadata_log_trims")
 
-enum bound {
+enum scaled_limit {
 #define X(name, text) BOUND_##name,
     BOUND_TABLE(X)
 #undef X
         BOUNDS
 };
 
-size_t env_bound(const struct env *env, enum bound bound, size_t usual, size_t small);
+size_t env_bound(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small);
 /* Counts an event that exceeded the limit, so the simulator can verify its coverage. Call it on the loop
  * only. */
-void env_bound_passed(struct env *env, enum bound bound);
+void env_bound_passed(struct env *env, enum scaled_limit scaled_limit);
 
 #endif

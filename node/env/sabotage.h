@@ -9,42 +9,42 @@
 
 /* X(NAME, "description of the injected bug") */
 #define SABOTAGE_TABLE(X)                                                                                    \
-    X(ACK_BEFORE_SYNC, "acknowledged before the sync")                                                       \
-    X(SYNC_ERROR_IGNORED, "a failed sync is taken for a good one")                                           \
+    X(ACK_BEFORE_SYNC, "an append is acknowledged before its sync")                                          \
+    X(SYNC_ERROR_IGNORED, "a failed sync is treated as successful")                                          \
     X(DIRECTORY_NOT_SYNCED, "new files are not made durable in their directory")                             \
-    X(TORN_TAIL_ACCEPTED, "batches behind a crash are believed without their checksum")                      \
-    X(DAMAGE_CUT_AWAY, "damage in the middle of a log is cut away")                                          \
-    X(SHORT_LOG_SERVED, "a log that has lost its end is taken for whole")                                    \
-    X(ACK_BEFORE_QUORUM, "acks=all acknowledged before a quorum has it")                                     \
-    X(VOTE_FORGOTTEN, "a vote forgotten at a start")                                                         \
-    X(DAMAGED_VOTES, "a damaged replica votes")                                                              \
-    X(NEWCOMER_VOTES, "a node with an emptied disk votes")                                                   \
-    X(NEWCOMER_FORGETS, "a node with an emptied disk forgets at a start that it has not joined")             \
+    X(TORN_TAIL_ACCEPTED, "recovery accepts batches without verifying their checksums")                      \
+    X(DAMAGE_CUT_AWAY, "corruption in the middle of a log is silently truncated")                            \
+    X(SHORT_LOG_SERVED, "a log that has lost its last entries is treated as complete")                       \
+    X(ACK_BEFORE_QUORUM, "acks=all is acknowledged before a quorum has it")                                  \
+    X(VOTE_FORGOTTEN, "a vote is lost at a restart")                                                         \
+    X(DAMAGED_VOTES, "a corrupt replica votes")                                                              \
+    X(NEWCOMER_VOTES, "a wiped replica votes")                                                               \
+    X(NEWCOMER_FORGETS, "a wiped replica loses its wiped flag at a restart")                                 \
     X(MAJORITY_BOOTSTRAPS, "a majority of empty nodes bootstraps a new cluster")                             \
     X(CONTRADICTION_IGNORED, "a replica follows a leader that contradicts its committed entries")            \
-    X(COMMIT_INDEX_FORGOTTEN, "a replica forgets its commit index at a restart")                             \
-    X(STALE_LEADER_READS, "a leader answers where the end is without asking whether it still leads")         \
-    X(UNCOMMITTED_SERVED, "records served before they are committed")                                        \
-    X(RETRY_ACCEPTED, "a producer's retry accepted twice")                                                   \
-    X(PRODUCERS_FORGOTTEN, "snapshots without the producers' sequences")                                     \
+    X(COMMIT_INDEX_FORGOTTEN, "a replica loses its commit index at a restart")                               \
+    X(STALE_LEADER_READS, "a leader reports the end offset without confirming its leadership")               \
+    X(UNCOMMITTED_SERVED, "records are served before they are committed")                                    \
+    X(RETRY_ACCEPTED, "a producer's retry is appended twice")                                                \
+    X(PRODUCERS_FORGOTTEN, "snapshots omit the producers' sequence numbers")                                 \
     X(PRODUCERS_EXPIRE_EARLY, "a producer's state expires while it may still retry")                         \
     X(REJECTION_FORGOTTEN, "a batch that follows a rejected one is reported as out of order")                \
-    X(COMMIT_IN_MEMORY, "a group's offset acknowledged while it is in memory only")                          \
-    X(OWNER_IGNORED, "a commit is taken from a member that owns nothing any more")                           \
+    X(COMMIT_IN_MEMORY, "an offset commit is acknowledged while it is only in memory")                       \
+    X(OWNER_IGNORED, "a commit is accepted from a member that no longer owns the partition")                 \
     X(GENERATION_IGNORED, "a Kafka commit is accepted from a member of an earlier generation")               \
     X(IDENTITY_IGNORED, "another node's disk is accepted")                                                   \
-    X(NO_BACK_PRESSURE, "more is taken in than the bounds allow")                                            \
-    X(RETENTION_TOO_EARLY, "records deleted before their time")                                              \
+    X(NO_BACK_PRESSURE, "requests are admitted beyond the limits")                                           \
+    X(RETENTION_TOO_EARLY, "records are deleted before their retention expires")                             \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
     X(UPGRADE_UNPREPARED, "the feature level is raised before all nodes have prepared for it")               \
     X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
-    X(COMPLETED_AT_ONCE, "an append completed inside of the call that asks for it")                          \
-    X(COMPLETED_OUT_OF_ORDER, "appends completed to the core in another order")                              \
-    X(APPEND_FAILS, "an append reported to the core as failed")                                              \
-    X(TERM_FAILS, "a new term reported to the core as failed")                                               \
-    X(INSTALL_FAILS, "an installed snapshot reported to the core as failed")                                 \
-    X(SEND_FAILS, "a message that can't be sent reported by the call itself")
+    X(COMPLETED_AT_ONCE, "an append completes inside the submitting call")                                   \
+    X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
+    X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \
+    X(TERM_FAILS, "storing a new term is reported to libraft as failed")                                     \
+    X(INSTALL_FAILS, "a snapshot installation is reported to libraft as failed")                             \
+    X(SEND_FAILS, "a send failure is returned synchronously")
 
 enum sabotage {
 #define X(name, text) SABOTAGE_##name,

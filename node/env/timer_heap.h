@@ -7,11 +7,11 @@
 
 struct timer_heap {
     /* Holds a copy of the sort key, which avoids a cache miss on each timer during comparisons. */
-    struct timer_place {
+    struct timer_heap_entry {
         uint64_t deadline_ns;
         uint64_t sequence;
         struct env_timer *timer;
-    } * places; /* private from here */
+    } * entries; /* private from here */
     size_t size;
     size_t capacity;
     uint64_t next_sequence;

@@ -21,13 +21,13 @@ struct data_dir {
 };
 
 /* The caller's buffer for an error message. */
-struct complaint {
+struct error_buffer {
     char *message;
     size_t size;
 };
 
-__attribute__((format(printf, 3, 4))) static int complain(const struct complaint *c, int status,
-                                                          const char *format, ...)
+__attribute__((format(printf, 3, 4))) static int set_error(const struct error_buffer *c, int status,
+                                                           const char *format, ...)
 {
     va_list arguments;
 
@@ -37,9 +37,9 @@ __attribute__((format(printf, 3, 4))) static int complain(const struct complaint
     return status;
 }
 
-static int data_dir_complain_of_file(const struct data_dir *d, int status, const struct complaint *c)
+static int data_dir_error_not_directory(const struct data_dir *d, int status, const struct error_buffer *c)
 {
-    return complain(c, status, "%s is a file, or lies below one: choose a directory", d->path);
+    return set_error(c, status, "%s or one of its parents is a file: choose a directory", d->path);
 }
 
 /* ---- opening ---- */
@@ -89,7 +89,7 @@ const char *data_dir_advice(int status)
         return ": the user that runs flotillad must be able to write there, and it must not be mounted "
                "read-only (systemd: ReadWritePaths=)";
     case ERR_NO_SPACE:
-        return ": make room there";
+        return ": free some disk space";
     case ERR_TOO_MANY_FILES:
         return ": raise the limit of open files (ulimit -n)";
     case ERR_NOT_A_FILE:
@@ -99,7 +99,7 @@ const char *data_dir_advice(int status)
     }
 }
 
-static int data_dir_check_empty(const struct data_dir *d, const struct complaint *c)
+static int data_dir_check_empty(const struct data_dir *d, const struct error_buffer *c)
 {
     struct listing listing = {0};
     int status = env_dir_list(d->env, d->path, listing_entry, &listing);
@@ -107,26 +107,26 @@ static int data_dir_check_empty(const struct data_dir *d, const struct complaint
     if (status == ERR_NOT_FOUND)
         return 0;
     if (status != 0)
-        return complain(c, status, "cannot read %s: %s%s", d->path, error_text(status),
-                        data_dir_advice(status));
+        return set_error(c, status, "cannot read %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
     if (listing.foreign > 0)
-        return complain(
+        return set_error(
             c, ERR_EXISTS,
-            "%s is not empty and is no Flotilla data directory (it has \"%s\" but no \"identity\"): "
+            "%s is not empty and is not a Flotilla data directory (it has \"%s\" but no \"identity\"): "
             "choose an empty directory",
             d->path, listing.example);
     return 0;
 }
 
-static int data_dir_bind(struct data_dir *d, const struct identity *wanted, const struct complaint *c)
+static int data_dir_bind(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
 {
     int status = data_dir_sync_parent(d);
 
     if (status == 0)
         status = identity_write(d->env, d->path, wanted);
     if (status != 0)
-        return complain(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
-                        data_dir_advice(status));
+        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
     return 0;
 }
 
@@ -158,7 +158,7 @@ static int data_dir_find_journal(const struct data_dir *d, bool *is_ours)
 
 /* Rejects a directory that has replicas but no journal. The journal holds the votes, so the node could vote
  * twice in one term. */
-static int data_dir_check_journal(const struct data_dir *d, const struct complaint *c)
+static int data_dir_check_journal(const struct data_dir *d, const struct error_buffer *c)
 {
     unsigned groups = 0;
     bool is_ours;
@@ -166,27 +166,27 @@ static int data_dir_check_journal(const struct data_dir *d, const struct complai
     if (data_dir_find_journal(d, &is_ours) != ERR_NOT_FOUND ||
         env_dir_list(d->env, d->groups_path, count_entry, &groups) != 0 || groups == 0)
         return 0;
-    return complain(
+    return set_error(
         c, ERR_CORRUPT,
         "%s is missing although there are replicas in %s: restore it, or, while all other nodes are "
-        "up and in sync, remove this node's data directory: it comes back empty and is filled by "
-        "the others",
+        "up and in sync, remove this node's data directory: the node then restarts empty and copies its data "
+        "from the others",
         d->journal_path, d->groups_path);
 }
 
 static int data_dir_check_identity(const struct data_dir *d, const struct identity *found,
-                                   const struct identity *wanted, const struct complaint *c)
+                                   const struct identity *wanted, const struct error_buffer *c)
 {
     if (strcmp(found->cluster_id, wanted->cluster_id) != 0)
-        return complain(c, ERR_CLUSTER_MISMATCH,
-                        "%s belongs to cluster \"%s\", not \"%s\": choose another directory, or, if this is "
-                        "that cluster and only addresses in peers have changed, set cluster-id: %s",
-                        d->path, found->cluster_id, wanted->cluster_id, found->cluster_id);
+        return set_error(c, ERR_CLUSTER_MISMATCH,
+                         "%s belongs to cluster \"%s\", not \"%s\": choose another directory, or, if this is "
+                         "that cluster and only addresses in peers have changed, set cluster-id: %s",
+                         d->path, found->cluster_id, wanted->cluster_id, found->cluster_id);
     if (found->node_id != wanted->node_id)
-        return complain(c, ERR_NODE_MISMATCH,
-                        "%s belongs to node %" PRIu32 ", not %" PRIu32
-                        ": use its own node id, or another directory",
-                        d->path, found->node_id, wanted->node_id);
+        return set_error(c, ERR_NODE_MISMATCH,
+                         "%s belongs to node %" PRIu32 ", not %" PRIu32
+                         ": use its own node id, or another directory",
+                         d->path, found->node_id, wanted->node_id);
     return data_dir_check_journal(d, c);
 }
 
@@ -197,24 +197,23 @@ static bool data_dir_is_ours(const struct data_dir *d)
     return data_dir_find_journal(d, &is_ours) == 0 && is_ours;
 }
 
-static int data_dir_renew_identity(struct data_dir *d, const struct identity *wanted,
-                                   const struct complaint *c)
+static int data_dir_restore_identity(struct data_dir *d, const struct identity *wanted,
+                                     const struct error_buffer *c)
 {
     int status = identity_write(d->env, d->path, wanted);
 
     if (status != 0)
-        return complain(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
-                        data_dir_advice(status));
-    return complain(
-        c, 0, "%s/identity was damaged or missing and has been written anew: the journal names this node",
-        d->path);
+        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
+    return set_error(
+        c, 0, "%s/identity was corrupt or missing and has been restored from the journal's header", d->path);
 }
 
-enum data_dir_owned { OWNED_BY_US, OWNED_BY_NOBODY, OWNED_WITHOUT_IDENTITY };
+enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
 
 /* Finds the owner and the feature level. Changes nothing on disk. */
-static int data_dir_look(struct data_dir *d, const struct identity *wanted, const struct complaint *c,
-                         enum data_dir_owned *owned)
+static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted,
+                               const struct error_buffer *c, enum data_dir_owned *owned)
 {
     char path[FORMAT_PATH_MAX];
     struct identity found;
@@ -227,37 +226,38 @@ static int data_dir_look(struct data_dir *d, const struct identity *wanted, cons
         return 0;
     }
     if (status == ERR_NOT_FOUND) {
-        *owned = OWNED_BY_NOBODY;
+        *owned = NOT_OWNED;
         return data_dir_check_empty(d, c);
     }
     if (status == ERR_UNSUPPORTED_VERSION)
-        return complain(c, status,
-                        "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %d: "
-                        "run the version that the other nodes of the cluster run",
-                        d->path, found.feature_level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX);
+        return set_error(c, status,
+                         "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %d: "
+                         "run the version that the other nodes of the cluster run",
+                         d->path, found.feature_level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX);
     if (status == ERR_CORRUPT)
-        return complain(c, status, "%s is damaged (its checksum does not match): restore it from a backup",
-                        path);
+        return set_error(c, status, "%s is corrupt (its checksum does not match): restore it from a backup",
+                         path);
     if (status == ERR_INVALID_ARGUMENT)
-        return data_dir_complain_of_file(d, status, c);
+        return data_dir_error_not_directory(d, status, c);
     if (status != 0)
-        return complain(c, status, "cannot read %s: %s%s", path, error_text(status), data_dir_advice(status));
+        return set_error(c, status, "cannot read %s: %s%s", path, error_text(status),
+                         data_dir_advice(status));
     d->identity.feature_level = found.feature_level;
     return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
                                                             : data_dir_check_identity(d, &found, wanted, c);
 }
 
-static int data_dir_identify(struct data_dir *d, const struct identity *wanted, const struct complaint *c)
+static int data_dir_identify(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
 {
     enum data_dir_owned owned;
-    int status = data_dir_look(d, wanted, c, &owned);
+    int status = data_dir_read_owner(d, wanted, c, &owned);
 
     if (status != 0 || owned == OWNED_BY_US)
         return status;
-    return owned == OWNED_BY_NOBODY ? data_dir_bind(d, wanted, c) : data_dir_renew_identity(d, wanted, c);
+    return owned == NOT_OWNED ? data_dir_bind(d, wanted, c) : data_dir_restore_identity(d, wanted, c);
 }
 
-static int data_dir_lock(struct data_dir *d, const struct complaint *c)
+static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
 {
     char path[FORMAT_PATH_MAX];
 
@@ -265,27 +265,28 @@ static int data_dir_lock(struct data_dir *d, const struct complaint *c)
     int status = env_file_open(d->env, path, ENV_WRITE | ENV_CREATE, &d->lock);
     if (status != 0) {
         d->lock = NULL;
-        return complain(c, status, "cannot open %s: %s%s", path, error_text(status), data_dir_advice(status));
+        return set_error(c, status, "cannot open %s: %s%s", path, error_text(status),
+                         data_dir_advice(status));
     }
     status = env_file_lock(d->lock);
     if (status == ERR_LOCKED)
-        return complain(c, status,
-                        "%s is in use by another process: stop it first, or choose another directory",
-                        d->path);
+        return set_error(c, status,
+                         "%s is in use by another process: stop it first, or choose another directory",
+                         d->path);
     if (status != 0)
-        return complain(c, status, "cannot lock %s: %s", path, error_text(status));
+        return set_error(c, status, "cannot lock %s: %s", path, error_text(status));
     return 0;
 }
 
-static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct complaint *c)
+static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
 {
     int status = env_dir_create(d->env, d->path);
 
     if (status == ERR_EXISTS || status == ERR_INVALID_ARGUMENT)
-        return data_dir_complain_of_file(d, status, c);
+        return data_dir_error_not_directory(d, status, c);
     if (status != 0)
-        return complain(c, status, "cannot create data directory %s: %s%s", d->path, error_text(status),
-                        data_dir_advice(status));
+        return set_error(c, status, "cannot create data directory %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
     status = data_dir_lock(d, c);
     if (status != 0)
         return status;
@@ -299,22 +300,23 @@ static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, c
         /* The previous process may have been killed before it synced new directories. */
         status = env_dir_sync(d->env, d->groups_path);
     if (status != 0)
-        return complain(c, status, "cannot create %s: %s%s", d->groups_path, error_text(status),
-                        data_dir_advice(status));
+        return set_error(c, status, "cannot create %s: %s%s", d->groups_path, error_text(status),
+                         data_dir_advice(status));
     return 0;
 }
 
 static int data_dir_create(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
-                           struct identity *wanted, struct data_dir **dir, const struct complaint *c)
+                           struct identity *wanted, struct data_dir **dir, const struct error_buffer *c)
 {
     c->message[0] = '\0';
     if (path[0] == '\0' || strlen(path) > FORMAT_DIRECTORY_MAX - 64)
-        return complain(c, ERR_INVALID_ARGUMENT, "the data directory's path is empty or longer than %d bytes",
-                        FORMAT_DIRECTORY_MAX - 64);
+        return set_error(c, ERR_INVALID_ARGUMENT,
+                         "the data directory's path is empty or longer than %d bytes",
+                         FORMAT_DIRECTORY_MAX - 64);
     if (cluster_id[0] == '\0' || strlen(cluster_id) > IDENTITY_CLUSTER_MAX ||
         strchr(cluster_id, '\n') != NULL)
-        return complain(c, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
-                        IDENTITY_CLUSTER_MAX);
+        return set_error(c, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
+                         IDENTITY_CLUSTER_MAX);
     *wanted = (struct identity){.feature_level = FEATURE_LEVEL_MIN, .node_id = node_id};
     snprintf(wanted->cluster_id, sizeof(wanted->cluster_id), "%s", cluster_id);
 
@@ -332,7 +334,7 @@ static int data_dir_create(struct env *env, const char *path, uint32_t node_id, 
 int data_dir_open(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
                   struct data_dir **dir, char *message, size_t message_size)
 {
-    struct complaint c = {message, message_size};
+    struct error_buffer c = {message, message_size};
     struct identity wanted;
     struct data_dir *d;
     int status = data_dir_create(env, path, node_id, cluster_id, &wanted, &d, &c);
@@ -350,7 +352,7 @@ int data_dir_open(struct env *env, const char *path, uint32_t node_id, const cha
 int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
                    size_t message_size)
 {
-    struct complaint c = {message, message_size};
+    struct error_buffer c = {message, message_size};
     struct identity wanted;
     struct data_dir *d;
     enum data_dir_owned owned;
@@ -358,7 +360,7 @@ int data_dir_check(struct env *env, const char *path, uint32_t node_id, const ch
 
     if (status != 0)
         return status;
-    status = data_dir_look(d, &wanted, &c, &owned);
+    status = data_dir_read_owner(d, &wanted, &c, &owned);
     data_dir_close(d);
     return status;
 }
@@ -470,7 +472,7 @@ static bool make_group(struct data_dir *dir, uint64_t raft_group_id)
 
 /* Removes a directory that could not be synced, because later code assumes that an existing directory is
  * durable. */
-static void unmake_group(struct data_dir *dir, uint64_t raft_group_id)
+static void remove_group(struct data_dir *dir, uint64_t raft_group_id)
 {
     char path[FORMAT_PATH_MAX + 32];
 
@@ -488,7 +490,7 @@ static void make_groups_work(struct env_work *job)
         return;
     for (unsigned i = 0; i < req->n; i++) {
         if (req->is_blank[i])
-            unmake_group(req->dir, req->ids[i]);
+            remove_group(req->dir, req->ids[i]);
         req->is_blank[i] = false;
     }
 }

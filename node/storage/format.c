@@ -86,7 +86,7 @@ int format_index_header_decode(const void *data, size_t size, struct segment_hea
     return 0;
 }
 
-static void put_place(struct bytes *out, const struct place *p)
+static void put_position(struct bytes *out, const struct log_position *p)
 {
     bytes_put_u64(out, p->position);
     bytes_put_u64(out, p->index);
@@ -95,9 +95,9 @@ static void put_place(struct bytes *out, const struct place *p)
     bytes_put_u64(out, (uint64_t)p->max_timestamp_ms);
 }
 
-static struct place read_place(struct reader *r)
+static struct log_position read_position(struct reader *r)
 {
-    struct place p;
+    struct log_position p;
 
     p.position = reader_u64(r);
     p.index = reader_u64(r);
@@ -107,21 +107,21 @@ static struct place read_place(struct reader *r)
     return p;
 }
 
-enum { KNOWS_FIRST = 1, KNOWS_LAST = 2 };
+enum { HAS_FIRST = 1, HAS_LAST = 2 };
 
-static void put_witness(struct bytes *out, const struct segment_witness *w)
+static void put_fingerprint(struct bytes *out, const struct segment_fingerprint *w)
 {
-    bytes_put_u32(out, (w->knows_first ? KNOWS_FIRST : 0u) | (w->knows_last ? KNOWS_LAST : 0u));
+    bytes_put_u32(out, (w->has_first ? HAS_FIRST : 0u) | (w->has_last ? HAS_LAST : 0u));
     bytes_put_u32(out, w->first_crc);
     bytes_put_u64(out, w->last_position);
     bytes_put_u32(out, w->last_crc);
 }
 
-static struct segment_witness read_witness(struct reader *r)
+static struct segment_fingerprint read_fingerprint(struct reader *r)
 {
-    uint32_t knows = reader_u32(r);
-    struct segment_witness w = {.knows_first = (knows & KNOWS_FIRST) != 0,
-                                .knows_last = (knows & KNOWS_LAST) != 0};
+    uint32_t flags = reader_u32(r);
+    struct segment_fingerprint w = {.has_first = (flags & HAS_FIRST) != 0,
+                                    .has_last = (flags & HAS_LAST) != 0};
 
     w.first_crc = reader_u32(r);
     w.last_position = reader_u64(r);
@@ -129,40 +129,42 @@ static struct segment_witness read_witness(struct reader *r)
     return w;
 }
 
-bool format_witness_contradicts(const struct segment_witness *w, uint64_t position, uint32_t crc)
+bool format_fingerprint_mismatch(const struct segment_fingerprint *w, uint64_t position, uint32_t crc)
 {
-    return (w->knows_first && position == 0 && crc != w->first_crc) ||
-           (w->knows_last && position == w->last_position && crc != w->last_crc);
+    return (w->has_first && position == 0 && crc != w->first_crc) ||
+           (w->has_last && position == w->last_position && crc != w->last_crc);
 }
 
-void format_index_body_encode(struct bytes *out, const struct place *end,
-                              const struct segment_witness *witness, const struct place *entries, unsigned n)
+void format_index_body_encode(struct bytes *out, const struct log_position *end,
+                              const struct segment_fingerprint *fingerprint,
+                              const struct log_position *entries, unsigned n)
 {
     size_t from = out->size;
 
-    put_place(out, end);
+    put_position(out, end);
     bytes_put_u32(out, n);
-    put_witness(out, witness);
+    put_fingerprint(out, fingerprint);
     for (unsigned i = 0; i < n; i++)
-        put_place(out, &entries[i]);
+        put_position(out, &entries[i]);
     put_crc(out, from);
 }
 
-int format_index_body_decode(const void *data, size_t size, uint32_t version, struct place *end,
-                             struct segment_witness *witness, struct place *entries, unsigned *n)
+int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
+                             struct segment_fingerprint *fingerprint, struct log_position *entries,
+                             unsigned *n)
 {
     struct reader r;
 
     if (size < FORMAT_INDEX_ENTRY_SIZE + 8 || !crc_matches(data, size))
         return ERR_CORRUPT;
     reader_init(&r, data, size - 4);
-    *end = read_place(&r);
+    *end = read_position(&r);
     *n = reader_u32(&r);
-    *witness = version >= 2 ? read_witness(&r) : (struct segment_witness){.knows_first = false};
+    *fingerprint = version >= 2 ? read_fingerprint(&r) : (struct segment_fingerprint){.has_first = false};
     if (*n > FORMAT_INDEX_MAX_ENTRIES || r.failed || reader_left(&r) != (size_t)*n * FORMAT_INDEX_ENTRY_SIZE)
         return ERR_CORRUPT;
     for (unsigned i = 0; i < *n; i++)
-        entries[i] = read_place(&r);
+        entries[i] = read_position(&r);
     return 0;
 }
 
@@ -175,7 +177,7 @@ void format_marker_encode(struct bytes *out, const struct clean_marker *marker)
     bytes_put_u32(out, MARKER_MAGIC);
     bytes_put_u32(out, FORMAT_VERSION);
     bytes_put_u64(out, marker->base_index);
-    put_place(out, &marker->end);
+    put_position(out, &marker->end);
     memset(bytes_extend(out, FORMAT_MARKER_SIZE - 60), 0, FORMAT_MARKER_SIZE - 60);
     put_crc(out, from);
 }
@@ -190,6 +192,6 @@ int format_marker_decode(const void *data, size_t size, struct clean_marker *mar
     if (reader_u32(&r) != MARKER_MAGIC || reader_u32(&r) != FORMAT_VERSION)
         return ERR_CORRUPT;
     marker->base_index = reader_u64(&r);
-    marker->end = read_place(&r);
+    marker->end = read_position(&r);
     return 0;
 }

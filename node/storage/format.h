@@ -1,4 +1,4 @@
-/* File names and small on-disk structures, as specified in docs/disk-format.md. All integers are
+/* File names and small on-disk structures, as specified in docs/reference/disk-format.md. All integers are
  * big-endian. */
 #ifndef STORAGE_FORMAT_H
 #define STORAGE_FORMAT_H
@@ -13,17 +13,17 @@ enum {
     FORMAT_DIRECTORY_MAX = 960, /* Maximum length of a directory path passed to this module. */
     FORMAT_INDEX_HEADER_SIZE = 64,
     FORMAT_INDEX_ENTRY_SIZE = 40,
-    FORMAT_INDEX_WITNESS_SIZE = 20,
+    FORMAT_INDEX_FINGERPRINT_SIZE = 20,
     FORMAT_INDEX_MAX_ENTRIES = 2048,
-    FORMAT_INDEX_MAX_SIZE = 2 * FORMAT_INDEX_HEADER_SIZE + FORMAT_INDEX_WITNESS_SIZE +
+    FORMAT_INDEX_MAX_SIZE = 2 * FORMAT_INDEX_HEADER_SIZE + FORMAT_INDEX_FINGERPRINT_SIZE +
                             FORMAT_INDEX_ENTRY_SIZE * (FORMAT_INDEX_MAX_ENTRIES + 1),
     FORMAT_MARKER_SIZE = 80,
     /* The maximum number of unsynced bytes in one log. The writes of one flush can reach the disk out of
      * order only within this distance, which recovery uses to distinguish a torn tail from corruption. */
-    FORMAT_ROUND_MAX_BYTES = 16 * 1024 * 1024,
+    FORMAT_FLUSH_MAX_BYTES = 16 * 1024 * 1024,
     /* Readers accept batches of at least this size, so Raft's own entries fit regardless of the topic's
      * limit. */
-    FORMAT_BATCH_MAX_FLOOR = 1024 * 1024,
+    FORMAT_BATCH_LIMIT_MIN = 1024 * 1024,
 };
 
 /* ---- names ---- */
@@ -52,29 +52,32 @@ void format_index_header_encode(struct bytes *out, const struct segment_header *
 int format_index_header_decode(const void *data, size_t size, struct segment_header *header);
 /* The checksums of a segment's first and last batch. They reveal that the file was replaced by another one,
  * even if all its batches are valid. */
-struct segment_witness {
-    bool knows_first;
-    bool knows_last;
+struct segment_fingerprint {
+    bool has_first;
+    bool has_last;
     uint32_t first_crc;
     uint32_t last_crc;
     uint64_t last_position;
 };
 /* Returns true if the fingerprint records a checksum other than `crc` for the batch at `position`. */
-bool format_witness_contradicts(const struct segment_witness *witness, uint64_t position, uint32_t crc);
+bool format_fingerprint_mismatch(const struct segment_fingerprint *fingerprint, uint64_t position,
+                                 uint32_t crc);
 /* Encodes the body that finalizes an index: the log position after the last batch covered, the fingerprint,
  * the entries and a CRC. */
-void format_index_body_encode(struct bytes *out, const struct place *end,
-                              const struct segment_witness *witness, const struct place *entries, unsigned n);
+void format_index_body_encode(struct bytes *out, const struct log_position *end,
+                              const struct segment_fingerprint *fingerprint,
+                              const struct log_position *entries, unsigned n);
 /* Decodes an index body. `version` comes from the header, and `entries` must hold FORMAT_INDEX_MAX_ENTRIES
  * elements. Returns 0 or ERR_CORRUPT. */
-int format_index_body_decode(const void *data, size_t size, uint32_t version, struct place *end,
-                             struct segment_witness *witness, struct place *entries, unsigned *n);
+int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
+                             struct segment_fingerprint *fingerprint, struct log_position *entries,
+                             unsigned *n);
 
 /* ---- clean shutdown marker ---- */
 
 struct clean_marker {
-    uint64_t base_index; /* Base index of the last segment. */
-    struct place end;    /* end.position equals the segment's file size. */
+    uint64_t base_index;     /* Base index of the last segment. */
+    struct log_position end; /* end.position equals the segment's file size. */
 };
 void format_marker_encode(struct bytes *out, const struct clean_marker *marker);
 int format_marker_decode(const void *data, size_t size, struct clean_marker *marker);

@@ -29,7 +29,7 @@ static void harm_node(struct scene *s, unsigned node, const struct harm *harm)
     scene_audit(s);
     scene_wait_settled(s);
     print_message("%s: %.1f s\n", harm->name, (double)(cli_now_ns() - began) / 1e9);
-    if (harm->found && !scene_log_has(s, node, from, "damaged")) {
+    if (harm->found && !scene_log_has(s, node, from, "corrupt")) {
         fail_msg("%s: node %u says nothing of it in %s", harm->name, node, s->cluster.directory);
     }
     if (harm->found) {
@@ -111,7 +111,7 @@ static void running_leader(void **state)
                      : round == 1 ? harm_zero_sealed
                                   : harm_truncate_sealed)(&files));
         scene_audit(s);
-        scene_wait_log(s, node, from, "damaged segment");
+        scene_wait_log(s, node, from, "corrupt segment");
         scene_wait_log(s, node, from, "replica is repaired");
         scene_wait_settled(s);
         scene_wait_leader(s, node);
@@ -132,7 +132,7 @@ static void rot_that_nobody_reads(void **state)
     long from = scene_log_size(s, node);
     scene_find_files(s, node, &files);
     assert_true(harm_flip_sealed(&files));
-    scene_wait_log(s, node, from, "damaged segment");
+    scene_wait_log(s, node, from, "corrupt segment");
     scene_wait_log(s, node, from, "replica is repaired");
     scene_wait_settled(s);
     scene_end(s);

@@ -153,7 +153,7 @@ static void full_disk(void **state)
     assert_running(s, follower);
     from = scene_log_size(s, follower);
     scene_make_room(s, follower);
-    scene_wait_log(s, follower, from, "disk has room again");
+    scene_wait_log(s, follower, from, "disk space is available again");
     scene_wait_settled(s);
 
     /* A full leader: another one takes over, until there is room. */

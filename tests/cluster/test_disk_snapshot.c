@@ -148,14 +148,14 @@ static void the_other_copy_has_it(void **state)
     static void (*const ways[])(struct journal_file *) = {cut, flip, zero, swap};
     (void)state;
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-        harm_on_disk(ways[i], 1, "is written anew from the other");
+        harm_on_disk(ways[i], 1, "from the other copy");
     }
 }
 
 static void cut_off_both_copies_an_earlier_one_serves(void **state)
 {
     (void)state;
-    harm_on_disk(cut, JOURNAL_COPIES, "journal: cut a torn tail");
+    harm_on_disk(cut, JOURNAL_COPIES, "journal: discarded a torn tail");
 }
 
 /* ---- on its way there: both copies have it, with the right checksum ---- */

@@ -31,7 +31,7 @@ static void metadata_log(void **state)
         assert_true(ways[i](&files));
         scene_bring_back(s, node);
         if (ways[i] != harm_delete_indexes) {
-            scene_wait_log(s, node, from, "damaged");
+            scene_wait_log(s, node, from, "corrupt");
             scene_wait_log(s, node, from, "group=metadata/0 ");
             scene_wait_log(s, node, from, "replica is repaired");
         }
@@ -214,7 +214,7 @@ static void healed_journal(void **state)
         scene_data_path(s, node, i / JOURNALS == 0 ? "journal" : "journal.copy", path);
         refusals[i % JOURNALS].harm(path);
         scene_bring_back(s, node);
-        if (!scene_log_has(s, node, from, "a copy was damaged and is written anew") ||
+        if (!scene_log_has(s, node, from, "restoring a corrupt or missing copy") ||
             !scene_log_has(s, node, from, path)) {
             fail_msg("%s: not in %s/node-%u/log", refusals[i % JOURNALS].name, s->cluster.directory, node);
         }
@@ -239,7 +239,7 @@ static void lost_identity(void **state)
         scene_data_path(s, node, "identity", path);
         ways[node - 1](path);
         scene_bring_back(s, node);
-        assert_true(scene_log_has(s, node, from, "identity was damaged or missing"));
+        assert_true(scene_log_has(s, node, from, "identity was corrupt or missing"));
     }
     scene_end_load(s);
     scene_end(s);

@@ -95,11 +95,11 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
 
     if (!group_name_parse(base_name(directory), &chain.raft_group_id))
         chain.raft_group_id = 0;
-    chain.floor_index = inspect_floor_of(in, chain.raft_group_id);
-    chain.at = (struct place){.index = 1};
+    chain.floor_index = inspect_durable_index_of(in, chain.raft_group_id);
+    chain.at = (struct log_position){.index = 1};
     if (l->damaged > 0)
-        inspect_problem(in, INSPECT_NOTE, directory, 0,
-                        "%u files were set aside as damaged by an earlier recovery", l->damaged);
+        inspect_problem(in, INSPECT_NOTE, directory, 0, "an earlier recovery left %u *.damaged files",
+                        l->damaged);
     for (size_t i = 0; i < l->segment_count && status == 0; i++) {
         chain.last = i + 1 == l->segment_count;
         if (chain.known && chain.at.index != l->segments[i]) {
@@ -137,7 +137,7 @@ static int inspect_identity_file(struct inspect *in, const char *directory)
     int status = identity_read(in->env, path, &id);
     if (status == ERR_CORRUPT || status == ERR_NOT_FOUND) {
         inspect_problem(in, INSPECT_DAMAGE, path, 0, "the identity is %s",
-                        status == ERR_CORRUPT ? "damaged: its checksum does not match" : "missing");
+                        status == ERR_CORRUPT ? "corrupt: its checksum does not match" : "missing");
         return 0;
     }
     if (status != 0)
@@ -223,8 +223,8 @@ static int inspect_file(struct inspect *in, const char *path)
     if (strncmp(name, "journal", 7) == 0)
         return inspect_journal(in, path);
     snprintf(in->message, in->message_size,
-             "%s is none of: a data directory, a replica's directory, a segment (<20 digits>.log), an index "
-             "(<20 digits>.idx), a journal",
+             "%s is not a data directory, a replica's directory, a segment (<20 digits>.log), an index (<20 "
+             "digits>.idx) or a journal",
              path);
     return ERR_INVALID_ARGUMENT;
 }
@@ -268,6 +268,6 @@ int inspect_path(struct env *env, const char *path, const struct inspect_callbac
     if (status != 0 && message[0] == '\0')
         inspect_failed(&in, status, clean);
     listing_close(&l);
-    free(in.floors);
+    free(in.durable_indexes);
     return status;
 }

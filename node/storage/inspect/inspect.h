@@ -71,7 +71,7 @@ enum inspect_journal_type {
 struct inspect_journal_record {
     const char *path;
     uint64_t position; /* Byte position of the frame that contains the record. */
-    uint64_t round;
+    uint64_t round;    /* Number of that frame. */
     enum inspect_journal_type type;
     uint64_t raft_group_id;
     uint64_t term, vote;                /* Set in HARD_STATE records. */

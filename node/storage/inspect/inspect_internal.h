@@ -7,7 +7,7 @@
 
 enum { INSPECT_BATCH_MAX = 128 * 1024 * 1024, INSPECT_UNCOMPRESSED_MAX = 256 * 1024 * 1024 };
 
-struct inspect_floor {
+struct inspect_durable_index {
     uint64_t raft_group_id;
     uint64_t index;
 };
@@ -20,8 +20,8 @@ struct inspect {
     char *message;
     size_t message_size;
     /* Durable indexes from the journal, if an entire data directory is inspected. */
-    struct inspect_floor *floors;
-    size_t floor_count;
+    struct inspect_durable_index *durable_indexes;
+    size_t durable_index_count;
 };
 
 __attribute__((format(printf, 5, 6))) void inspect_problem(struct inspect *in, enum inspect_severity severity,
@@ -34,7 +34,7 @@ int inspect_failed(struct inspect *in, int status, const char *path);
 int inspect_journal(struct inspect *in, const char *path);
 /* Inspects both copies in a data directory. */
 int inspect_journals(struct inspect *in, const char *directory);
-uint64_t inspect_floor_of(const struct inspect *in, uint64_t raft_group_id);
+uint64_t inspect_durable_index_of(const struct inspect *in, uint64_t raft_group_id);
 
 /* ---- inspect_segment.c ---- */
 struct inspect_chain {
@@ -42,7 +42,7 @@ struct inspect_chain {
     bool known; /* True if `at` holds the end of the previous segment. */
     bool last;  /* True if no segment follows. */
     uint64_t floor_index;
-    struct place at; /* Result: the log position after the last valid batch. */
+    struct log_position at; /* Result: the log position after the last valid batch. */
 };
 int inspect_segment(struct inspect *in, const char *directory, uint64_t base_index,
                     struct inspect_chain *chain);

@@ -42,30 +42,31 @@ static const char *mark_name(uint64_t mark)
 
 /* ---- durable indexes ---- */
 
-static struct inspect_floor *find_floor(const struct inspect *in, uint64_t raft_group_id)
+static struct inspect_durable_index *find_durable_index(const struct inspect *in, uint64_t raft_group_id)
 {
-    for (size_t i = 0; i < in->floor_count; i++)
-        if (in->floors[i].raft_group_id == raft_group_id)
-            return &in->floors[i];
+    for (size_t i = 0; i < in->durable_index_count; i++)
+        if (in->durable_indexes[i].raft_group_id == raft_group_id)
+            return &in->durable_indexes[i];
     return NULL;
 }
 
-static void inspect_note_floor(struct inspect *in, uint64_t raft_group_id, uint64_t index)
+static void inspect_set_durable_index(struct inspect *in, uint64_t raft_group_id, uint64_t index)
 {
-    struct inspect_floor *floor = find_floor(in, raft_group_id);
+    struct inspect_durable_index *entry = find_durable_index(in, raft_group_id);
 
-    if (floor == NULL) {
-        in->floors = memory_realloc(in->floors, (in->floor_count + 1) * sizeof(*in->floors));
-        floor = &in->floors[in->floor_count++];
+    if (entry == NULL) {
+        in->durable_indexes =
+            memory_realloc(in->durable_indexes, (in->durable_index_count + 1) * sizeof(*in->durable_indexes));
+        entry = &in->durable_indexes[in->durable_index_count++];
     }
-    *floor = (struct inspect_floor){raft_group_id, index};
+    *entry = (struct inspect_durable_index){raft_group_id, index};
 }
 
-uint64_t inspect_floor_of(const struct inspect *in, uint64_t raft_group_id)
+uint64_t inspect_durable_index_of(const struct inspect *in, uint64_t raft_group_id)
 {
-    const struct inspect_floor *floor = find_floor(in, raft_group_id);
+    const struct inspect_durable_index *entry = find_durable_index(in, raft_group_id);
 
-    return floor == NULL ? 0 : floor->index;
+    return entry == NULL ? 0 : entry->index;
 }
 
 /* ---- records ---- */
@@ -81,12 +82,12 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
 
     shown.term = r->type == JOURNAL_HARD_STATE ? r->numbers[0] : 0;
     shown.vote = r->type == JOURNAL_HARD_STATE ? r->numbers[1] : 0;
-    shown.floor_index = r->type == JOURNAL_FLOOR ? r->numbers[0] : 0;
-    shown.damaged = r->type == JOURNAL_DAMAGED && r->numbers[0] != 0;
-    shown.emptied = r->type == JOURNAL_DAMAGED && (r->numbers[0] & JOURNAL_IS_EMPTIED) != 0;
-    shown.known_end_term = r->type == JOURNAL_DAMAGED ? r->numbers[1] : 0;
-    shown.known_end_index = r->type == JOURNAL_DAMAGED ? r->numbers[2] : 0;
-    shown.at_rest = r->type == JOURNAL_DAMAGED && (r->numbers[0] & JOURNAL_IS_AT_REST) != 0;
+    shown.floor_index = r->type == JOURNAL_DURABLE_INDEX ? r->numbers[0] : 0;
+    shown.damaged = r->type == JOURNAL_CORRUPT && r->numbers[0] != 0;
+    shown.emptied = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_WIPED) != 0;
+    shown.known_end_term = r->type == JOURNAL_CORRUPT ? r->numbers[1] : 0;
+    shown.known_end_index = r->type == JOURNAL_CORRUPT ? r->numbers[2] : 0;
+    shown.at_rest = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_FROZEN) != 0;
     shown.fetched_from = r->type == JOURNAL_FETCHED ? r->numbers[0] : 0;
     shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
     shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
@@ -98,14 +99,14 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     in->summary->journal_records++;
     if (in->callbacks->journal_record != NULL)
         in->callbacks->journal_record(in->data, &shown);
-    if (r->type == JOURNAL_FLOOR || r->type == JOURNAL_FORGET)
-        inspect_note_floor(in, r->raft_group_id, shown.floor_index);
+    if (r->type == JOURNAL_DURABLE_INDEX || r->type == JOURNAL_DELETE)
+        inspect_set_durable_index(in, r->raft_group_id, shown.floor_index);
 }
 
 /* Reports all frames except those that end within the first `skip` bytes, and then checks the rest of the
  * file. */
 static void show_frames(struct inspect *in, const char *path, const struct bytes *content,
-                        uint64_t next_round, size_t skip)
+                        uint64_t next_frame_number, size_t skip)
 {
     size_t at = JOURNAL_HEADER_SIZE;
     struct journal_record record;
@@ -116,27 +117,27 @@ static void show_frames(struct inspect *in, const char *path, const struct bytes
     while (journal_frame_decode(content->data + at, content->size - at, &round, &body) == 0) {
         size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         bool shown = at + size > skip;
-        if (shown && round != next_round)
-            inspect_problem(in, INSPECT_DAMAGE, path, at, "round %" PRIu64 " where %" PRIu64 " belongs",
-                            round, next_round);
+        if (shown && round != next_frame_number)
+            inspect_problem(in, INSPECT_DAMAGE, path, at, "found frame %" PRIu64 ", expected %" PRIu64, round,
+                            next_frame_number);
         while (shown && (result = journal_record_decode(&body, &record)) == 1)
             show_record(in, path, at, round, &record);
         if (shown && result < 0)
-            inspect_problem(in, INSPECT_DAMAGE, path, at, "a record of this round cannot be read");
+            inspect_problem(in, INSPECT_DAMAGE, path, at, "a record in this frame cannot be decoded");
         in->summary->bytes += shown ? size : 0;
-        next_round = round + 1;
+        next_frame_number = round + 1;
         at += size;
     }
-    int64_t valid = journal_find_frame(content->data, content->size, at, next_round);
+    int64_t valid = journal_find_frame(content->data, content->size, at, next_frame_number);
     size_t used = content->size;
     while (used > at && content->data[used - 1] == 0)
         used--;
     if (valid >= 0)
         inspect_problem(in, INSPECT_DAMAGE, path, at,
-                        "the journal is damaged here; valid data follows at byte %" PRId64, valid);
+                        "the journal is corrupt here; valid data follows at byte %" PRId64, valid);
     else if (used > at)
         inspect_problem(in, INSPECT_NOTE, path, at,
-                        "%zu bytes of an unfinished write, which the node will cut", used - at);
+                        "%zu bytes of an unfinished write, which the node will discard", used - at);
 }
 
 /* ---- files ---- */
@@ -174,12 +175,13 @@ static void show_journal(struct inspect *in, const struct journal_file *f, const
         return;
     if (first != NULL)
         inspect_problem(in, INSPECT_NOTE, f->path, same,
-                        "the journal's copies differ from here on: one may lack the last round, and the node "
-                        "makes them equal when it starts");
+                        "the journal's copies differ from here on: one may lack the last frame, and the node "
+                        "reconciles them when it starts");
     if (journal_header_decode(f->content.data, f->content.size, &header) == 0)
-        show_frames(in, f->path, &f->content, header.first_round, same);
+        show_frames(in, f->path, &f->content, header.first_frame_number, same);
     else
-        inspect_problem(in, INSPECT_DAMAGE, f->path, 0, "this is no journal: its header is damaged");
+        inspect_problem(in, INSPECT_DAMAGE, f->path, 0,
+                        "the journal's header is corrupt, or this is not a journal");
 }
 
 static int read_journal(struct inspect *in, struct journal_file *f)
@@ -217,8 +219,8 @@ int inspect_journals(struct inspect *in, const char *directory)
         status = read_journal(in, f);
         if (status == ERR_NOT_FOUND) {
             inspect_problem(in, INSPECT_NOTE, f->path, 0,
-                            "there is no such file: nothing was ever stored here, or the node will write it "
-                            "anew from the other copy");
+                            "the file is missing: either nothing was ever stored here, or the node will "
+                            "restore it from the other copy");
             status = 0;
         } else if (status == 0) {
             show_journal(in, f, first);

@@ -12,10 +12,10 @@ struct index_file {
     bool present; /* True if the header is valid. */
     bool final;   /* True if the body is valid too. */
     struct segment_header header;
-    struct place end;
-    struct segment_witness witness;
+    struct log_position end;
+    struct segment_fingerprint fingerprint;
     unsigned n;
-    struct place *entries;
+    struct log_position *entries;
 };
 
 static int index_file_read(struct inspect *in, const char *path, struct index_file *ix)
@@ -30,10 +30,10 @@ static int index_file_read(struct inspect *in, const char *path, struct index_fi
         ix->entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*ix->entries));
         ix->final = format_index_body_decode(content.data + FORMAT_INDEX_HEADER_SIZE,
                                              content.size - FORMAT_INDEX_HEADER_SIZE, ix->header.version,
-                                             &ix->end, &ix->witness, ix->entries, &ix->n) == 0;
+                                             &ix->end, &ix->fingerprint, ix->entries, &ix->n) == 0;
     }
     if (status == 0 && (!ix->present || (!ix->final && content.size > FORMAT_INDEX_HEADER_SIZE)))
-        inspect_problem(in, INSPECT_NOTE, path, 0, "the index is damaged; the node will rebuild it");
+        inspect_problem(in, INSPECT_NOTE, path, 0, "the index is corrupt; the node will rebuild it");
     bytes_close(&content);
     return status == ERR_NOT_FOUND ? 0 : status;
 }
@@ -44,7 +44,7 @@ int inspect_index(struct inspect *in, const char *path)
     int status = index_file_read(in, path, &ix);
 
     for (unsigned i = 0; i < ix.n && in->callbacks->index_entry != NULL; i++) {
-        const struct place *p = &ix.entries[i];
+        const struct log_position *p = &ix.entries[i];
         struct inspect_index_entry entry = {path,      p->position, p->index,
                                             p->offset, p->term,     p->max_timestamp_ms};
         in->callbacks->index_entry(in->data, &entry);
@@ -80,8 +80,9 @@ static void walk_records(struct segment_walk *s, const struct inspect_batch *bat
     batch_reader_close(&reader);
 }
 
-static void walk_batch(struct segment_walk *s, const struct place *before, const struct place *after,
-                       const struct batch_header *header, const unsigned char *bytes)
+static void walk_batch(struct segment_walk *s, const struct log_position *before,
+                       const struct log_position *after, const struct batch_header *header,
+                       const unsigned char *bytes)
 {
     struct inspect_summary *summary = s->in->summary;
     struct inspect_batch batch = {.segment = &s->segment,
@@ -109,15 +110,15 @@ static void walk_batch(struct segment_walk *s, const struct place *before, const
 
 /* Checks that the index entries up to `at` match the actual batch positions, because the node trusts a
  * finalized index. */
-static void walk_check_entry(struct segment_walk *s, const struct place *at)
+static void walk_check_entry(struct segment_walk *s, const struct log_position *at)
 {
-    const struct place *entry;
+    const struct log_position *entry;
 
     while (s->next_entry < s->index.n &&
            (entry = &s->index.entries[s->next_entry])->position <= at->position) {
         if (memcmp(entry, at, sizeof(*at)) != 0)
             inspect_problem(s->in, INSPECT_DAMAGE, s->segment.path, entry->position,
-                            "the index points here for entry %" PRIu64 ", which is not what stands here",
+                            "the index points here for entry %" PRIu64 ", but the segment does not match",
                             entry->index);
         s->next_entry++;
     }
@@ -125,18 +126,17 @@ static void walk_check_entry(struct segment_walk *s, const struct place *at)
 
 /* Checks the batch against the index's fingerprint. Another partition's file, or an older copy of this one,
  * could pass all other checks. */
-static void walk_check_witness(struct segment_walk *s, const struct place *at,
-                               const struct batch_header *header)
+static void walk_check_fingerprint(struct segment_walk *s, const struct log_position *at,
+                                   const struct batch_header *header)
 {
-    if (s->index.final && format_witness_contradicts(&s->index.witness, at->position, header->crc))
+    if (s->index.final && format_fingerprint_mismatch(&s->index.fingerprint, at->position, header->crc))
         inspect_problem(s->in, INSPECT_DAMAGE, s->segment.path, at->position,
-                        "entry %" PRIu64
-                        " is intact, but not the one that the index was made for: the file is "
-                        "another partition's, or an older copy",
+                        "entry %" PRIu64 " is intact, but does not match the index: the file belongs to "
+                        "another partition or is an older copy",
                         at->index);
 }
 
-static int walk_batches(struct segment_walk *s, struct place *at)
+static int walk_batches(struct segment_walk *s, struct log_position *at)
 {
     struct batch_header header;
     const unsigned char *bytes;
@@ -150,7 +150,7 @@ static int walk_batches(struct segment_walk *s, struct place *at)
         result = walker_next(&w, &header, &bytes);
         if (result != 1)
             break;
-        walk_check_witness(s, at, &header);
+        walk_check_fingerprint(s, at, &header);
         walk_batch(s, at, &w.at, &header, bytes);
     }
     walker_close(&w);
@@ -160,7 +160,7 @@ static int walk_batches(struct segment_walk *s, struct place *at)
 /* ---- data after the last valid batch ---- */
 
 /* Reports the invalid batch, if its header can be decoded. */
-static void show_bad_batch(struct segment_walk *s, const struct place *at)
+static void show_bad_batch(struct segment_walk *s, const struct log_position *at)
 {
     unsigned char head[BATCH_HEADER_SIZE];
     struct inspect_batch batch = {
@@ -181,7 +181,7 @@ static void show_bad_batch(struct segment_walk *s, const struct place *at)
     free(bytes);
 }
 
-static int judge_end(struct segment_walk *s, const struct place *at)
+static int check_end(struct segment_walk *s, const struct log_position *at)
 {
     struct inspect *in = s->in;
     const char *path = s->segment.path;
@@ -194,22 +194,23 @@ static int judge_end(struct segment_walk *s, const struct place *at)
     if (tail.garbage == 0 && !covered)
         return 0;
     show_bad_batch(s, at);
-    if (!s->chain->last || covered || tail.valid_far_behind || at->index <= s->chain->floor_index)
+    if (!s->chain->last || covered || tail.has_distant_batch || at->index <= s->chain->floor_index)
         inspect_problem(in, INSPECT_DAMAGE, path, at->position,
-                        "entry %" PRIu64 " (offset %" PRId64 ") is damaged: %s", at->index, at->offset,
-                        tail.valid_far_behind ? "valid batches stand behind it"
-                        : covered             ? "the index says that it was complete"
-                        : !s->chain->last     ? "another segment follows"
-                                              : "the journal says that it had been synced");
+                        "entry %" PRIu64 " (offset %" PRId64 ") is corrupt: %s", at->index, at->offset,
+                        tail.has_distant_batch ? "valid batches follow it"
+                        : covered              ? "the index records it as complete"
+                        : !s->chain->last      ? "another segment follows"
+                                               : "the journal records it as synced");
     else
         inspect_problem(in, INSPECT_NOTE, path, at->position,
-                        "%" PRIu64 " bytes of an unfinished write, which the node will cut", tail.garbage);
+                        "%" PRIu64 " bytes of an unfinished write, which the node will discard",
+                        tail.garbage);
     return 0;
 }
 
 /* ---- one segment ---- */
 
-static void derive_begin(struct segment_walk *s, struct place *at)
+static void derive_begin(struct segment_walk *s, struct log_position *at)
 {
     unsigned char head[BATCH_HEADER_SIZE];
     struct batch_header header;
@@ -221,12 +222,12 @@ static void derive_begin(struct segment_walk *s, struct place *at)
         s->segment.base_offset = -1;
 }
 
-static void segment_find_begin(struct segment_walk *s, struct place *at)
+static void segment_find_begin(struct segment_walk *s, struct log_position *at)
 {
     const struct inspect_chain *chain = s->chain;
     bool usable = s->index.present && s->index.header.base_index == s->segment.base_index;
 
-    *at = (struct place){.index = s->segment.base_index, .max_timestamp_ms = -1};
+    *at = (struct log_position){.index = s->segment.base_index, .max_timestamp_ms = -1};
     if (chain->known) {
         at->offset = chain->at.offset;
         at->term = chain->at.term;
@@ -249,7 +250,7 @@ static void segment_find_begin(struct segment_walk *s, struct place *at)
 
 static int segment_walk_file(struct segment_walk *s)
 {
-    struct place at;
+    struct log_position at;
     int status = env_file_size(s->file, &s->segment.file_size);
 
     if (status != 0)
@@ -260,7 +261,7 @@ static int segment_walk_file(struct segment_walk *s)
         s->in->callbacks->segment(s->in->data, &s->segment);
     status = walk_batches(s, &at);
     if (status == 0)
-        status = judge_end(s, &at);
+        status = check_end(s, &at);
     s->chain->at = at;
     s->chain->known = true;
     return status;

@@ -10,11 +10,11 @@
 #include <string.h>
 
 enum {
-    COMPACT_LEAST = 1024 * 1024,
-    SMALL_COMPACT_LEAST = 4096,
+    COMPACT_MIN_BYTES = 1024 * 1024,
+    SMALL_COMPACT_MIN_BYTES = 4096,
     COMPACT_FACTOR = 4,
     /* Limits obsolete records, because start-up reads the entire file into memory. */
-    OUTLIVED_MOST = 256 * 1024 * 1024,
+    OBSOLETE_MAX_BYTES = 256 * 1024 * 1024,
     ALLOCATE_STEP = 256 * 1024,
     FRAME_BYTES = 1 << 30, /* The frame size field has 32 bits. */
 };
@@ -34,19 +34,19 @@ static int journal_reserve(struct journal_copy *copy, uint64_t end)
     return status;
 }
 
-static int journal_append(struct journal_copy *copy, const struct journal_round *round)
+static int journal_append(struct journal_copy *copy, const struct journal_flush *flush)
 {
-    struct env_iovec iov = {round->image.data, round->image.size};
+    struct env_iovec iov = {flush->image.data, flush->image.size};
 
-    copy->is_doubtful = false;
-    int status = journal_reserve(copy, round->position + round->image.size);
+    copy->needs_rewrite = false;
+    int status = journal_reserve(copy, flush->position + flush->image.size);
 
     if (status == 0)
-        status = env_file_write(copy->file, &iov, 1, round->position);
+        status = env_file_write(copy->file, &iov, 1, flush->position);
     if (status != 0)
         return status;
     status = env_file_sync(copy->file);
-    copy->is_doubtful = status == ERR_NO_SPACE;
+    copy->needs_rewrite = status == ERR_NO_SPACE;
     return status;
 }
 
@@ -54,31 +54,31 @@ static void journal_append_work(struct env_work *job)
 {
     struct journal_copy *copy = container_of(job, struct journal_copy, job);
 
-    copy->status = journal_append(copy, &copy->journal->round);
+    copy->status = journal_append(copy, &copy->journal->flush);
 }
 
 static void journal_compact_work(struct env_work *job)
 {
     struct journal_copy *copy = container_of(job, struct journal_copy, job);
 
-    copy->status = journal_write_new(copy->journal, &copy->journal->round.image);
+    copy->status = journal_write_new(copy->journal, &copy->journal->flush.image);
 }
 
 /* ---- starting a flush ---- */
 
 static void journal_job_done(struct env_work *job);
-static void journal_flush(struct env_task *task);
+static void journal_flush_task(struct env_task *task);
 
 /* Returns true if the file should be compacted. The threshold follows the current live size, because groups
  * are added while the file grows. */
-static bool journal_is_outgrown(const struct journal *j)
+static bool journal_needs_compaction(const struct journal *j)
 {
-    uint64_t least = env_bound(j->options.env, BOUND_JOURNAL, COMPACT_LEAST, SMALL_COMPACT_LEAST);
-    uint64_t outlived = j->live_bytes * (COMPACT_FACTOR - 1);
-    uint64_t most = j->live_bytes + (outlived < OUTLIVED_MOST ? outlived : OUTLIVED_MOST);
-    uint64_t size = j->position + j->taken.size;
+    uint64_t min_bytes = env_bound(j->options.env, BOUND_JOURNAL, COMPACT_MIN_BYTES, SMALL_COMPACT_MIN_BYTES);
+    uint64_t obsolete = j->live_bytes * (COMPACT_FACTOR - 1);
+    uint64_t max_bytes = j->live_bytes + (obsolete < OBSOLETE_MAX_BYTES ? obsolete : OBSOLETE_MAX_BYTES);
+    uint64_t size = j->position + j->flushing.size;
 
-    return size > least && size > most && size > j->compact_after;
+    return size > min_bytes && size > max_bytes && size > j->compact_after;
 }
 
 static void journal_add_frame(struct journal *j, const struct bytes *body)
@@ -86,8 +86,8 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
     struct bytes frame;
 
     bytes_init(&frame);
-    journal_frame_encode(&frame, j->next_round + j->round.frames++, body);
-    bytes_append(&j->round.image, frame.data, frame.size);
+    journal_frame_encode(&frame, j->next_frame_number + j->flush.frames++, body);
+    bytes_append(&j->flush.image, frame.data, frame.size);
     bytes_close(&frame);
 }
 
@@ -100,47 +100,48 @@ static void journal_encode_file(struct journal *j)
     struct bytes body;
 
     bytes_init(&body);
-    bytes_clear(&j->round.image);
-    journal_header_encode(&j->round.image, j->next_round, j->options.owner);
-    j->round.frames = 0;
+    bytes_clear(&j->flush.image);
+    journal_header_encode(&j->flush.image, j->next_frame_number, j->options.owner);
+    j->flush.frames = 0;
     do {
         next = journal_encode_groups(next, j->options.frame_bytes, &body);
         journal_add_frame(j, &body);
         bytes_clear(&body);
     } while (next != NULL);
-    if (j->round.frames > 1)
+    if (j->flush.frames > 1)
         journal_add_frame(j, &body);
     bytes_close(&body);
 }
 
-static void journal_encode_round(struct journal *j)
+static void journal_encode_flush(struct journal *j)
 {
-    if (j->round.compacts) {
+    if (j->flush.compacts) {
         journal_encode_file(j);
         return;
     }
-    journal_frame_encode(&j->round.image, j->next_round, &j->taken);
-    j->round.frames = 1;
+    journal_frame_encode(&j->flush.image, j->next_frame_number, &j->flushing);
+    j->flush.frames = 1;
 }
 
-static void journal_start_round(struct journal *j)
+static void journal_start_flush(struct journal *j)
 {
-    struct bytes empty = j->taken;
+    struct bytes empty = j->flushing;
 
-    j->taken = j->pending;
+    j->flushing = j->pending;
     j->pending = empty;
     bytes_clear(&j->pending);
-    j->round.compacts = j->outdated || j->taken.size > j->options.frame_bytes || journal_is_outgrown(j);
-    j->round.position = j->position;
-    j->round.sequence = j->sequence;
-    journal_encode_round(j);
-    j->round.status = 0;
-    j->round.jobs = j->round.compacts ? 1 : JOURNAL_COPIES;
+    j->flush.compacts =
+        j->outdated || j->flushing.size > j->options.frame_bytes || journal_needs_compaction(j);
+    j->flush.position = j->position;
+    j->flush.sequence = j->sequence;
+    journal_encode_flush(j);
+    j->flush.status = 0;
+    j->flush.jobs = j->flush.compacts ? 1 : JOURNAL_COPIES;
     j->urgent = false;
     env_timer_stop(j->options.env, &j->timer);
-    for (unsigned i = 0; i < j->round.jobs; i++)
+    for (unsigned i = 0; i < j->flush.jobs; i++)
         env_work(j->options.env, &j->copies[i].job,
-                 j->round.compacts ? journal_compact_work : journal_append_work, journal_job_done);
+                 j->flush.compacts ? journal_compact_work : journal_append_work, journal_job_done);
 }
 
 static void journal_lazy_due(struct env_timer *timer)
@@ -148,12 +149,12 @@ static void journal_lazy_due(struct env_timer *timer)
     struct journal *j = container_of(timer, struct journal, timer);
 
     j->retry_waits = false;
-    env_defer(j->options.env, &j->task, journal_flush);
+    env_defer(j->options.env, &j->task, journal_flush_task);
 }
 
 static bool journal_can_start(const struct journal *j)
 {
-    return j->round.jobs == 0 && !j->retry_waits && j->status == 0 && j->pending.size > 0;
+    return j->flush.jobs == 0 && !j->retry_waits && j->status == 0 && j->pending.size > 0;
 }
 
 static void journal_free(struct journal *j)
@@ -166,8 +167,8 @@ static void journal_free(struct journal *j)
     }
     journal_free_state(j);
     bytes_close(&j->pending);
-    bytes_close(&j->taken);
-    bytes_close(&j->round.image);
+    bytes_close(&j->flushing);
+    bytes_close(&j->flush.image);
     free(j->directory);
     free(j);
 }
@@ -184,13 +185,13 @@ static void journal_finish_close(struct journal *j)
         closed(data);
 }
 
-static void journal_flush(struct env_task *task)
+static void journal_flush_task(struct env_task *task)
 {
     struct journal *j = container_of(task, struct journal, task);
 
     if (journal_can_start(j))
-        journal_start_round(j);
-    else if (j->closing && j->round.jobs == 0)
+        journal_start_flush(j);
+    else if (j->closing && j->flush.jobs == 0)
         journal_finish_close(j);
 }
 
@@ -207,20 +208,20 @@ static void journal_wake(struct journal *j)
     }
 }
 
-static void journal_round_succeeded(struct journal *j)
+static void journal_flush_succeeded(struct journal *j)
 {
-    if (j->no_room)
-        LOG(j->options.logger, LOG_INFO, "disk has room again: the journal goes on", "");
-    j->no_room = false;
-    j->durable = j->round.sequence;
-    j->next_round += j->round.frames;
-    if (j->round.compacts) {
+    if (j->no_space)
+        LOG(j->options.logger, LOG_INFO, "disk space is available again: the journal has resumed", "");
+    j->no_space = false;
+    j->durable = j->flush.sequence;
+    j->next_frame_number += j->flush.frames;
+    if (j->flush.compacts) {
         j->outdated = false;
-        j->position = j->round.image.size;
+        j->position = j->flush.image.size;
         j->compact_after = 0;
         env_bound_passed(j->options.env, BOUND_JOURNAL);
     } else {
-        j->position += j->round.image.size;
+        j->position += j->flush.image.size;
     }
     journal_wake(j);
     if (j->options.durable != NULL)
@@ -228,23 +229,23 @@ static void journal_round_succeeded(struct journal *j)
 }
 
 /* Handles a transient error: returns the records to the head of the pending buffer and schedules a retry. */
-static void journal_round_waits(struct journal *j)
+static void journal_flush_retry_later(struct journal *j)
 {
-    const char *what = j->round.status == ERR_NO_SPACE
-                           ? "disk full: the journal waits for room"
-                           : "too many open files: the journal waits; raise the limit (ulimit -n)";
+    const char *message = j->flush.status == ERR_NO_SPACE
+                              ? "disk full: the journal is waiting for free space"
+                              : "too many open files: the journal waits; raise the limit (ulimit -n)";
 
-    if (!j->no_room)
-        LOG(j->options.logger, LOG_ERROR, what, "bytes=%zu", j->round.image.size);
-    j->no_room = true;
-    if (j->round.compacts)
+    if (!j->no_space)
+        LOG(j->options.logger, LOG_ERROR, message, "bytes=%zu", j->flush.image.size);
+    j->no_space = true;
+    if (j->flush.compacts)
         /* Postpone compaction, because appending needs less space. */
-        j->compact_after = 2 * (j->position + j->taken.size);
-    bytes_append(&j->taken, j->pending.data, j->pending.size);
-    struct bytes both = j->taken;
-    j->taken = j->pending;
+        j->compact_after = 2 * (j->position + j->flushing.size);
+    bytes_append(&j->flushing, j->pending.data, j->pending.size);
+    struct bytes both = j->flushing;
+    j->flushing = j->pending;
     j->pending = both;
-    bytes_clear(&j->taken);
+    bytes_clear(&j->flushing);
     j->retry_waits = !j->closing;
     if (j->retry_waits)
         env_timer_start(j->options.env, &j->timer, retry_ns, journal_lazy_due);
@@ -254,18 +255,18 @@ static void journal_round_waits(struct journal *j)
 
 static void journal_start_lazy_timer(struct journal *j)
 {
-    if (j->pending.size > 0 && j->round.jobs == 0 && j->status == 0 && !env_timer_running(&j->timer))
+    if (j->pending.size > 0 && j->flush.jobs == 0 && j->status == 0 && !env_timer_running(&j->timer))
         env_timer_start(j->options.env, &j->timer, lazy_ns, journal_lazy_due);
 }
 
-static void journal_round_done(struct journal *j)
+static void journal_flush_done(struct journal *j)
 {
-    if (j->round.status == 0) {
-        journal_round_succeeded(j);
-    } else if (error_is_transient(j->round.status)) {
-        journal_round_waits(j);
+    if (j->flush.status == 0) {
+        journal_flush_succeeded(j);
+    } else if (error_is_transient(j->flush.status)) {
+        journal_flush_retry_later(j);
     } else {
-        j->status = j->round.status;
+        j->status = j->flush.status;
         LOG(j->options.logger, LOG_ERROR, "journal failed: this node stops", "error=%s",
             error_name(j->status));
         journal_wake(j);
@@ -273,7 +274,7 @@ static void journal_round_done(struct journal *j)
             j->options.failed(j->options.data, j->status);
     }
     if (j->urgent || j->closing)
-        env_defer(j->options.env, &j->task, journal_flush);
+        env_defer(j->options.env, &j->task, journal_flush_task);
     else
         journal_start_lazy_timer(j);
 }
@@ -283,13 +284,13 @@ static void journal_round_done(struct journal *j)
 static void journal_job_done(struct env_work *job)
 {
     struct journal_copy *copy = container_of(job, struct journal_copy, job);
-    struct journal_round *round = &copy->journal->round;
+    struct journal_flush *flush = &copy->journal->flush;
 
-    copy->journal->outdated = copy->journal->outdated || copy->is_doubtful;
-    if (round->status == 0 || error_is_transient(round->status))
-        round->status = copy->status != 0 ? copy->status : round->status;
-    if (--round->jobs == 0)
-        journal_round_done(copy->journal);
+    copy->journal->outdated = copy->journal->outdated || copy->needs_rewrite;
+    if (flush->status == 0 || error_is_transient(flush->status))
+        flush->status = copy->status != 0 ? copy->status : flush->status;
+    if (--flush->jobs == 0)
+        journal_flush_done(copy->journal);
 }
 
 /* ---- open and close ---- */
@@ -329,7 +330,7 @@ int journal_open(const struct journal_options *options, struct journal **journal
         j->copies[i].new_path = path_with_suffix(j->copies[i].path, ".new");
     }
     j->directory = directory_of(options->path);
-    j->next_round = 1;
+    j->next_frame_number = 1;
     queue_init(&j->waiting);
     int status = journal_recover(j, message, message_size);
     if (status != 0) {
@@ -350,7 +351,7 @@ void journal_close(struct journal *j, void (*closed)(void *data), void *data)
         j->retry_waits = false;
         bytes_clear(&j->pending);
     }
-    env_defer(j->options.env, &j->task, journal_flush);
+    env_defer(j->options.env, &j->task, journal_flush_task);
 }
 
 /* ---- puts ---- */
@@ -365,7 +366,7 @@ static uint64_t journal_put(struct journal *j, const struct journal_record *reco
         journal_start_lazy_timer(j);
     } else {
         j->urgent = true;
-        env_defer(j->options.env, &j->task, journal_flush);
+        env_defer(j->options.env, &j->task, journal_flush_task);
     }
     return j->sequence;
 }
@@ -393,35 +394,35 @@ void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint
 
 uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
 {
-    return journal_put_numbers(j, JOURNAL_FLOOR, raft_group_id, floor_index, 0, 8, false);
+    return journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, floor_index, 0, 8, false);
 }
 
 void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
 {
-    (void)journal_put_numbers(j, JOURNAL_FLOOR, raft_group_id, floor_index, 0, 8, true);
+    (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, floor_index, 0, 8, true);
 }
 
 static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, unsigned char flags)
 {
     struct journal_record record = {
-        JOURNAL_DAMAGED, raft_group_id, &flags, JOURNAL_DAMAGED_SIZE, {flags, 0, 0}};
+        JOURNAL_CORRUPT, raft_group_id, &flags, JOURNAL_CORRUPT_SIZE, {flags, 0, 0}};
 
     return journal_put(j, &record, false);
 }
 
 uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged)
 {
-    struct journal_group on_record;
+    struct journal_group recorded;
 
-    journal_get(j, raft_group_id, &on_record);
-    if (damaged && on_record.emptied)
+    journal_get(j, raft_group_id, &recorded);
+    if (damaged && recorded.emptied)
         return journal_put_emptied(j, raft_group_id);
-    return journal_put_flags(j, raft_group_id, damaged ? JOURNAL_IS_DAMAGED : 0);
+    return journal_put_flags(j, raft_group_id, damaged ? JOURNAL_IS_CORRUPT : 0);
 }
 
 uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id)
 {
-    return journal_put_flags(j, raft_group_id, JOURNAL_IS_DAMAGED | JOURNAL_IS_EMPTIED);
+    return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED);
 }
 
 static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64_t other_index)
@@ -432,22 +433,22 @@ static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64
 static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                 uint64_t end_index, bool at_rest)
 {
-    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_DAMAGED | (at_rest ? JOURNAL_IS_AT_REST : 0)};
-    struct journal_group on_record;
+    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_CORRUPT | (at_rest ? JOURNAL_IS_FROZEN : 0)};
+    struct journal_group recorded;
 
-    journal_get(j, raft_group_id, &on_record);
-    bool unknown = end_index == 0 || (on_record.damaged && on_record.known_end_index == 0);
-    if (unknown && !on_record.at_rest)
+    journal_get(j, raft_group_id, &recorded);
+    bool unknown = end_index == 0 || (recorded.damaged && recorded.known_end_index == 0);
+    if (unknown && !recorded.at_rest)
         return journal_put_damaged(j, raft_group_id, true);
-    if (unknown || (on_record.damaged &&
-                    is_before(end_term, end_index, on_record.known_end_term, on_record.known_end_index))) {
-        end_term = on_record.known_end_term;
-        end_index = on_record.known_end_index;
+    if (unknown || (recorded.damaged &&
+                    is_before(end_term, end_index, recorded.known_end_term, recorded.known_end_index))) {
+        end_term = recorded.known_end_term;
+        end_index = recorded.known_end_index;
     }
     store_be64(payload + 1, end_term);
     store_be64(payload + 9, end_index);
     struct journal_record record = {
-        JOURNAL_DAMAGED, raft_group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
+        JOURNAL_CORRUPT, raft_group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
     return journal_put(j, &record, false);
 }
 
@@ -498,7 +499,7 @@ uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journa
 
 uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
 {
-    struct journal_record record = {JOURNAL_FORGET, raft_group_id, NULL, 0, {0}};
+    struct journal_record record = {JOURNAL_DELETE, raft_group_id, NULL, 0, {0}};
 
     return journal_put(j, &record, false);
 }
@@ -510,7 +511,7 @@ uint64_t journal_durable(const struct journal *j)
 
 bool journal_waits_for_room(const struct journal *j)
 {
-    return j->no_room;
+    return j->no_space;
 }
 
 /* ---- waiting ---- */

@@ -14,13 +14,13 @@ enum {
 
 const char *const journal_copy_suffix[JOURNAL_COPIES] = {"", ".copy"};
 
-void journal_header_encode(struct bytes *out, uint64_t first_round, uint64_t owner)
+void journal_header_encode(struct bytes *out, uint64_t first_frame_number, uint64_t owner)
 {
     size_t from = out->size;
 
     bytes_put_u32(out, HEADER_MAGIC);
     bytes_put_u32(out, JOURNAL_VERSION);
-    bytes_put_u64(out, first_round);
+    bytes_put_u64(out, first_frame_number);
     bytes_put_u64(out, owner);
     bytes_put_u32(out, 0);
     bytes_put_u32(out, crc32c(0, out->data + from, HEADER_CRC_AT));
@@ -34,9 +34,9 @@ int journal_header_decode(const void *data, size_t size, struct journal_header *
         load_be32(p + HEADER_CRC_AT) != crc32c(0, p, HEADER_CRC_AT))
         return ERR_CORRUPT;
     header->version = load_be32(p + 4);
-    if (header->version < JOURNAL_VERSION_LEAST || header->version > JOURNAL_VERSION)
+    if (header->version < JOURNAL_VERSION_MIN || header->version > JOURNAL_VERSION)
         return ERR_UNSUPPORTED_VERSION;
-    header->first_round = load_be64(p + 8);
+    header->first_frame_number = load_be64(p + 8);
     header->owner = load_be64(p + 16);
     return 0;
 }
@@ -65,21 +65,21 @@ static int journal_record_numbers(struct journal_record *record)
         record->numbers[0] = load_be64(p);
         record->numbers[1] = load_be64(p + 8);
         return 1;
-    case JOURNAL_FLOOR:
+    case JOURNAL_DURABLE_INDEX:
     case JOURNAL_MARK:
         if (record->payload_size != 8)
             return ERR_CORRUPT;
         record->numbers[0] = load_be64(p);
         return 1;
-    case JOURNAL_DAMAGED:
-        if (record->payload_size != JOURNAL_DAMAGED_SIZE && record->payload_size != JOURNAL_KNOWN_END_SIZE)
+    case JOURNAL_CORRUPT:
+        if (record->payload_size != JOURNAL_CORRUPT_SIZE && record->payload_size != JOURNAL_KNOWN_END_SIZE)
             return ERR_CORRUPT;
         record->numbers[0] = p[0];
         record->numbers[1] = record->payload_size == JOURNAL_KNOWN_END_SIZE ? load_be64(p + 1) : 0;
         record->numbers[2] = record->payload_size == JOURNAL_KNOWN_END_SIZE ? load_be64(p + 9) : 0;
         return 1;
     case JOURNAL_SNAPSHOT:
-    case JOURNAL_FORGET:
+    case JOURNAL_DELETE:
         return 1;
     }
     return ERR_CORRUPT;
@@ -103,19 +103,19 @@ static uint32_t frame_crc(const unsigned char *frame, size_t body_size)
     return crc32c(crc32c(0, frame, FRAME_CRC_AT), frame + JOURNAL_FRAME_HEADER_SIZE, body_size);
 }
 
-void journal_frame_encode(struct bytes *frame, uint64_t round, const struct bytes *body)
+void journal_frame_encode(struct bytes *frame, uint64_t frame_number, const struct bytes *body)
 {
     ASSERT(body->size <= UINT32_MAX);
     bytes_clear(frame);
     bytes_put_u32(frame, FRAME_MAGIC);
     bytes_put_u32(frame, (uint32_t)body->size);
-    bytes_put_u64(frame, round);
+    bytes_put_u64(frame, frame_number);
     bytes_put_u32(frame, 0);
     bytes_append(frame, body->data, body->size);
     store_be32(frame->data + FRAME_CRC_AT, frame_crc(frame->data, body->size));
 }
 
-int journal_frame_decode(const void *data, size_t size, uint64_t *round, struct reader *body)
+int journal_frame_decode(const void *data, size_t size, uint64_t *frame_number, struct reader *body)
 {
     const unsigned char *p = data;
 
@@ -125,12 +125,12 @@ int journal_frame_decode(const void *data, size_t size, uint64_t *round, struct 
     if (body_size > size - JOURNAL_FRAME_HEADER_SIZE ||
         load_be32(p + FRAME_CRC_AT) != frame_crc(p, body_size))
         return ERR_CORRUPT;
-    *round = load_be64(p + 8);
+    *frame_number = load_be64(p + 8);
     reader_init(body, p + JOURNAL_FRAME_HEADER_SIZE, body_size);
     return 0;
 }
 
-int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t round)
+int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t frame_number)
 {
     const unsigned char *p = data;
     unsigned char magic[4];
@@ -143,7 +143,7 @@ int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t 
         if (hit == NULL)
             return -1;
         from = (size_t)(hit - p);
-        if (journal_frame_decode(hit, size - from, &found, &body) == 0 && found >= round)
+        if (journal_frame_decode(hit, size - from, &found, &body) == 0 && found >= frame_number)
             return (int64_t)from;
         from++;
     }

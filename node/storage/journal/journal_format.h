@@ -1,5 +1,6 @@
-/* The journal's on-disk format (docs/disk-format.md). A frame holds the records of one flush and is covered
- * by one CRC. Only the last frame can be torn, so a valid frame after an invalid one proves corruption. */
+/* The journal's on-disk format (docs/reference/disk-format.md). A frame holds the records of one flush and is
+ * covered by one CRC. Only the last frame can be torn, so a valid frame after an invalid one proves
+ * corruption. */
 #ifndef STORAGE_JOURNAL_JOURNAL_FORMAT_H
 #define STORAGE_JOURNAL_JOURNAL_FORMAT_H
 
@@ -8,7 +9,7 @@
 enum {
     JOURNAL_VERSION = 5,
     JOURNAL_VERSION_WITH_COPY = 4,
-    JOURNAL_VERSION_LEAST = 1, /* The oldest readable version. Later additions are marked below. */
+    JOURNAL_VERSION_MIN = 1, /* The oldest readable version. Later additions are marked below. */
     JOURNAL_HEADER_SIZE = 32,
     JOURNAL_FRAME_HEADER_SIZE = 20,
     JOURNAL_RECORD_HEADER_SIZE = 13,
@@ -19,19 +20,19 @@ enum {
 extern const char *const journal_copy_suffix[JOURNAL_COPIES];
 
 /* Payload sizes of a CORRUPT record. */
-enum { JOURNAL_DAMAGED_SIZE = 1, JOURNAL_KNOWN_END_SIZE = 1 + 16 };
+enum { JOURNAL_CORRUPT_SIZE = 1, JOURNAL_KNOWN_END_SIZE = 1 + 16 };
 
 /* Flags of a CORRUPT record. */
-enum { JOURNAL_IS_DAMAGED = 1, JOURNAL_IS_EMPTIED = 2, JOURNAL_IS_AT_REST = 4 };
+enum { JOURNAL_IS_CORRUPT = 1, JOURNAL_IS_WIPED = 2, JOURNAL_IS_FROZEN = 4 };
 
 enum journal_record_type {
-    JOURNAL_HARD_STATE = 1, /* Payload: term and vote. */
-    JOURNAL_SNAPSHOT = 2,   /* Payload: a packed SnapshotRecord. */
-    JOURNAL_FLOOR = 3,      /* Payload: the durable index. */
+    JOURNAL_HARD_STATE = 1,    /* Payload: term and vote. */
+    JOURNAL_SNAPSHOT = 2,      /* Payload: a packed SnapshotRecord. */
+    JOURNAL_DURABLE_INDEX = 3, /* Payload: the durable index. */
     /* Payload: one byte of flags. Since version 2, the term and index of the known end may follow. The frozen
      * flag exists since version 3. */
-    JOURNAL_DAMAGED = 4,
-    JOURNAL_FORGET = 5,  /* No payload. */
+    JOURNAL_CORRUPT = 4,
+    JOURNAL_DELETE = 5,  /* No payload. */
     JOURNAL_FETCHED = 6, /* Payload: index and term of the preceding entry. Since version 2. */
     JOURNAL_COMMIT = 7,  /* Payload: index and term. Since version 5. */
     JOURNAL_MARK = 8,    /* Payload: enum journal_mark as u64. Since version 5. */
@@ -47,10 +48,10 @@ struct journal_record {
 
 struct journal_header {
     uint32_t version;
-    uint64_t first_round;
+    uint64_t first_frame_number;
     uint64_t owner; /* identity_owner of the data directory; 0 if unknown. */
 };
-void journal_header_encode(struct bytes *out, uint64_t first_round, uint64_t owner);
+void journal_header_encode(struct bytes *out, uint64_t first_frame_number, uint64_t owner);
 /* Decodes a file header. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int journal_header_decode(const void *data, size_t size, struct journal_header *header);
 
@@ -60,11 +61,11 @@ void journal_record_encode(struct bytes *out, enum journal_record_type type, uin
 int journal_record_decode(struct reader *r, struct journal_record *record);
 
 /* Replaces the contents of `frame` with a frame header followed by `body`. */
-void journal_frame_encode(struct bytes *frame, uint64_t round, const struct bytes *body);
+void journal_frame_encode(struct bytes *frame, uint64_t frame_number, const struct bytes *body);
 /* Decodes the frame at `data`. Returns 0 and sets its number and body, or returns ERR_CORRUPT. */
-int journal_frame_decode(const void *data, size_t size, uint64_t *round, struct reader *body);
+int journal_frame_decode(const void *data, size_t size, uint64_t *frame_number, struct reader *body);
 /* Returns the first position at or after `from` that holds a valid frame with at least the given number, or
  * -1 if there is none. */
-int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t round);
+int64_t journal_find_frame(const void *data, size_t size, size_t from, uint64_t frame_number);
 
 #endif

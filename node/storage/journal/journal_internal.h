@@ -21,12 +21,12 @@ struct journal_copy {
     struct env_file *file;
     uint64_t allocated;
     int status;
-    bool is_doubtful; /* True if a sync failed with ENOSPC, which leaves the file's contents unknown. */
+    bool needs_rewrite; /* True if a sync failed with ENOSPC, which leaves the file's contents unknown. */
     struct env_work job;
 };
 
 /* One flush, as passed to the workers. */
-struct journal_round {
+struct journal_flush {
     bool compacts;      /* True if the entire state is written to new files instead of being appended. */
     struct bytes image; /* The bytes to write. */
     unsigned frames;    /* Number of frames in `image`. */
@@ -41,7 +41,7 @@ struct journal {
     char *directory;
     struct journal_copy copies[JOURNAL_COPIES];
     uint64_t position; /* End of the valid frames in the file. */
-    uint64_t next_round;
+    uint64_t next_frame_number;
     struct journal_entry *groups;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
@@ -51,11 +51,11 @@ struct journal {
 
     uint64_t sequence;
     uint64_t durable;
-    struct bytes pending; /* Records that wait for the next flush. */
-    struct bytes taken;   /* Records of the running flush. */
-    struct journal_round round;
+    struct bytes pending;  /* Records that wait for the next flush. */
+    struct bytes flushing; /* Records of the running flush. */
+    struct journal_flush flush;
     bool urgent; /* True if a pending record is not lazy. */
-    bool no_room;
+    bool no_space;
     bool retry_waits;
     int status;           /* 0, or the error that failed the journal. */
     struct queue waiting; /* Queue of struct journal_wait, sorted by sequence. */

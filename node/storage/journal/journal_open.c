@@ -19,8 +19,8 @@ enum {
 
 /* ---- new files ---- */
 
-static int copy_write_beside(struct env *env, const struct journal_copy *copy, const struct bytes *image,
-                             struct env_file **file)
+static int copy_write_new_file(struct env *env, const struct journal_copy *copy, const struct bytes *image,
+                               struct env_file **file)
 {
     struct env_iovec iov = {image->data, image->size};
     int status = env_file_open(env, copy->new_path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, file);
@@ -53,7 +53,7 @@ int journal_write_new(struct journal *j, const struct bytes *image)
     int status = 0;
 
     for (unsigned i = 0; i < JOURNAL_COPIES && status == 0; i++)
-        status = copy_write_beside(env, &j->copies[i], image, &files[i]);
+        status = copy_write_new_file(env, &j->copies[i], image, &files[i]);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
         if (status == 0)
             status = copy_replace(env, j->directory, &j->copies[i], files[i], image->size);
@@ -71,7 +71,7 @@ static int journal_create_files(struct journal *j)
     struct bytes header;
 
     bytes_init(&header);
-    journal_header_encode(&header, j->next_round, j->options.owner);
+    journal_header_encode(&header, j->next_frame_number, j->options.owner);
     int status = journal_write_new(j, &header);
     bytes_close(&header);
     j->position = JOURNAL_HEADER_SIZE;
@@ -88,19 +88,19 @@ size_t journal_read_max(struct env *env)
 }
 
 /* The result of reading one journal copy. */
-struct found {
+struct copy_scan {
     struct journal_copy *copy;
     struct bytes content;
     struct journal_header header;
     uint64_t end; /* End of the valid frames. */
-    uint64_t next_round;
+    uint64_t next_frame_number;
     bool torn;  /* True if nonzero bytes follow the valid frames. */
     int status; /* If nonzero, the copy is unusable and `problem` gives the reason. */
     char problem[128];
 };
 
-__attribute__((format(printf, 3, 4))) static int found_fail(struct found *f, int status, const char *format,
-                                                            ...)
+__attribute__((format(printf, 3, 4))) static int scan_fail(struct copy_scan *f, int status,
+                                                           const char *format, ...)
 {
     va_list arguments;
 
@@ -110,46 +110,47 @@ __attribute__((format(printf, 3, 4))) static int found_fail(struct found *f, int
     return status;
 }
 
-static int found_too_large(struct found *f, uint64_t size)
+static int scan_too_large(struct copy_scan *f, uint64_t size)
 {
     uint64_t mib = (size + MIB - 1) / MIB;
 
-    return found_fail(f, ERR_TOO_LARGE,
-                      "has %" PRIu64 " MiB, too much to be read here: give the node at least %" PRIu64
-                      " MiB of memory",
-                      mib, mib * MEMORY_PER_BYTE);
+    return scan_fail(f, ERR_TOO_LARGE,
+                     "has %" PRIu64 " MiB, too much to load on this machine: give the node at least %" PRIu64
+                     " MiB of memory",
+                     mib, mib * MEMORY_PER_BYTE);
 }
 
-static int found_read(struct found *f)
+static int scan_read(struct copy_scan *f)
 {
     uint64_t size;
     int status = env_file_size(f->copy->file, &size);
 
     bytes_clear(&f->content);
     if (status == 0 && size > journal_read_max(f->copy->journal->options.env))
-        return found_too_large(f, size);
+        return scan_too_large(f, size);
     if (status == 0 && size > 0) {
         ssize_t n = env_file_read(f->copy->file, bytes_extend(&f->content, (size_t)size), (size_t)size, 0);
         status = n < 0 ? (int)n : 0;
         f->content.size = n < 0 ? 0 : (size_t)n;
     }
     f->copy->allocated = f->content.size;
-    return status == 0 ? 0 : found_fail(f, status, "can't be read: %s", error_text(status));
+    return status == 0 ? 0 : scan_fail(f, status, "cannot be read: %s", error_text(status));
 }
 
 /* Finds where the valid frames end, and applies them to `j` unless that is NULL. */
-static int found_replay(struct found *f, struct journal *j)
+static int scan_replay(struct copy_scan *f, struct journal *j)
 {
     struct journal_record record;
     struct reader body;
-    uint64_t round;
+    uint64_t frame_number;
     int result;
 
     f->end = JOURNAL_HEADER_SIZE;
-    f->next_round = f->header.first_round;
-    while (journal_frame_decode(f->content.data + f->end, f->content.size - f->end, &round, &body) == 0) {
+    f->next_frame_number = f->header.first_frame_number;
+    while (journal_frame_decode(f->content.data + f->end, f->content.size - f->end, &frame_number, &body) ==
+           0) {
         size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
-        if (round != f->next_round)
+        if (frame_number != f->next_frame_number)
             return ERR_CORRUPT;
         while ((result = journal_record_decode(&body, &record)) == 1)
             if (j != NULL)
@@ -157,7 +158,7 @@ static int found_replay(struct found *f, struct journal *j)
         if (result != 0)
             return result;
         f->end += size;
-        f->next_round++;
+        f->next_frame_number++;
     }
     return 0;
 }
@@ -176,59 +177,60 @@ static bool is_foreign(const struct journal *j, uint64_t owner)
 /* Returns true if durable frames are corrupt. An invalid frame with no valid one after it is an interrupted
  * flush, which was never acknowledged. The exception is the first frame of a compacted file, which was synced
  * before the rename. */
-static bool has_lost_frames(const struct found *f)
+static bool has_lost_frames(const struct copy_scan *f)
 {
-    if (f->next_round == f->header.first_round && f->header.first_round > 1)
+    if (f->next_frame_number == f->header.first_frame_number && f->header.first_frame_number > 1)
         return true;
-    return f->torn && journal_find_frame(f->content.data, f->content.size, f->end + 1, f->next_round) >= 0;
+    return f->torn &&
+           journal_find_frame(f->content.data, f->content.size, f->end + 1, f->next_frame_number) >= 0;
 }
 
-static int found_check(struct found *f)
+static int scan_check(struct copy_scan *f)
 {
     const struct journal *j = f->copy->journal;
     int status = journal_header_decode(f->content.data, f->content.size, &f->header);
 
     if (status == ERR_UNSUPPORTED_VERSION)
-        return found_fail(f, status, "was written by another version of Flotilla");
+        return scan_fail(f, status, "was written by another version of Flotilla");
     if (status != 0)
-        return found_fail(f, status, "is damaged at byte 0");
+        return scan_fail(f, status, "is corrupt at byte 0");
     if (is_foreign(j, f->header.owner))
-        return found_fail(f, ERR_NODE_MISMATCH, "belongs to node %" PRIu32 "%s",
-                          (uint32_t)(f->header.owner >> 32),
-                          f->header.owner >> 32 == j->options.owner >> 32 ? " of another cluster" : "");
-    status = found_replay(f, NULL);
+        return scan_fail(f, ERR_NODE_MISMATCH, "belongs to node %" PRIu32 "%s",
+                         (uint32_t)(f->header.owner >> 32),
+                         f->header.owner >> 32 == j->options.owner >> 32 ? " of another cluster" : "");
+    status = scan_replay(f, NULL);
     f->torn = !is_zero(f->content.data + f->end, f->content.size - f->end);
     if (status != 0 || has_lost_frames(f))
-        return found_fail(f, ERR_CORRUPT, "is damaged at byte %" PRIu64, f->end);
+        return scan_fail(f, ERR_CORRUPT, "is corrupt at byte %" PRIu64, f->end);
     return 0;
 }
 
 /* Opens, reads and checks one copy. If the check fails, the file is read again from the disk before it is
  * rejected or a vote is discarded, because the error may have occurred in transfer or in memory. */
-static int found_load(struct found *f)
+static int scan_load(struct copy_scan *f)
 {
     const struct journal *j = f->copy->journal;
     int status = env_file_open(j->options.env, f->copy->path, ENV_WRITE, &f->copy->file);
 
     if (status != 0) {
         f->copy->file = NULL;
-        return found_fail(f, status, status == ERR_NOT_FOUND ? "is missing" : "can't be opened: %s",
-                          error_text(status));
+        return scan_fail(f, status, status == ERR_NOT_FOUND ? "is missing" : "cannot be opened: %s",
+                         error_text(status));
     }
-    status = found_read(f);
+    status = scan_read(f);
     if (status != 0)
         return status;
-    status = found_check(f);
+    status = scan_check(f);
     if (status == 0 && !f->torn)
         return 0;
     env_file_forget(f->copy->file, 0, ENV_TO_THE_END);
-    status = found_read(f);
+    status = scan_read(f);
     if (status != 0)
         return status;
-    status = found_check(f);
+    status = scan_check(f);
     if (status == 0 && !f->torn)
         LOG(j->options.logger, LOG_WARN,
-            "right only when read again: this machine's memory or its disk gives wrong bits", "file=%s",
+            "checksum mismatch disappeared on re-read; check this host's RAM and disk", "file=%s",
             f->copy->path);
     return status;
 }
@@ -238,38 +240,39 @@ static int found_load(struct found *f)
 /* Appends to `f` the later frames that only the corrupt copy has. Returns ERR_CORRUPT if they do not continue
  * `f`. A power loss can leave a copy one unacknowledged frame short; a larger gap means that it is stale, for
  * example restored from a backup. */
-static int found_take_later(struct found *f, const struct found *damaged)
+static int scan_merge_later_frames(struct copy_scan *f, const struct copy_scan *corrupt_copy)
 {
-    const struct bytes *from = &damaged->content;
+    const struct bytes *from = &corrupt_copy->content;
     struct reader body;
-    uint64_t round;
+    uint64_t frame_number;
     int64_t at = -1;
 
-    if (damaged->header.first_round > f->next_round)
-        return found_fail(f, ERR_CORRUPT, "is older");
+    if (corrupt_copy->header.first_frame_number > f->next_frame_number)
+        return scan_fail(f, ERR_CORRUPT, "is older than the other copy");
     f->content.size = f->end;
-    while ((at = journal_find_frame(from->data, from->size, (size_t)(at + 1), f->next_round)) >= 0) {
-        (void)journal_frame_decode(from->data + at, from->size - (size_t)at, &round, &body);
-        if (round != f->next_round)
-            return found_fail(f, ERR_CORRUPT, "is older");
+    while ((at = journal_find_frame(from->data, from->size, (size_t)(at + 1), f->next_frame_number)) >= 0) {
+        (void)journal_frame_decode(from->data + at, from->size - (size_t)at, &frame_number, &body);
+        if (frame_number != f->next_frame_number)
+            return scan_fail(f, ERR_CORRUPT, "is older than the other copy");
         bytes_append(&f->content, from->data + at, JOURNAL_FRAME_HEADER_SIZE + reader_left(&body));
         f->end = f->content.size;
-        f->next_round++;
+        f->next_frame_number++;
     }
     return 0;
 }
 
 /* Returns the intact copy with the most frames, or NULL if neither is usable. */
-static struct found *choose(struct found found[JOURNAL_COPIES])
+static struct copy_scan *choose_copy(struct copy_scan scan[JOURNAL_COPIES])
 {
-    bool second = found[1].status == 0 && (found[0].status != 0 || found[1].next_round > found[0].next_round);
-    struct found *best = &found[second];
-    struct found *other = &found[!second];
+    bool second =
+        scan[1].status == 0 && (scan[0].status != 0 || scan[1].next_frame_number > scan[0].next_frame_number);
+    struct copy_scan *best = &scan[second];
+    struct copy_scan *other = &scan[!second];
 
-    if (best->status == 0 && other->status == 0 && other->next_round + 1 < best->next_round)
-        other->status = found_fail(other, ERR_CORRUPT, "is older");
+    if (best->status == 0 && other->status == 0 && other->next_frame_number + 1 < best->next_frame_number)
+        other->status = scan_fail(other, ERR_CORRUPT, "is older than the other copy");
     else if (best->status == 0 && other->status == ERR_CORRUPT)
-        best->status = found_take_later(best, other);
+        best->status = scan_merge_later_frames(best, other);
     return best->status == 0 && other->status != ERR_UNSUPPORTED_VERSION && other->status != ERR_NOT_A_FILE
                ? best
                : NULL;
@@ -280,22 +283,22 @@ static bool is_lost(int status)
     return status == ERR_NOT_FOUND || status == ERR_CORRUPT || status == ERR_NODE_MISMATCH;
 }
 
-static int refuse(const struct found found[JOURNAL_COPIES], char *message, size_t message_size)
+static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], char *message, size_t message_size)
 {
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
-        if (found[i].status != 0 && !is_lost(found[i].status)) {
-            snprintf(message, message_size, "%s %s%s", found[i].copy->path, found[i].problem,
-                     data_dir_advice(found[i].status));
-            return found[i].status;
+        if (scan[i].status != 0 && !is_lost(scan[i].status)) {
+            snprintf(message, message_size, "%s %s%s", scan[i].copy->path, scan[i].problem,
+                     data_dir_advice(scan[i].status));
+            return scan[i].status;
         }
     }
     snprintf(
         message, message_size,
         "%s %s, and %s %s: votes and terms would be lost. Restore one of them, or, while all other nodes "
-        "are up and in sync, remove this node's data directory: it comes back empty and is filled by the "
-        "others",
-        found[0].copy->path, found[0].problem, found[1].copy->path, found[1].problem);
-    return found[found[0].status == ERR_NOT_FOUND].status;
+        "are up and in sync, remove this node's data directory: the node then restarts empty and copies its "
+        "data from the others",
+        scan[0].copy->path, scan[0].problem, scan[1].copy->path, scan[1].problem);
+    return scan[scan[0].status == ERR_NOT_FOUND].status;
 }
 
 /* ---- resuming from the chosen copy ---- */
@@ -318,15 +321,15 @@ static int copy_overwrite(struct journal_copy *copy, const struct bytes *content
 
 /* Rewrites and syncs the copy. The writes of a killed process may exist only in the page cache, and after a
  * failed sync the kernel treats pages as clean although they never reached the disk. */
-static int found_write_again(const struct found *f)
+static int scan_rewrite(const struct copy_scan *f)
 {
     if (f->torn)
-        LOG(f->copy->journal->options.logger, LOG_WARN, "journal: cut a torn tail",
+        LOG(f->copy->journal->options.logger, LOG_WARN, "journal: discarded a torn tail",
             "file=%s position=%" PRIu64, f->copy->path, f->end);
     return copy_overwrite(f->copy, &f->content, f->end);
 }
 
-static bool is_same(const struct found *a, const struct found *b)
+static bool is_same(const struct copy_scan *a, const struct copy_scan *b)
 {
     return a->status == b->status && a->end == b->end &&
            memcmp(a->content.data, b->content.data, a->end) == 0;
@@ -334,7 +337,7 @@ static bool is_same(const struct found *a, const struct found *b)
 
 /* Replaces both files with the contents of `best`. If there is no space for new files, overwrites `other` in
  * place, which is safe because `best` is already synced. */
-static int found_replace(struct journal *j, struct found *best, const struct found *other)
+static int scan_replace(struct journal *j, struct copy_scan *best, const struct copy_scan *other)
 {
     best->content.size = best->end;
     int status = journal_write_new(j, &best->content);
@@ -345,55 +348,55 @@ static int found_replace(struct journal *j, struct found *best, const struct fou
 
 /* Makes both copies identical and durable. If the disk is too full for that, the next flush writes new files,
  * and no put becomes durable until it succeeds. */
-static int journal_even_out(struct journal *j, struct found *best, const struct found *other)
+static int journal_reconcile_copies(struct journal *j, struct copy_scan *best, const struct copy_scan *other)
 {
-    int status = found_write_again(best);
+    int status = scan_rewrite(best);
 
     if (status == 0)
-        status = is_same(best, other) ? found_write_again(other) : found_replace(j, best, other);
+        status = is_same(best, other) ? scan_rewrite(other) : scan_replace(j, best, other);
     if (status != ERR_NO_SPACE)
         return status;
     j->outdated = true;
     return 0;
 }
 
-static int journal_go_on(struct journal *j, struct found *best, const struct found *other)
+static int journal_resume(struct journal *j, struct copy_scan *best, const struct copy_scan *other)
 {
     bool had_one_only = other->status == ERR_NOT_FOUND && best->header.version < JOURNAL_VERSION_WITH_COPY;
-    int status = found_replay(best, j);
+    int status = scan_replay(best, j);
 
     j->position = best->end;
-    j->next_round = best->next_round;
+    j->next_frame_number = best->next_frame_number;
     j->outdated = best->header.version < JOURNAL_VERSION || best->header.owner != j->options.owner;
     if (other->status != 0 && !had_one_only)
-        LOG(j->options.logger, LOG_WARN, "journal: a copy was damaged and is written anew from the other",
+        LOG(j->options.logger, LOG_WARN, "journal: restoring a corrupt or missing copy from the other copy",
             "file=%s cause=\"%s\"", other->copy->path, other->problem);
-    else if (other->status == 0 && other->next_round < best->next_round)
+    else if (other->status == 0 && other->next_frame_number < best->next_frame_number)
         LOG(j->options.logger, LOG_WARN,
-            "journal: a copy lacks the last round and is written anew from the other",
+            "journal: restoring a copy that lacks the last frame from the other copy",
             "file=%s position=%" PRIu64, other->copy->path, other->end);
-    return status != 0 ? status : journal_even_out(j, best, other);
+    return status != 0 ? status : journal_reconcile_copies(j, best, other);
 }
 
 int journal_recover(struct journal *j, char *message, size_t message_size)
 {
-    struct found found[JOURNAL_COPIES] = {{0}};
+    struct copy_scan scan[JOURNAL_COPIES] = {{0}};
     int status;
 
     message[0] = '\0';
     for (unsigned i = 0; i < JOURNAL_COPIES; i++) {
-        found[i].copy = &j->copies[i];
-        found[i].status = found_load(&found[i]);
+        scan[i].copy = &j->copies[i];
+        scan[i].status = scan_load(&scan[i]);
     }
-    struct found *best = choose(found);
+    struct copy_scan *best = choose_copy(scan);
     if (best != NULL)
-        status = journal_go_on(j, best, &found[best == &found[0]]);
-    else if (found[0].status == ERR_NOT_FOUND && found[1].status == ERR_NOT_FOUND)
+        status = journal_resume(j, best, &scan[best == &scan[0]]);
+    else if (scan[0].status == ERR_NOT_FOUND && scan[1].status == ERR_NOT_FOUND)
         status = journal_create_files(j);
     else
-        status = refuse(found, message, message_size);
+        status = report_unusable(scan, message, message_size);
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
-        bytes_close(&found[i].content);
+        bytes_close(&scan[i].content);
     if (status != 0 && message[0] == '\0')
         snprintf(message, message_size, "cannot open journal %s: %s", j->options.path, error_text(status));
     return status;

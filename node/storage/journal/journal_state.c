@@ -60,15 +60,15 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     case JOURNAL_SNAPSHOT:
         journal_set_snapshot(j, e, record->payload, record->payload_size);
         break;
-    case JOURNAL_FLOOR:
+    case JOURNAL_DURABLE_INDEX:
         e->state.floor_index = record->numbers[0];
         break;
-    case JOURNAL_DAMAGED:
+    case JOURNAL_CORRUPT:
         e->state.damaged = record->numbers[0] != 0;
-        e->state.emptied = (record->numbers[0] & JOURNAL_IS_EMPTIED) != 0;
+        e->state.emptied = (record->numbers[0] & JOURNAL_IS_WIPED) != 0;
         e->state.known_end_term = record->numbers[1];
         e->state.known_end_index = record->numbers[2];
-        e->state.at_rest = (record->numbers[0] & JOURNAL_IS_AT_REST) != 0 && record->numbers[2] != 0;
+        e->state.at_rest = (record->numbers[0] & JOURNAL_IS_FROZEN) != 0 && record->numbers[2] != 0;
         break;
     case JOURNAL_FETCHED:
         e->state.fetched_from = record->numbers[0];
@@ -81,20 +81,20 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     case JOURNAL_MARK:
         e->state.mark = (enum journal_mark)record->numbers[0];
         break;
-    case JOURNAL_FORGET:
+    case JOURNAL_DELETE:
         journal_drop(j, e);
         break;
     }
 }
 
-static unsigned char damage_flags(const struct journal_group *state)
+static unsigned char corruption_flags(const struct journal_group *state)
 {
-    unsigned flags = JOURNAL_IS_DAMAGED;
+    unsigned flags = JOURNAL_IS_CORRUPT;
 
     if (state->emptied)
-        flags |= JOURNAL_IS_EMPTIED;
+        flags |= JOURNAL_IS_WIPED;
     if (state->at_rest)
-        flags |= JOURNAL_IS_AT_REST;
+        flags |= JOURNAL_IS_FROZEN;
     return (unsigned char)flags;
 }
 
@@ -109,13 +109,13 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
         journal_record_encode(out, JOURNAL_SNAPSHOT, e->raft_group_id, e->state.snapshot.data,
                               e->state.snapshot.size);
     store_be64(numbers, e->state.floor_index);
-    journal_record_encode(out, JOURNAL_FLOOR, e->raft_group_id, numbers, 8);
-    numbers[0] = damage_flags(&e->state);
+    journal_record_encode(out, JOURNAL_DURABLE_INDEX, e->raft_group_id, numbers, 8);
+    numbers[0] = corruption_flags(&e->state);
     store_be64(numbers + 1, e->state.known_end_term);
     store_be64(numbers + 9, e->state.known_end_index);
     if (e->state.damaged)
-        journal_record_encode(out, JOURNAL_DAMAGED, e->raft_group_id, numbers,
-                              e->state.known_end_index != 0 ? JOURNAL_KNOWN_END_SIZE : JOURNAL_DAMAGED_SIZE);
+        journal_record_encode(out, JOURNAL_CORRUPT, e->raft_group_id, numbers,
+                              e->state.known_end_index != 0 ? JOURNAL_KNOWN_END_SIZE : JOURNAL_CORRUPT_SIZE);
     store_be64(numbers, e->state.fetched_from);
     store_be64(numbers + 8, e->state.fetched_after_term);
     if (e->state.fetched_from != 0)

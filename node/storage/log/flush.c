@@ -7,8 +7,8 @@
 #include <string.h>
 
 enum {
-    ROUND_IOV_MAX = 1024,
-    SMALL_ROUND_BYTES = 16 * 1024, /* A flush up to this size also writes zeros after its records. */
+    FLUSH_IOV_MAX = 1024,
+    SMALL_FLUSH_BYTES = 16 * 1024, /* A flush up to this size also writes zeros after its records. */
 };
 
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity)
@@ -30,14 +30,14 @@ void operation_destroy(struct operation *op)
     free(op);
 }
 
-bool round_may_be_repeated(const struct round *r, int status)
+bool flush_can_retry(const struct flush *r, int status)
 {
     return error_is_transient(status) && !r->sync_failed;
 }
 
 /* Collects slices for one pwritev call. */
-struct gather {
-    struct round *round;
+struct write_buffer {
+    struct flush *flush;
     struct segment *segment; /* The segment with unsynced writes, or NULL. */
     uint64_t begin;          /* Start of the unsynced range. */
     uint64_t position;       /* File position of iov[0]. */
@@ -46,33 +46,33 @@ struct gather {
     bool drop_behind; /* Copied from the last operation. */
     unsigned written; /* Number of operations that are durable. */
     /* Only the first `n` elements are initialized, because most flushes need few. */
-    struct env_iovec iov[ROUND_IOV_MAX];
+    struct env_iovec iov[FLUSH_IOV_MAX];
 };
 
-static int gather_write(struct gather *g)
+static int write_buffer_write(struct write_buffer *g)
 {
     if (g->n == 0)
         return 0;
-    uint64_t start_ns = env_clock_ns(g->round->env);
+    uint64_t start_ns = env_clock_ns(g->flush->env);
     int status = env_file_write(g->segment->writer.file, g->iov, g->n, g->position);
-    g->round->write_ns += env_clock_ns(g->round->env) - start_ns;
+    g->flush->write_ns += env_clock_ns(g->flush->env) - start_ns;
     if (status == 0)
         g->position = g->end;
     g->n = 0;
     return status;
 }
 
-static int gather_sync(struct gather *g)
+static int write_buffer_sync(struct write_buffer *g)
 {
     struct segment *segment = g->segment;
 
     if (segment == NULL)
         return 0;
-    uint64_t start_ns = env_clock_ns(g->round->env);
+    uint64_t start_ns = env_clock_ns(g->flush->env);
     segment->writer.sync_failed = false;
-    int status = segment_file_sync(segment, g->round->directory);
-    g->round->sync_ns += env_clock_ns(g->round->env) - start_ns;
-    g->round->sync_failed = segment->writer.sync_failed;
+    int status = segment_file_sync(segment, g->flush->directory);
+    g->flush->sync_ns += env_clock_ns(g->flush->env) - start_ns;
+    g->flush->sync_failed = segment->writer.sync_failed;
     if (status != 0)
         return status;
     if (g->drop_behind)
@@ -82,40 +82,40 @@ static int gather_sync(struct gather *g)
 }
 
 /* Appends zeros to a small write, so the next flushes do not need to update the file's metadata. */
-static void gather_zeros(struct gather *g)
+static void write_buffer_add_zeros(struct write_buffer *g)
 {
     static const unsigned char zeros[4096];
 
-    if (g->n == 0 || g->round->bytes > SMALL_ROUND_BYTES)
+    if (g->n == 0 || g->flush->bytes > SMALL_FLUSH_BYTES)
         return;
     uint64_t left = segment_file_zeros(g->segment, g->end);
-    while (left > 0 && g->n < ROUND_IOV_MAX) {
+    while (left > 0 && g->n < FLUSH_IOV_MAX) {
         size_t size = left < sizeof(zeros) ? (size_t)left : sizeof(zeros);
         g->iov[g->n++] = (struct env_iovec){zeros, size};
         left -= size;
     }
 }
 
-static int gather_finish(struct gather *g, unsigned operations)
+static int write_buffer_finish(struct write_buffer *g, unsigned operations)
 {
-    gather_zeros(g);
-    int status = gather_write(g);
+    write_buffer_add_zeros(g);
+    int status = write_buffer_write(g);
 
     if (status == 0)
-        status = gather_sync(g);
+        status = write_buffer_sync(g);
     if (status == 0)
         g->written = operations;
     return status;
 }
 
-static int gather_prepare(struct gather *g, const struct operation *op, unsigned before)
+static int write_buffer_prepare(struct write_buffer *g, const struct operation *op, unsigned before)
 {
     int status = 0;
 
     if (g->segment != NULL && g->segment != op->segment)
-        status = gather_finish(g, before);
+        status = write_buffer_finish(g, before);
     if (status == 0)
-        status = segment_file_open(op->segment, g->round->directory);
+        status = segment_file_open(op->segment, g->flush->directory);
     if (status == 0)
         status = segment_file_reserve(op->segment, op->position + op->bytes, op->limit);
     if (status != 0)
@@ -127,29 +127,29 @@ static int gather_prepare(struct gather *g, const struct operation *op, unsigned
     return 0;
 }
 
-static int gather_add(struct gather *g, const struct operation *op, unsigned before)
+static int write_buffer_add(struct write_buffer *g, const struct operation *op, unsigned before)
 {
-    int status = gather_prepare(g, op, before);
+    int status = write_buffer_prepare(g, op, before);
 
-    if (round_may_be_repeated(g->round, status)) {
+    if (flush_can_retry(g->flush, status)) {
         /* After a transient error such as ENOSPC, flush the earlier appends, which already have disk space,
          * so they can be acknowledged. */
-        int finished = gather_finish(g, before);
+        int finished = write_buffer_finish(g, before);
         return finished != 0 ? finished : status;
     }
     g->drop_behind = op->drop_behind;
     for (unsigned i = 0; i < op->n && status == 0; i++) {
-        if (g->n == ROUND_IOV_MAX)
-            status = gather_write(g);
+        if (g->n == FLUSH_IOV_MAX)
+            status = write_buffer_write(g);
         g->iov[g->n++] = (struct env_iovec){op->slices[i].data, op->slices[i].size};
         g->end += op->slices[i].size;
     }
     if (status == 0)
-        g->round->bytes += op->bytes;
+        g->flush->bytes += op->bytes;
     return status;
 }
 
-static int round_create_segment(struct round *r, struct operation *op)
+static int flush_create_segment(struct flush *r, struct operation *op)
 {
     int status = r->directory_missing ? segment_make_directory(r->env, r->directory) : 0;
 
@@ -159,11 +159,11 @@ static int round_create_segment(struct round *r, struct operation *op)
     return segment_file_create(op->segment, r->directory);
 }
 
-static int round_change_files(struct round *r, struct operation *op)
+static int flush_change_files(struct flush *r, struct operation *op)
 {
     switch (op->kind) {
     case OPERATION_CREATE:
-        return round_create_segment(r, op);
+        return flush_create_segment(r, op);
     case OPERATION_SEAL:
         return segment_file_seal(op->segment, r->directory, op->position, &op->image);
     case OPERATION_TRUNCATE:
@@ -176,15 +176,15 @@ static int round_change_files(struct round *r, struct operation *op)
     return ERR_UNKNOWN;
 }
 
-static int round_structural(struct round *r, struct operation *op)
+static int flush_file_operation(struct flush *r, struct operation *op)
 {
     op->segment->writer.sync_failed = false;
-    int status = round_change_files(r, op);
+    int status = flush_change_files(r, op);
     r->sync_failed = op->segment->writer.sync_failed;
     return status;
 }
 
-static int round_operations(struct round *r, struct gather *g)
+static int flush_operations(struct flush *r, struct write_buffer *g)
 {
     unsigned i = 0;
     int status = 0;
@@ -192,11 +192,11 @@ static int round_operations(struct round *r, struct gather *g)
     QUEUE_FOREACH (node, &r->operations) {
         struct operation *op = QUEUE_ENTRY(node, struct operation, node);
         if (op->kind == OPERATION_WRITE) {
-            status = gather_add(g, op, i);
+            status = write_buffer_add(g, op, i);
         } else {
-            status = gather_finish(g, i);
+            status = write_buffer_finish(g, i);
             if (status == 0)
-                status = round_structural(r, op);
+                status = flush_file_operation(r, op);
             if (status == 0)
                 g->written = i + 1;
         }
@@ -204,16 +204,16 @@ static int round_operations(struct round *r, struct gather *g)
             return status;
         i++;
     }
-    return gather_finish(g, i);
+    return write_buffer_finish(g, i);
 }
 
-void round_run(struct round *r)
+void flush_run(struct flush *r)
 {
-    struct gather *g = memory_alloc(sizeof(*g));
+    struct write_buffer *g = memory_alloc(sizeof(*g));
 
-    memset(g, 0, offsetof(struct gather, iov));
-    g->round = r;
-    r->status = round_operations(r, g);
-    r->done = r->status == 0 || round_may_be_repeated(r, r->status) ? g->written : 0;
+    memset(g, 0, offsetof(struct write_buffer, iov));
+    g->flush = r;
+    r->status = flush_operations(r, g);
+    r->done = r->status == 0 || flush_can_retry(r, r->status) ? g->written : 0;
     free(g);
 }

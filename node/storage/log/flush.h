@@ -40,7 +40,7 @@ struct operation {
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity);
 void operation_destroy(struct operation *op); /* Drops references, so it must be called on the loop. */
 
-struct round {
+struct flush {
     struct env *env; /* This and the next three fields are inputs. */
     const char *directory;
     struct queue operations;
@@ -56,8 +56,8 @@ struct round {
 
 /* Returns true if the error is transient and the flush may be retried. A failed sync is never retried, even
  * for ENOSPC, because the kernel may have dropped the dirty pages. */
-bool round_may_be_repeated(const struct round *r, int status);
+bool flush_can_retry(const struct flush *r, int status);
 /* Executes the operations and stores the results in `r`. [worker] */
-void round_run(struct round *r);
+void flush_run(struct flush *r);
 
 #endif

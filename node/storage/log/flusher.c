@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 enum {
-    OTHERS_PER_NEWCOMER = 4,
-    BACKLOG_PER_ROUND = 16, /* Each multiple of this backlog allows one more concurrent flush. */
-    WIDEST = 12,            /* Leaves some workers free for the journal and for reads. */
+    FLUSHES_PER_NEW_CLIENT = 4,
+    BACKLOG_PER_FLUSH = 16, /* Each multiple of this backlog allows one more concurrent flush. */
+    MAX_CONCURRENCY = 12,   /* Leaves some workers free for the journal and for reads. */
 };
 
 struct flusher {
@@ -15,12 +15,12 @@ struct flusher {
     unsigned parallel;
     unsigned running;
     struct queue waiting;
-    struct queue newcomers; /* Waiting clients that have never flushed. */
-    unsigned backlog;       /* Number of clients in the two queues above. */
+    struct queue new_clients; /* Waiting clients that have never flushed. */
+    unsigned backlog;         /* Number of clients in the two queues above. */
     /* Consecutive flushes of established clients while new clients were waiting. */
     unsigned passed_over;
-    struct queue patient; /* Low-priority clients, which start one at a time. */
-    bool patient_runs;
+    struct queue serial; /* Low-priority clients, which start one at a time. */
+    bool serial_running;
     struct env_task task;
     struct flusher_stats stats;
 };
@@ -32,15 +32,15 @@ struct flusher *flusher_create(struct env *env, unsigned parallel)
     f->env = env;
     f->parallel = parallel > 0 ? parallel : 1;
     queue_init(&f->waiting);
-    queue_init(&f->newcomers);
-    queue_init(&f->patient);
+    queue_init(&f->new_clients);
+    queue_init(&f->serial);
     return f;
 }
 
 void flusher_destroy(struct flusher *f)
 {
     ASSERT(f->running == 0 && f->backlog == 0);
-    ASSERT(!f->patient_runs && queue_empty(&f->patient));
+    ASSERT(!f->serial_running && queue_empty(&f->serial));
     env_task_cancel(f->env, &f->task);
     free(f);
 }
@@ -55,19 +55,19 @@ static void flusher_start_first(struct queue *clients)
     struct flusher_client *client = QUEUE_ENTRY(queue_first(clients), struct flusher_client, node);
 
     queue_remove(&client->node);
-    client->had_a_turn = true;
+    client->has_started = true;
     client->start(client);
 }
 
 /* Returns the current concurrency limit. With few logs, low concurrency makes each flush larger. With
  * hundreds, as after a node failure, each flush has only one entry anyway, and concurrent syncs share one
  * flush of the disk's cache. */
-static unsigned flusher_width(const struct flusher *f)
+static unsigned flusher_concurrency(const struct flusher *f)
 {
-    unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_ROUND;
-    unsigned most = f->parallel > WIDEST ? f->parallel : WIDEST;
+    unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_FLUSH;
+    unsigned limit = f->parallel > MAX_CONCURRENCY ? f->parallel : MAX_CONCURRENCY;
 
-    return wanted < most ? wanted : most;
+    return wanted < limit ? wanted : limit;
 }
 
 /* Returns the queue to serve next, or NULL if no flush may start. Creating a topic with a thousand partitions
@@ -75,24 +75,24 @@ static unsigned flusher_width(const struct flusher *f)
  * in five on a busy one. */
 static struct queue *flusher_next(struct flusher *f)
 {
-    bool overdue = f->passed_over >= OTHERS_PER_NEWCOMER;
-    unsigned width = flusher_width(f);
+    bool overdue = f->passed_over >= FLUSHES_PER_NEW_CLIENT;
+    unsigned concurrency = flusher_concurrency(f);
 
-    if (f->running >= width)
+    if (f->running >= concurrency)
         return NULL;
-    if (!queue_empty(&f->waiting) && (!overdue || queue_empty(&f->newcomers)))
+    if (!queue_empty(&f->waiting) && (!overdue || queue_empty(&f->new_clients)))
         return &f->waiting;
-    if (queue_empty(&f->newcomers))
+    if (queue_empty(&f->new_clients))
         return NULL;
-    return overdue || f->running < (width + 1) / 2 ? &f->newcomers : NULL;
+    return overdue || f->running < (concurrency + 1) / 2 ? &f->new_clients : NULL;
 }
 
-static void flusher_count_turn(struct flusher *f, const struct queue *whose)
+static void flusher_count_start(struct flusher *f, const struct queue *served)
 {
-    f->passed_over = whose == &f->newcomers || queue_empty(&f->newcomers) ? 0 : f->passed_over + 1;
+    f->passed_over = served == &f->new_clients || queue_empty(&f->new_clients) ? 0 : f->passed_over + 1;
 }
 
-static void flusher_start_rounds(struct env_task *task)
+static void flusher_start_flushes(struct env_task *task)
 {
     struct flusher *f = container_of(task, struct flusher, task);
     struct queue *next;
@@ -100,19 +100,19 @@ static void flusher_start_rounds(struct env_task *task)
     while ((next = flusher_next(f)) != NULL) {
         f->backlog--;
         f->running++;
-        flusher_count_turn(f, next);
+        flusher_count_start(f, next);
         flusher_start_first(next);
     }
-    if (!f->patient_runs && !queue_empty(&f->patient)) {
-        f->patient_runs = true;
-        flusher_start_first(&f->patient);
+    if (!f->serial_running && !queue_empty(&f->serial)) {
+        f->serial_running = true;
+        flusher_start_first(&f->serial);
     }
 }
 
 void flusher_client_init(struct flusher_client *client, void (*start)(struct flusher_client *client))
 {
     queue_init(&client->node);
-    client->had_a_turn = false;
+    client->has_started = false;
     client->start = start;
 }
 
@@ -121,23 +121,23 @@ void flusher_submit(struct flusher *f, struct flusher_client *client)
     if (!queue_empty(&client->node))
         return;
     f->backlog++;
-    queue_push(client->had_a_turn ? &f->waiting : &f->newcomers, &client->node);
-    env_defer(f->env, &f->task, flusher_start_rounds);
+    queue_push(client->has_started ? &f->waiting : &f->new_clients, &client->node);
+    env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
-void flusher_submit_patient(struct flusher *f, struct flusher_client *client)
+void flusher_submit_serial(struct flusher *f, struct flusher_client *client)
 {
     ASSERT(queue_empty(&client->node));
-    queue_push(&f->patient, &client->node);
-    env_defer(f->env, &f->task, flusher_start_rounds);
+    queue_push(&f->serial, &client->node);
+    env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
-void flusher_patient_finished(struct flusher *f)
+void flusher_serial_finished(struct flusher *f)
 {
-    ASSERT(f->patient_runs);
-    f->patient_runs = false;
-    if (!queue_empty(&f->patient))
-        env_defer(f->env, &f->task, flusher_start_rounds);
+    ASSERT(f->serial_running);
+    f->serial_running = false;
+    if (!queue_empty(&f->serial))
+        env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
 void flusher_withdraw(struct flusher *f, struct flusher_client *client)
@@ -146,9 +146,9 @@ void flusher_withdraw(struct flusher *f, struct flusher_client *client)
     queue_remove(&client->node);
 }
 
-static void flusher_count(struct flusher_stats *stats, const struct flusher_round *result)
+static void flusher_count(struct flusher_stats *stats, const struct flush_result *result)
 {
-    stats->rounds++;
+    stats->flushes++;
     stats->bytes += result->bytes;
     histogram_record(&stats->write_ns, result->write_ns);
     histogram_record(&stats->sync_ns, result->sync_ns);
@@ -156,12 +156,12 @@ static void flusher_count(struct flusher_stats *stats, const struct flusher_roun
         stats->sync_failures++;
 }
 
-void flusher_finished(struct flusher *f, const struct flusher_round *result)
+void flusher_finished(struct flusher *f, const struct flush_result *result)
 {
     ASSERT(f->running > 0);
     f->running--;
     if (result != NULL)
         flusher_count(&f->stats, result);
     if (flusher_next(f) != NULL)
-        env_defer(f->env, &f->task, flusher_start_rounds);
+        env_defer(f->env, &f->task, flusher_start_flushes);
 }

@@ -8,11 +8,11 @@
 
 struct flusher_client {
     struct queue node; /* private */
-    bool had_a_turn;   /* private */
+    bool has_started;  /* private */
     void (*start)(struct flusher_client *client);
 };
 
-struct flusher_round {
+struct flush_result {
     uint64_t bytes;
     uint64_t write_ns;
     uint64_t sync_ns;
@@ -27,11 +27,11 @@ void flusher_submit(struct flusher *f, struct flusher_client *client);
 /* Removes the client from the queue, if flusher_submit put it there and it has not started yet. */
 void flusher_withdraw(struct flusher *f, struct flusher_client *client);
 /* Reports the end of the flush that `start` began. `result` is NULL if `start` had nothing to flush. */
-void flusher_finished(struct flusher *f, const struct flusher_round *result);
+void flusher_finished(struct flusher *f, const struct flush_result *result);
 
 /* Queues low-priority work that would slow down other I/O if run concurrently, such as releasing disk space.
  * These clients start one at a time, and each must call flusher_serial_finished when it is done. */
-void flusher_submit_patient(struct flusher *f, struct flusher_client *client);
-void flusher_patient_finished(struct flusher *f);
+void flusher_submit_serial(struct flusher *f, struct flusher_client *client);
+void flusher_serial_finished(struct flusher *f);
 
 #endif

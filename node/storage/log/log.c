@@ -109,13 +109,13 @@ void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms)
     log->options.segment_ms = segment_ms;
 }
 
-void log_fail(struct log *log, int status, const char *what)
+void log_fail(struct log *log, int status, const char *action)
 {
     if (log->status != 0)
         return;
     log->status = status;
     LOG(log->options.logger, LOG_ERROR, "log failed: this replica stops", "group=%s what=%s error=%s",
-        log->options.name, what, error_name(status));
+        log->options.name, action, error_name(status));
     env_timer_stop(log->options.env, &log->retry_timer);
     log->retry_waits = false;
     journal_wait_cancel(&log->journal_wait);
@@ -146,13 +146,13 @@ static void log_close_work(struct env_work *job)
     struct segment *s = log_active(log);
     struct bytes image;
 
-    if (s == NULL || log->status != 0 || log->marker_holds)
+    if (s == NULL || log->status != 0 || log->marker_valid)
         return; /* The log is empty, has failed, or is unchanged since its last clean shutdown. */
     bytes_init(&image);
     segment_index_image(s, &image);
     /* All entries are durable. The index and marker only save a scan at the next start and have their own
      * checksums, so they are not synced, which would delay other I/O. */
-    int status = segment_file_leave(s, log->directory, &image);
+    int status = segment_file_close_clean(s, log->directory, &image);
     bytes_close(&image);
     if (status == 0 && log->close_clean)
         (void)log_write_marker(log, s);
@@ -173,7 +173,7 @@ static void log_close_done(struct env_work *job)
     void (*closed)(void *data) = log->closed;
     void *data = log->closed_data;
 
-    flusher_patient_finished(log->options.flusher);
+    flusher_serial_finished(log->options.flusher);
     log_free(log);
     if (closed != NULL)
         closed(data);
@@ -181,7 +181,7 @@ static void log_close_done(struct env_work *job)
 
 static void log_close_begin(struct flusher_client *client)
 {
-    struct log *log = container_of(client, struct log, flush);
+    struct log *log = container_of(client, struct log, flusher_client);
 
     env_work(log->options.env, &log->close_job, log_close_work, log_close_done);
 }
@@ -193,45 +193,45 @@ static void log_close_start(struct log *log)
     struct env *env = log->options.env;
 
     env_timer_stop(env, &log->retry_timer);
-    env_timer_stop(env, &log->floor_timer);
-    env_timer_stop(env, &log->quiet_timer);
+    env_timer_stop(env, &log->durable_index_timer);
+    env_timer_stop(env, &log->idle_timer);
     env_task_cancel(env, &log->reject_task);
     env_task_cancel(env, &log->abandon_task);
     env_task_cancel(env, &log->wake_task);
     /* A read that was just canceled may have deferred this task again. */
     env_task_cancel(env, &log->close_task);
     journal_wait_cancel(&log->journal_wait);
-    log_forget_cursors(log);
-    flusher_withdraw(log->options.flusher, &log->flush);
-    flusher_client_init(&log->flush, log_close_begin);
-    flusher_submit_patient(log->options.flusher, &log->flush);
+    log_clear_cursors(log);
+    flusher_withdraw(log->options.flusher, &log->flusher_client);
+    flusher_client_init(&log->flusher_client, log_close_begin);
+    flusher_submit_serial(log->options.flusher, &log->flusher_client);
 }
 
-static bool log_waits_for_room(const struct log *log)
+static bool log_waits_for_space(const struct log *log)
 {
     return log->no_space || (log->journal_waits && journal_waits_for_room(log->options.journal));
 }
 
-static void log_close_look(struct env_timer *timer)
+static void log_close_poll(struct env_timer *timer)
 {
     log_close_progress(container_of(timer, struct log, retry_timer));
 }
 
 static void log_close_check(struct env_task *task)
 {
-    static const uint64_t look_ns = 100 * NS_PER_MS;
+    static const uint64_t poll_ns = 100 * NS_PER_MS;
     struct log *log = container_of(task, struct log, close_task);
 
     log_wake_waiting(log);
-    if (log->round_runs || log->reads > 0)
+    if (log->flush_running || log->reads > 0)
         return;
     /* Do not wait for disk space, or the close might never complete. */
-    if (!queue_empty(&log->operations) && log_waits_for_room(log))
+    if (!queue_empty(&log->operations) && log_waits_for_space(log))
         log_abandon_operations(log, ERR_NO_SPACE);
     if (queue_empty(&log->operations) && queue_empty(&log->rejected) && log->reads == 0)
         log_close_start(log);
     else if (log->journal_waits)
-        env_timer_start(log->options.env, &log->retry_timer, look_ns, log_close_look);
+        env_timer_start(log->options.env, &log->retry_timer, poll_ns, log_close_poll);
 }
 
 void log_close_progress(struct log *log)
@@ -247,7 +247,7 @@ void log_close(struct log *log, bool clean, void (*closed)(void *data), void *da
     log->close_clean = clean;
     log->closed = closed;
     log->closed_data = data;
-    log_note_floor(log);
+    log_schedule_durable_index(log);
     log_schedule(log);
     log_close_progress(log);
 }

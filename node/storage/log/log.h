@@ -1,6 +1,6 @@
-/* The log of one replica: Raft entries stored as record batches in segment files (docs/disk-format.md). A log
- * consists of a list of segments, a tail cache of recent entries, and a queue of file operations that workers
- * flush.
+/* The log of one replica: Raft entries stored as record batches in segment files
+ * (docs/reference/disk-format.md). A log consists of a list of segments, a tail cache of recent entries, and
+ * a queue of file operations that workers flush.
  *
  * Entries have consecutive Raft indexes, and data batches have consecutive offsets. A control batch takes an
  * index but no offset. The log knows nothing about elections, commits or clients.
@@ -31,7 +31,7 @@ struct flusher;
 struct flusher_stats {
     struct histogram write_ns;
     struct histogram sync_ns;
-    uint64_t rounds;
+    uint64_t flushes;
     uint64_t bytes;
     uint64_t sync_failures;
 };

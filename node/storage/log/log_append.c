@@ -8,7 +8,7 @@ enum { OPERATION_BYTES = 1024 * 1024 };
 
 /* ---- rolling ---- */
 
-static void log_finish_segment(struct log *log, struct segment *s)
+static void log_seal_segment(struct log *log, struct segment *s)
 {
     struct operation *op = operation_create(OPERATION_SEAL, s, 0);
 
@@ -27,7 +27,7 @@ void log_start_segment(struct log *log)
                                     .raft_group_id = log->options.raft_group_id};
 
     if (old != NULL)
-        log_finish_segment(log, old);
+        log_seal_segment(log, old);
     struct segment *s = segment_create(log->options.env, &header);
     if (old != NULL)
         s->writer.step = old->writer.step;
@@ -37,7 +37,7 @@ void log_start_segment(struct log *log)
 
 /* Returns true if the batch moves the log start offset past all existing records. The segment must then be
  * rolled, or the records in an idle partition's last segment would never be deleted. */
-static bool log_leaves_nothing(const struct log *log, const struct segment *s, const struct slice *batch)
+static bool log_batch_deletes_all(const struct log *log, const struct segment *s, const struct slice *batch)
 {
     struct batch_control control;
 
@@ -52,7 +52,7 @@ static bool log_must_roll(const struct log *log, const struct segment *s, const 
         return true;
     if (segment_is_empty(s))
         return false;
-    if (s->end.position + batch->size > log->options.segment_bytes || log_leaves_nothing(log, s, batch))
+    if (s->end.position + batch->size > log->options.segment_bytes || log_batch_deletes_all(log, s, batch))
         return true;
     /* Rolling deletes nothing, so the local clock is good enough. A segment that was created while that clock
      * was ahead has a negative age, and must not stay active until the clock gets there. */
@@ -114,12 +114,12 @@ static struct operation *log_write_operation(struct log *log, struct operation *
 static void log_add_batch(struct log *log, struct operation *op, struct slice batch)
 {
     struct segment *s = op->segment;
-    struct place before = s->end;
+    struct log_position before = s->end;
     struct batch_header header;
 
     /* Continuity is checked here before the write, and again whenever the batch is read back. */
-    int result = place_step(&s->end, batch.data, batch.size, log->max_batch_bytes, false, &header);
-    ASSERT(result == PLACE_BATCH && header.size == batch.size);
+    int result = log_position_advance(&s->end, batch.data, batch.size, log->max_batch_bytes, false, &header);
+    ASSERT(result == LOG_POSITION_ADVANCED && header.size == batch.size);
     segment_note_batch(s, &before, &header);
     log->end = s->end;
     op->slices[op->n++] = slice_ref(batch);
@@ -130,15 +130,15 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     tail_push(&log->tail, &before, s->end.offset, batch);
 }
 
-static bool entry_continues(const struct log *log, const struct log_entry *entry, struct place *end)
+static bool entry_continues(const struct log *log, const struct log_entry *entry, struct log_position *end)
 {
     struct batch_header header;
 
     if (entry->index != end->index)
         return false;
     if (entry->kind == LOG_DATA)
-        return place_step(end, entry->bytes.data, entry->bytes.size, log->max_batch_bytes, false, &header) ==
-                   PLACE_BATCH &&
+        return log_position_advance(end, entry->bytes.data, entry->bytes.size, log->max_batch_bytes, false,
+                                    &header) == LOG_POSITION_ADVANCED &&
                header.size == entry->bytes.size && entry->term == end->term;
     if (entry->term < end->term || entry->bytes.size > control_payload_max(log))
         return false;
@@ -149,7 +149,7 @@ static bool entry_continues(const struct log *log, const struct log_entry *entry
 
 unsigned log_continues(const struct log *log, const struct log_entry *entries, unsigned n)
 {
-    struct place end = log->end;
+    struct log_position end = log->end;
     unsigned fitting = 0;
 
     while (fitting < n && entry_continues(log, &entries[fitting], &end))

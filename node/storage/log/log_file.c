@@ -57,18 +57,18 @@ void log_read_ended(struct log *log)
 }
 
 /* Returns the log position after the last durable entry. */
-static struct place log_durable_end(const struct log *log)
+static struct log_position log_durable_end(const struct log *log)
 {
     const struct tail_entry *next = tail_find(&log->tail, log->durable_index + 1);
 
     return next != NULL ? next->at : log->end;
 }
 
-static void log_report_damage(struct log *log, const struct segment *s, const struct place *at)
+static void log_report_corruption(struct log *log, const struct segment *s, const struct log_position *at)
 {
-    const struct place end = log_durable_end(log);
+    const struct log_position end = log_durable_end(log);
 
-    LOG(log->options.logger, LOG_ERROR, "damaged segment: its bytes fail their check",
+    LOG(log->options.logger, LOG_ERROR, "corrupt segment: a batch failed validation",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " index=%" PRIu64, log->options.name,
         log->directory, s->header.base_index, at->position, at->index);
     if (log->options.journal != NULL)
@@ -77,15 +77,15 @@ static void log_report_damage(struct log *log, const struct segment *s, const st
     log_fail(log, ERR_CORRUPT, "read");
 }
 
-bool log_read_again(struct log *log, uint64_t generation, const struct segment *s, const struct place *at,
-                    int status)
+bool log_read_should_retry(struct log *log, uint64_t generation, const struct segment *s,
+                           const struct log_position *at, int status)
 {
     if (status == 0 || log->closing)
         return false;
     if (log->generation != generation)
         return true;
     if (status == ERR_CORRUPT || status == ERR_NOT_FOUND)
-        log_report_damage(log, s, at);
+        log_report_corruption(log, s, at);
     else if (status == ERR_IO)
         log_fail(log, status, "read");
     return false;

@@ -18,7 +18,7 @@ struct find {
     int64_t from_offset; /* The requested offset or the log start offset, whichever is greater. */
     int64_t next_offset; /* Segments before this offset have been searched. */
     int64_t greatest_ms;
-    struct place stopped;
+    struct log_position stopped;
 };
 
 static void find_finish(struct find *f, int status)
@@ -101,7 +101,7 @@ static int find_read_batch(struct find *f, const struct batch_header *header, ui
 }
 
 /* Processes one batch header. Returns 1 if the search is complete, 0 to continue, or an error. */
-static int find_visit(struct find *f, const struct batch_header *header, const struct place *after)
+static int find_visit(struct find *f, const struct batch_header *header, const struct log_position *after)
 {
     if (header->base_offset >= f->req->limit_offset && !batch_is_control(header))
         return 1;
@@ -153,7 +153,7 @@ static void find_done(struct env_work *job)
 {
     struct find *f = container_of(job, struct log_find_req, job)->private_;
     struct log *log = f->plan.log;
-    bool again = log_read_again(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
+    bool again = log_read_should_retry(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
 
     if (!again)
         f->next_offset = f->plan.segment->end.offset;
@@ -169,11 +169,11 @@ static void find_done(struct env_work *job)
     }
 }
 
-static void find_run(struct find *f, struct segment *s, const struct place *noted)
+static void find_run(struct find *f, struct segment *s, const struct log_position *index_entry)
 {
     struct log *log = f->req->log;
 
-    log_plan_read(log, &f->plan, s, noted);
+    log_plan_read(log, &f->plan, s, index_entry);
     env_work(log->options.env, &f->req->job, find_work, find_done);
 }
 
@@ -191,8 +191,8 @@ static void find_search(struct find *f)
     QUEUE_FOREACH (node, &log->segments) {
         struct segment *s = QUEUE_ENTRY(node, struct segment, node);
         if (find_candidate(f, s)) {
-            const struct place *noted = segment_index_by_timestamp(&s->index, f->target_ms);
-            find_run(f, s, noted);
+            const struct log_position *index_entry = segment_index_by_timestamp(&s->index, f->target_ms);
+            find_run(f, s, index_entry);
             return;
         }
     }

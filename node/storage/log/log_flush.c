@@ -5,7 +5,7 @@
 #include "proto/util/units.h"
 
 static const uint64_t retry_ns = 200 * NS_PER_MS;
-static const uint64_t floor_ns = NS_PER_S;
+static const uint64_t durable_index_delay_ns = NS_PER_S;
 
 void log_push_operation(struct log *log, struct operation *op)
 {
@@ -14,8 +14,8 @@ void log_push_operation(struct log *log, struct operation *op)
 
 void log_schedule(struct log *log)
 {
-    if (!log->round_runs && !log->retry_waits && !log->journal_waits && !queue_empty(&log->operations))
-        flusher_submit(log->options.flusher, &log->flush);
+    if (!log->flush_running && !log->retry_waits && !log->journal_waits && !queue_empty(&log->operations))
+        flusher_submit(log->options.flusher, &log->flusher_client);
 }
 
 /* ---- starting a flush ---- */
@@ -59,7 +59,7 @@ static bool log_may_overtake(const struct log *log, const struct operation *op)
     return false;
 }
 
-static void log_fill_with_removals(struct log *log, struct round *r)
+static void log_fill_with_removals(struct log *log, struct flush *r)
 {
     struct queue *next;
 
@@ -74,7 +74,7 @@ static void log_fill_with_removals(struct log *log, struct round *r)
 
 /* Moves operations into the flush, up to FORMAT_FLUSH_MAX_BYTES. A single larger operation is flushed
  * alone. */
-static void log_fill_round(struct log *log, struct round *r)
+static void log_fill_flush(struct log *log, struct flush *r)
 {
     uint64_t bytes = 0;
 
@@ -85,7 +85,7 @@ static void log_fill_round(struct log *log, struct round *r)
         return;
     while (!queue_empty(&log->operations)) {
         struct operation *op = QUEUE_ENTRY(queue_first(&log->operations), struct operation, node);
-        if (!log_journal_ready(log, op) || (bytes > 0 && bytes + op->bytes > FORMAT_ROUND_MAX_BYTES))
+        if (!log_journal_ready(log, op) || (bytes > 0 && bytes + op->bytes > FORMAT_FLUSH_MAX_BYTES))
             return;
         bytes += op->bytes;
         queue_remove(&op->node);
@@ -93,25 +93,25 @@ static void log_fill_round(struct log *log, struct round *r)
     }
 }
 
-static void log_round_work(struct env_work *job)
+static void log_flush_work(struct env_work *job)
 {
-    struct log *log = container_of(job, struct log, round_job);
+    struct log *log = container_of(job, struct log, flush_job);
 
-    round_run(&log->round);
+    flush_run(&log->flush);
 }
 
-static void log_round_done(struct env_work *job);
+static void log_flush_done(struct env_work *job);
 
-static void log_round_start(struct flusher_client *client)
+static void log_flush_start(struct flusher_client *client)
 {
-    struct log *log = container_of(client, struct log, flush);
+    struct log *log = container_of(client, struct log, flusher_client);
 
-    log->round = (struct round){
+    log->flush = (struct flush){
         .env = log->options.env, .directory = log->directory, .directory_missing = log->directory_missing};
-    log_fill_round(log, &log->round);
-    if (!queue_empty(&log->round.operations)) {
-        log->round_runs = true;
-        env_work(log->options.env, &log->round_job, log_round_work, log_round_done);
+    log_fill_flush(log, &log->flush);
+    if (!queue_empty(&log->flush.operations)) {
+        log->flush_running = true;
+        env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
         return;
     }
     flusher_finished(log->options.flusher, NULL);
@@ -123,9 +123,9 @@ static void log_round_start(struct flusher_client *client)
     log_close_progress(log); /* A closing log does not wait for a journal that is out of space. */
 }
 
-void log_round_init(struct log *log)
+void log_flush_init(struct log *log)
 {
-    flusher_client_init(&log->flush, log_round_start);
+    flusher_client_init(&log->flusher_client, log_flush_start);
     queue_init(&log->journal_wait.node);
 }
 
@@ -155,13 +155,13 @@ static void log_take_done(struct log *log, unsigned n, struct queue *done)
 {
     queue_init(done);
     for (; n > 0; n--) {
-        struct queue *node = queue_first(&log->round.operations);
+        struct queue *node = queue_first(&log->flush.operations);
         log_operation_done(log, QUEUE_ENTRY(node, struct operation, node));
         queue_remove(node);
         queue_push(done, node);
     }
-    while (!queue_empty(&log->round.operations)) {
-        struct queue *node = queue_last(&log->round.operations);
+    while (!queue_empty(&log->flush.operations)) {
+        struct queue *node = queue_last(&log->flush.operations);
         queue_remove(node);
         queue_push_front(&log->operations, node);
     }
@@ -183,7 +183,7 @@ void log_abandon_operations(struct log *log, int status)
     if (log->status == 0)
         /* The abandoned operations would leave a gap, so no later operation may run. */
         log->status = status;
-    flusher_withdraw(log->options.flusher, &log->flush);
+    flusher_withdraw(log->options.flusher, &log->flusher_client);
     queue_move(&log->operations, &all);
     complete_all(&all, status);
 }
@@ -204,54 +204,55 @@ static void log_retry(struct env_timer *timer)
     log_schedule(log);
 }
 
-static void log_round_waits(struct log *log, int status)
+static void log_flush_retry_later(struct log *log, int status)
 {
-    const char *what = status == ERR_NO_SPACE
-                           ? "disk full: the partition is read-only until there is room"
-                           : "too many open files: the partition is read-only until some are closed; raise "
-                             "the limit (ulimit -n)";
+    const char *message =
+        status == ERR_NO_SPACE
+            ? "disk full: the partition is read-only until space is freed"
+            : "too many open files: the partition is read-only until some are closed; raise "
+              "the limit (ulimit -n)";
 
     if (!log->no_space)
-        LOG(log->options.logger, LOG_ERROR, what, "group=%s", log->options.name);
+        LOG(log->options.logger, LOG_ERROR, message, "group=%s", log->options.name);
     log->no_space = true;
     log->retry_waits = true;
     env_timer_start(log->options.env, &log->retry_timer, retry_ns, log_retry);
 }
 
-static void log_round_succeeded(struct log *log)
+static void log_flush_succeeded(struct log *log)
 {
     if (log->no_space)
-        LOG(log->options.logger, LOG_INFO, "disk has room again: the partition is writable", "group=%s",
-            log->options.name);
+        LOG(log->options.logger, LOG_INFO, "disk space is available again: the partition is writable",
+            "group=%s", log->options.name);
     log->no_space = false;
 }
 
-static void log_round_done(struct env_work *job)
+static void log_flush_done(struct env_work *job)
 {
-    struct log *log = container_of(job, struct log, round_job);
-    struct round *r = &log->round;
-    struct flusher_round result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
+    struct log *log = container_of(job, struct log, flush_job);
+    struct flush *r = &log->flush;
+    struct flush_result result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
     struct queue done;
     int status = r->status;
     /* If a read failed the log during this flush, the known end that it recorded excludes these entries, so
      * they must not be acknowledged. */
     int failed = log->status;
 
-    log->round_runs = false;
+    log->flush_running = false;
     log->directory_missing = r->directory_missing;
     flusher_finished(log->options.flusher, &result);
     log_take_done(log, r->done, &done);
-    if (status == 0 || round_may_be_repeated(r, status))
-        log->marker_holds = log->marker_holds && r->done == 0;
+    if (status == 0 || flush_can_retry(r, status))
+        log->marker_valid = log->marker_valid && r->done == 0;
     if (status == 0)
-        log_round_succeeded(log);
-    else if (round_may_be_repeated(r, status))
-        log_round_waits(log, status);
+        log_flush_succeeded(log);
+    else if (flush_can_retry(r, status))
+        log_flush_retry_later(log, status);
     else
         log_fail(log, status, r->sync_failed ? "sync" : "write");
     tail_evict(&log->tail, log->options.cache_bytes, log->durable_index);
-    log_note_floor(log);
-    log_note_quiet(log);
+    log_schedule_durable_index(log);
+    log_start_idle_timer(log);
     log_wake_waiting(log);
     complete_all(&done, failed);
     if (log->status != 0)
@@ -284,7 +285,7 @@ void log_reject(struct log *log, struct log_append_req *req)
 
 /* ---- recording the durable index in the journal ---- */
 
-void log_put_floor(struct log *log)
+void log_record_durable_index(struct log *log)
 {
     if (log->options.journal != NULL && log->status == 0 && log->durable_index > log->floor_index) {
         log->floor_index = log->durable_index;
@@ -292,22 +293,23 @@ void log_put_floor(struct log *log)
     }
 }
 
-static void log_floor_due(struct env_timer *timer)
+static void log_durable_index_due(struct env_timer *timer)
 {
-    log_put_floor(container_of(timer, struct log, floor_timer));
+    log_record_durable_index(container_of(timer, struct log, durable_index_timer));
 }
 
-void log_note_floor(struct log *log)
+void log_schedule_durable_index(struct log *log)
 {
     if (log->options.journal == NULL || log->durable_index <= log->floor_index)
         return;
     if (log->closing)
-        log_put_floor(log);
-    else if (!env_timer_running(&log->floor_timer))
-        env_timer_start(log->options.env, &log->floor_timer, floor_ns, log_floor_due);
+        log_record_durable_index(log);
+    else if (!env_timer_running(&log->durable_index_timer))
+        env_timer_start(log->options.env, &log->durable_index_timer, durable_index_delay_ns,
+                        log_durable_index_due);
 }
 
-uint64_t log_clear_floor(struct log *log, uint64_t last_index)
+uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index)
 {
     log->floor_index = last_index;
     return log->options.journal != NULL
@@ -315,7 +317,7 @@ uint64_t log_clear_floor(struct log *log, uint64_t last_index)
                : 0;
 }
 
-uint64_t log_lower_floor(struct log *log, uint64_t index)
+uint64_t log_lower_recorded_index(struct log *log, uint64_t index)
 {
     if (log->options.journal == NULL || log->floor_index <= index)
         return 0;

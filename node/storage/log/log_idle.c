@@ -4,23 +4,23 @@
 #include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"
 
-enum { QUIET_CACHE_BYTES = 64 * 1024 };
+enum { IDLE_CACHE_BYTES = 64 * 1024 };
 
-static const uint64_t quiet_ns = NS_PER_S;
+static const uint64_t idle_ns = NS_PER_S;
 
-static void log_quiet_due(struct env_timer *timer)
+static void log_idle_due(struct env_timer *timer)
 {
-    struct log *log = container_of(timer, struct log, quiet_timer);
+    struct log *log = container_of(timer, struct log, idle_timer);
 
-    if (log->quiet_index == log->end.index)
-        tail_evict(&log->tail, QUIET_CACHE_BYTES, log->durable_index);
-    log_note_quiet(log);
+    if (log->idle_index == log->end.index)
+        tail_evict(&log->tail, IDLE_CACHE_BYTES, log->durable_index);
+    log_start_idle_timer(log);
 }
 
-void log_note_quiet(struct log *log)
+void log_start_idle_timer(struct log *log)
 {
-    if (log->closing || env_timer_running(&log->quiet_timer) || log->tail.bytes <= QUIET_CACHE_BYTES)
+    if (log->closing || env_timer_running(&log->idle_timer) || log->tail.bytes <= IDLE_CACHE_BYTES)
         return;
-    log->quiet_index = log->end.index;
-    env_timer_start(log->options.env, &log->quiet_timer, quiet_ns, log_quiet_due);
+    log->idle_index = log->end.index;
+    env_timer_start(log->options.env, &log->idle_timer, idle_ns, log_idle_due);
 }

@@ -12,7 +12,7 @@ enum { LOG_CURSORS = 4 };
  * index entry. */
 struct log_cursor {
     struct segment *segment; /* Holds one reference, or is NULL. */
-    struct place at;
+    struct log_position at;
     uint64_t used; /* Logical time of the last use, for LRU replacement. */
 };
 
@@ -24,32 +24,32 @@ struct log {
     /* State that includes all submitted operations. */
     /* Queue of struct segment in ascending order, holding one reference to each. */
     struct queue segments;
-    struct place end; /* Index, offset and term after the last entry. The byte position is unused. */
+    struct log_position end; /* Index, offset and term after the last entry. The byte position is unused. */
     int64_t start_offset;
     struct tail tail;
-    uint64_t quiet_index; /* Value of end.index when idle_timer was started. */
-    struct env_timer quiet_timer;
+    uint64_t idle_index; /* Value of end.index when idle_timer was started. */
+    struct env_timer idle_timer;
     /* Incremented whenever data is removed. A read that failed across a change is retried. */
     uint64_t generation;
 
     /* Pending file operations. */
     struct queue operations;
-    struct round round;
-    bool round_runs;
+    struct flush flush;
+    bool flush_running;
     bool retry_waits;
     /* True if the clean shutdown marker is still valid, because nothing has been written since. */
-    bool marker_holds;
+    bool marker_valid;
     bool directory_missing;
     uint64_t durable_index;
-    struct flusher_client flush;
-    struct env_work round_job;
+    struct flusher_client flusher_client;
+    struct env_work flush_job;
     struct env_timer retry_timer;
     struct journal_wait journal_wait;
     bool journal_waits;
 
     /* The durable index as recorded in the journal. */
     uint64_t floor_index;
-    struct env_timer floor_timer;
+    struct env_timer durable_index_timer;
 
     /* Failure handling. */
     int status; /* 0, or the error that failed the log. */
@@ -88,26 +88,26 @@ struct segment *log_segment_of_index(const struct log *log, uint64_t index);
 struct segment *log_segment_of_offset(const struct log *log, int64_t offset);
 void log_add_segment(struct log *log, struct segment *s); /* Takes over the reference. */
 void log_drop_segment(struct segment *s);
-void log_fail(struct log *log, int status, const char *what);
+void log_fail(struct log *log, int status, const char *action);
 void log_close_progress(struct log *log);
 
 /* ---- log_append.c ---- */
 void log_start_segment(struct log *log); /* Seals the active segment and creates the next one. */
 
 /* ---- log_flush.c ---- */
-void log_round_init(struct log *log);
+void log_flush_init(struct log *log);
 void log_push_operation(struct log *log, struct operation *op);
 void log_schedule(struct log *log);
 void log_abandon_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
-void log_put_floor(struct log *log);  /* Records the current durable index in the journal. */
-void log_note_floor(struct log *log); /* Schedules that update. */
+void log_record_durable_index(struct log *log);   /* Records the current durable index in the journal. */
+void log_schedule_durable_index(struct log *log); /* Schedules that update. */
 /* Returns the journal sequence to wait for. */
-uint64_t log_lower_floor(struct log *log, uint64_t index);
+uint64_t log_lower_recorded_index(struct log *log, uint64_t index);
 /* Sets the recorded durable index to 0 before a reset, and returns the journal sequence to wait for, which
  * also covers all earlier puts. The index is not recorded again until an entry after `last_index` is durable,
  * by which time the old files are gone. */
-uint64_t log_clear_floor(struct log *log, uint64_t last_index);
+uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index);
 
 /* ---- log_file.c ---- */
 /* Calls `wait->ready` later on the loop, with 0 once the entries up to `index` are written or truncated, or
@@ -119,28 +119,29 @@ void log_read_begun(struct log *log);
 void log_read_ended(struct log *log);
 /* Handles the result of a read. Returns true if the read failed while the log changed and must be retried.
  * Otherwise fails the log on corruption or an I/O error, and the caller reports `status`. */
-bool log_read_again(struct log *log, uint64_t generation, const struct segment *s, const struct place *at,
-                    int status);
+bool log_read_should_retry(struct log *log, uint64_t generation, const struct segment *s,
+                           const struct log_position *at, int status);
 
 /* ---- log_idle.c ---- */
 /* Starts the timer that shrinks the tail cache if the log stays idle. Call it after appending or loading
  * entries. */
-void log_note_quiet(struct log *log);
+void log_start_idle_timer(struct log *log);
 
 /* ---- log_truncate.c ---- */
-void log_forget_cursors(struct log *log);
+void log_clear_cursors(struct log *log);
 
 /* ---- log_read.c ---- */
 struct read_plan {
     struct log *log;
-    struct segment *segment; /* Holds one reference, which the job's completion releases. */
-    struct env_file *file;   /* Open only during log_run_read. */
-    struct place from;       /* Position at which the scan starts. */
-    uint64_t end;            /* Number of bytes written to the file. */
+    struct segment *segment;  /* Holds one reference, which the job's completion releases. */
+    struct env_file *file;    /* Open only during log_run_read. */
+    struct log_position from; /* Position at which the scan starts. */
+    uint64_t end;             /* Number of bytes written to the file. */
     uint64_t generation;
     int status;
 };
-void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, const struct place *noted);
+void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
+                   const struct log_position *index_entry);
 /* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
 

@@ -33,7 +33,7 @@ static int load_fill_entry(struct log_entry *entry, const struct batch_header *h
     return 0;
 }
 
-static int load_entry(struct load *l, const struct place *before, const struct place *after,
+static int load_entry(struct load *l, const struct log_position *before, const struct log_position *after,
                       const struct batch_header *header, struct slice batch)
 {
     struct log_entry entry = {.index = before->index, .term = after->term};
@@ -50,22 +50,22 @@ static int load_entry(struct load *l, const struct place *before, const struct p
 
 /* Delivers the complete batches in one chunk. Returns 1 to continue, 0 at the end of the range, or an error.
  * Sets `need` to the number of bytes that the next batch requires. */
-static int load_chunk(struct load *l, struct place *at, struct buf *chunk, size_t *need)
+static int load_chunk(struct load *l, struct log_position *at, struct buf *chunk, size_t *need)
 {
     uint64_t start = at->position;
     struct batch_header header;
 
     for (;;) {
-        struct place before = *at;
+        struct log_position before = *at;
         size_t from = (size_t)(at->position - start);
         if (at->index > l->to)
             return 0;
-        int result = place_step(at, chunk->data + from, chunk->capacity - from, l->log->max_batch_bytes, true,
-                                &header);
+        int result = log_position_advance(at, chunk->data + from, chunk->capacity - from,
+                                          l->log->max_batch_bytes, true, &header);
         *need = header.size;
-        if (result == PLACE_MORE)
+        if (result == LOG_POSITION_NEED_MORE)
             return 1;
-        if (result != PLACE_BATCH)
+        if (result != LOG_POSITION_ADVANCED)
             return result;
         if (before.index < l->from)
             continue;
@@ -77,7 +77,7 @@ static int load_chunk(struct load *l, struct place *at, struct buf *chunk, size_
     }
 }
 
-static int load_from_file(struct load *l, struct env_file *file, struct place *at, uint64_t end)
+static int load_from_file(struct load *l, struct env_file *file, struct log_position *at, uint64_t end)
 {
     const size_t usual = env_bound(l->log->options.env, BOUND_LOAD_CHUNK, LOAD_CHUNK, SMALL_LOAD_CHUNK);
     size_t need = usual;
@@ -106,8 +106,8 @@ static int load_from_file(struct load *l, struct env_file *file, struct place *a
 
 static int load_segment(struct load *l, struct segment *s)
 {
-    const struct place *noted = segment_index_by_index(&s->index, l->from);
-    struct place at = noted != NULL ? *noted : segment_begin(s);
+    const struct log_position *index_entry = segment_index_by_index(&s->index, l->from);
+    struct log_position at = index_entry != NULL ? *index_entry : segment_begin(s);
     struct env_file *file;
     int status = segment_file_open_reader(s, l->log->directory, &file);
 
@@ -115,7 +115,7 @@ static int load_segment(struct load *l, struct segment *s)
         status = load_from_file(l, file, &at, s->written);
         env_file_close(l->log->options.env, file);
     }
-    log_read_again(l->log, l->log->generation, s, &at, status);
+    log_read_should_retry(l->log, l->log->generation, s, &at, status);
     return status;
 }
 
@@ -126,12 +126,12 @@ static int load_from_tail(struct load *l)
 
     for (uint64_t index = l->from; index <= l->to && status == 0; index++) {
         const struct tail_entry *e = tail_find(&l->log->tail, index);
-        struct place after = e->at;
+        struct log_position after = e->at;
         struct batch_header header;
 
-        int result =
-            place_step(&after, e->bytes.data, e->bytes.size, l->log->max_batch_bytes, false, &header);
-        ASSERT(result == PLACE_BATCH);
+        int result = log_position_advance(&after, e->bytes.data, e->bytes.size, l->log->max_batch_bytes,
+                                          false, &header);
+        ASSERT(result == LOG_POSITION_ADVANCED);
         status = load_entry(l, &e->at, &after, &header, e->bytes);
     }
     return status;
@@ -158,6 +158,6 @@ int log_load(struct log *log, uint64_t from, uint64_t to,
             return status;
         }
     }
-    log_note_quiet(log);
+    log_start_idle_timer(log);
     return 0;
 }

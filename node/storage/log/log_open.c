@@ -17,8 +17,8 @@ struct opening {
 
 static size_t log_max_batch(const struct log_options *options)
 {
-    return options->max_batch_bytes > FORMAT_BATCH_MAX_FLOOR ? options->max_batch_bytes
-                                                             : FORMAT_BATCH_MAX_FLOOR;
+    return options->max_batch_bytes > FORMAT_BATCH_LIMIT_MIN ? options->max_batch_bytes
+                                                             : FORMAT_BATCH_LIMIT_MIN;
 }
 
 static struct log *log_create(struct opening *o)
@@ -35,12 +35,12 @@ static struct log *log_create(struct opening *o)
     queue_init(&log->waiting);
     queue_move(&o->recovery.segments, &log->segments);
     tail_init(&log->tail);
-    log_round_init(log);
+    log_flush_init(log);
     log->end = o->recovery.end;
     oldest = log_oldest(log);
     log->start_offset = oldest == NULL ? log->end.offset : oldest->header.base_offset;
     log->durable_index = log->end.index - 1;
-    log->marker_holds = o->recovery.marker_valid;
+    log->marker_valid = o->recovery.marker_valid;
     log->directory_missing = o->recovery.directory_missing;
     log->floor_index = o->recovery.floor_index;
     return log;
@@ -56,7 +56,7 @@ static void opening_finish(struct opening *o)
         log = log_create(o);
         /* Record the durable index immediately. A node that keeps crashing within a second would never reach
          * the timer. */
-        log_put_floor(log);
+        log_record_durable_index(log);
     } else {
         free(o->directory);
     }
@@ -70,7 +70,7 @@ static void opening_finish(struct opening *o)
 
 /* ---- updating the journal before the first append ---- */
 
-static void opening_noted(struct journal_wait *wait, int status)
+static void opening_journal_updated(struct journal_wait *wait, int status)
 {
     struct opening *o = container_of(wait, struct opening, wait);
 
@@ -81,7 +81,7 @@ static void opening_noted(struct journal_wait *wait, int status)
 
 /* Lowers the recorded durable index to the recovered end and unfreezes the log. Appends are allowed only
  * after this is durable, so any later loss of entries is detected. */
-static void opening_note(struct opening *o)
+static void opening_update_journal(struct opening *o)
 {
     struct journal *journal = o->options.journal;
     uint64_t last_index = o->recovery.end.index - 1;
@@ -100,7 +100,7 @@ static void opening_note(struct opening *o)
     if (state.at_rest)
         sequence = journal_put_damaged_before(journal, o->options.raft_group_id, state.known_end_term,
                                               state.known_end_index);
-    journal_wait(journal, &o->wait, sequence, opening_noted);
+    journal_wait(journal, &o->wait, sequence, opening_journal_updated);
 }
 
 /* ---- inspection and repair ---- */
@@ -114,10 +114,10 @@ static void opening_repair_work(struct env_work *job)
 
 static void opening_done(struct env_work *job)
 {
-    opening_note(container_of(job, struct log_open_req, job)->private_);
+    opening_update_journal(container_of(job, struct log_open_req, job)->private_);
 }
 
-static void opening_damage_recorded(struct journal_wait *wait, int status)
+static void opening_corruption_recorded(struct journal_wait *wait, int status)
 {
     struct opening *o = container_of(wait, struct opening, wait);
 
@@ -145,13 +145,13 @@ static void opening_inspected(struct env_work *job)
 
     if (o->recovery.report.misread)
         LOG(o->options.logger, LOG_WARN,
-            "right only when read again: this machine's memory or its disk gives wrong bits", "group=%s",
+            "checksum mismatch disappeared on re-read; check this host's RAM and disk", "group=%s",
             o->options.name);
     if (o->recovery.status != 0 || !o->recovery.report.damaged) {
-        opening_note(o);
+        opening_update_journal(o);
         return;
     }
-    LOG(o->options.logger, LOG_ERROR, "log is damaged: this replica must be repaired from the others",
+    LOG(o->options.logger, LOG_ERROR, "log is corrupt: this replica must be repaired from the other replicas",
         "group=%s index=%llu", o->options.name, (unsigned long long)o->recovery.report.damaged_index);
     if (journal == NULL) {
         env_work(o->options.env, job, opening_repair_work, opening_done);
@@ -162,7 +162,7 @@ static void opening_inspected(struct env_work *job)
     uint64_t sequence =
         journal_put_damaged_at_rest(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
                                     o->recovery.report.known_end_index);
-    journal_wait(journal, &o->wait, sequence, opening_damage_recorded);
+    journal_wait(journal, &o->wait, sequence, opening_corruption_recorded);
 }
 
 static void opening_is_blank(struct env_task *task)
@@ -187,7 +187,7 @@ int log_open(const struct log_options *options, struct log_open_req *req,
         journal_get(options->journal, options->raft_group_id, &state);
     recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options), state.floor_index);
     o->recovery.raft_group_id = options->raft_group_id;
-    o->recovery.distrust = state.damaged;
+    o->recovery.verify_all = state.damaged;
     req->private_ = o;
     if (options->is_blank && state.floor_index == 0 && !state.damaged)
         env_defer(options->env, &o->blank_task, opening_is_blank);

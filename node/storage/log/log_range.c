@@ -10,8 +10,8 @@ struct range_read {
     struct log_wait wait;
     struct log_range_req *req;
     struct buf *buf;
-    struct place first;   /* Log position before the first batch returned. */
-    struct place stopped; /* Log position after the last batch returned. */
+    struct log_position first;   /* Log position before the first batch returned. */
+    struct log_position stopped; /* Log position after the last batch returned. */
 };
 
 static void range_finish(struct range_read *r, int status)
@@ -35,12 +35,12 @@ static int range_take(struct range_read *r, size_t available, size_t *need)
     *need = 0;
     while (r->stopped.index <= r->req->to_index) {
         size_t from = (size_t)(r->stopped.position - r->first.position);
-        int result = place_step(&r->stopped, r->buf->data + from, available - from,
-                                r->plan.log->max_batch_bytes, true, &header);
-        if (result == PLACE_MORE && from == 0)
+        int result = log_position_advance(&r->stopped, r->buf->data + from, available - from,
+                                          r->plan.log->max_batch_bytes, true, &header);
+        if (result == LOG_POSITION_NEED_MORE && from == 0)
             *need = header.size;
-        if (result != PLACE_BATCH)
-            return result == PLACE_MORE ? 0 : result;
+        if (result != LOG_POSITION_ADVANCED)
+            return result == LOG_POSITION_NEED_MORE ? 0 : result;
     }
     return 0;
 }
@@ -50,7 +50,7 @@ static size_t range_size(const struct log_range_req *req)
     return req->max_bytes < BATCH_HEADER_SIZE ? BATCH_HEADER_SIZE : req->max_bytes;
 }
 
-static size_t range_at_most(const struct range_read *r, const struct place *from, size_t size)
+static size_t range_at_most(const struct range_read *r, const struct log_position *from, size_t size)
 {
     uint64_t left = r->plan.end - from->position;
 
@@ -128,7 +128,7 @@ static void range_done(struct env_work *job)
     struct range_read *r = container_of(job, struct log_range_req, job)->private_;
     struct log *log = r->plan.log;
     int status = log->closing ? ERR_CANCELED : r->plan.status;
-    bool again = log_read_again(log, r->plan.generation, r->plan.segment, &r->stopped, r->plan.status);
+    bool again = log_read_should_retry(log, r->plan.generation, r->plan.segment, &r->stopped, r->plan.status);
 
     if (status == 0)
         range_deliver(r);

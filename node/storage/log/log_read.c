@@ -5,7 +5,7 @@
 #include "node/storage/segment/walker.h"
 #include <stdlib.h>
 
-enum { READ_LEAST = 4096 };
+enum { READ_MIN_BYTES = 4096 };
 
 /* ---- reading from the tail cache ---- */
 
@@ -54,13 +54,14 @@ struct file_read {
     struct read_span spans[LOG_READ_MAX_SLICES];
     size_t size;
     bool needs_disk;
-    struct place stopped; /* Log position after the last batch that was consumed. */
+    struct log_position stopped; /* Log position after the last batch that was consumed. */
 };
 
-void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s, const struct place *noted)
+void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
+                   const struct log_position *index_entry)
 {
     plan->log = log;
-    plan->from = noted != NULL ? *noted : segment_begin(s);
+    plan->from = index_entry != NULL ? *index_entry : segment_begin(s);
     plan->end = s->written;
     plan->generation = log->generation;
     plan->status = 0;
@@ -78,7 +79,7 @@ void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
 }
 
 /* Moves `at` to the batch that contains the requested offset. [worker] */
-static int file_read_seek(struct file_read *f, struct place *at)
+static int file_read_seek(struct file_read *f, struct log_position *at)
 {
     struct walker w;
 
@@ -112,19 +113,19 @@ static bool file_read_add(struct file_read *f, const struct batch_header *header
  * incomplete, and otherwise to 0. Returns 0 or an error. [worker] */
 static int file_read_take(struct file_read *f, size_t available, size_t *need)
 {
-    struct place at = f->stopped;
+    struct log_position at = f->stopped;
     uint64_t start = at.position;
     struct batch_header header;
 
     *need = 0;
     for (;;) {
         size_t from = (size_t)(at.position - start);
-        int result = place_step(&at, f->buf->data + from, available - from, f->plan.log->max_batch_bytes,
-                                true, &header);
-        if (result == PLACE_MORE && f->n == 0 && f->stopped.position + available < f->plan.end)
+        int result = log_position_advance(&at, f->buf->data + from, available - from,
+                                          f->plan.log->max_batch_bytes, true, &header);
+        if (result == LOG_POSITION_NEED_MORE && f->n == 0 && f->stopped.position + available < f->plan.end)
             *need = header.size;
-        if (result != PLACE_BATCH)
-            return result == PLACE_MORE ? 0 : result;
+        if (result != LOG_POSITION_ADVANCED)
+            return result == LOG_POSITION_NEED_MORE ? 0 : result;
         if (!batch_is_control(&header) &&
             (at.offset > f->req->limit_offset || !file_read_add(f, &header, from)))
             return 0;
@@ -132,7 +133,7 @@ static int file_read_take(struct file_read *f, size_t available, size_t *need)
     }
 }
 
-static size_t file_read_at_most(const struct file_read *f, const struct place *from, size_t size)
+static size_t file_read_at_most(const struct file_read *f, const struct log_position *from, size_t size)
 {
     uint64_t left = f->plan.end - from->position;
 
@@ -141,7 +142,7 @@ static size_t file_read_at_most(const struct file_read *f, const struct place *f
 
 static size_t file_read_size(const struct log_read_req *req)
 {
-    return req->max_bytes < READ_LEAST ? READ_LEAST : req->max_bytes;
+    return req->max_bytes < READ_MIN_BYTES ? READ_MIN_BYTES : req->max_bytes;
 }
 
 /* Reads `size` bytes into the buffer, growing it if necessary. [worker] */
@@ -197,7 +198,7 @@ static void file_read_work(struct env_work *job)
     log_run_read(&f->plan, file_read_segment, f);
 }
 
-static void log_remember(struct log *log, struct segment *s, const struct place *at)
+static void log_store_cursor(struct log *log, struct segment *s, const struct log_position *at)
 {
     struct log_cursor *oldest = &log->cursors[0];
 
@@ -211,7 +212,7 @@ static void log_remember(struct log *log, struct segment *s, const struct place 
 
 /* Removes the cursor for this offset and returns true if there was one. The read stores a new cursor when it
  * completes. */
-static bool log_take_cursor(struct log *log, const struct segment *s, int64_t offset, struct place *at)
+static bool log_take_cursor(struct log *log, const struct segment *s, int64_t offset, struct log_position *at)
 {
     for (int i = 0; i < LOG_CURSORS; i++) {
         struct log_cursor *c = &log->cursors[i];
@@ -238,7 +239,7 @@ static void file_read_deliver(struct file_read *f)
         req->next_offset = f->stopped.offset;
     /* After a cache miss, restore the cursor that this read consumed, because the retry needs it. */
     if ((f->n > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
-        log_remember(f->plan.log, f->plan.segment, &f->stopped);
+        log_store_cursor(f->plan.log, f->plan.segment, &f->stopped);
 }
 
 static void file_read_finish(struct file_read *f, int status)
@@ -260,7 +261,7 @@ static void file_read_done(struct env_work *job)
     struct log_read_req *req = container_of(job, struct log_read_req, job);
     struct file_read *f = req->private_;
     struct log *log = f->plan.log;
-    bool again = log_read_again(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
+    bool again = log_read_should_retry(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
 
     if (f->plan.status == 0 && !log->closing)
         file_read_deliver(f);
@@ -290,7 +291,7 @@ static void file_read_start(struct log *log, struct log_read_req *req)
 {
     struct file_read *f = memory_zalloc(sizeof(*f));
     struct segment *s = log_segment_of_offset(log, req->offset);
-    struct place cursor;
+    struct log_position cursor;
 
     ASSERT(s != NULL && s->written > 0);
     f->req = req;

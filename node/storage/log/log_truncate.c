@@ -3,7 +3,7 @@
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 
-void log_forget_cursors(struct log *log)
+void log_clear_cursors(struct log *log)
 {
     for (int i = 0; i < LOG_CURSORS; i++) {
         if (log->cursors[i].segment != NULL)
@@ -16,10 +16,10 @@ void log_forget_cursors(struct log *log)
 
 /* Locates an entry that is no longer in the tail cache by scanning headers from the nearest index entry. This
  * blocks. */
-static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index, struct place *at)
+static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index, struct log_position *at)
 {
-    const struct place *noted = segment_index_by_index(&s->index, index);
-    struct place from = noted != NULL ? *noted : segment_begin(s);
+    const struct log_position *index_entry = segment_index_by_index(&s->index, index);
+    struct log_position from = index_entry != NULL ? *index_entry : segment_begin(s);
     struct env_file *file;
     struct walker w;
 
@@ -35,7 +35,7 @@ static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index
     return status;
 }
 
-static int log_locate(struct log *log, struct segment *s, uint64_t index, struct place *at)
+static int log_locate(struct log *log, struct segment *s, uint64_t index, struct log_position *at)
 {
     const struct tail_entry *e = tail_find(&log->tail, index);
 
@@ -61,8 +61,8 @@ static void cap_operation(struct operation *op, const struct segment *s, uint64_
 static void log_cap_operations(struct log *log, const struct segment *s, uint64_t last_index,
                                uint64_t written)
 {
-    if (log->round_runs)
-        QUEUE_FOREACH (node, &log->round.operations)
+    if (log->flush_running)
+        QUEUE_FOREACH (node, &log->flush.operations)
             cap_operation(QUEUE_ENTRY(node, struct operation, node), s, last_index, written);
     QUEUE_FOREACH (node, &log->operations)
         cap_operation(QUEUE_ENTRY(node, struct operation, node), s, last_index, written);
@@ -70,8 +70,8 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
         log->durable_index = last_index;
 }
 
-static void log_push_cut(struct log *log, enum operation_kind kind, struct segment *s, uint64_t position,
-                         uint64_t journal_sequence)
+static void log_push_file_operation(struct log *log, enum operation_kind kind, struct segment *s,
+                                    uint64_t position, uint64_t journal_sequence)
 {
     struct operation *op = operation_create(kind, s, 0);
 
@@ -82,13 +82,13 @@ static void log_push_cut(struct log *log, enum operation_kind kind, struct segme
 
 static void log_remove_segment(struct log *log, struct segment *s, uint64_t journal_sequence)
 {
-    log_push_cut(log, OPERATION_REMOVE, s, 0, journal_sequence);
+    log_push_file_operation(log, OPERATION_REMOVE, s, 0, journal_sequence);
     log_drop_segment(s);
 }
 
 void log_truncate_suffix(struct log *log, uint64_t index)
 {
-    struct place at;
+    struct log_position at;
 
     if (log->status != 0 || index >= log->end.index)
         return;
@@ -96,23 +96,23 @@ void log_truncate_suffix(struct log *log, uint64_t index)
     struct segment *s = log_segment_of_index(log, index);
     int status = log_locate(log, s, index, &at);
     if (status != 0) {
-        log_read_again(log, log->generation, s, &at, status);
+        log_read_should_retry(log, log->generation, s, &at, status);
         return;
     }
     /* Lower the recorded durable index first. Otherwise a crash after the truncation would appear to have
      * lost synced entries. */
-    uint64_t sequence = log_lower_floor(log, index - 1);
+    uint64_t sequence = log_lower_recorded_index(log, index - 1);
     while (log_active(log) != s)
         log_remove_segment(log, log_active(log), sequence);
-    log_push_cut(log, OPERATION_TRUNCATE, s, at.position, sequence);
+    log_push_file_operation(log, OPERATION_TRUNCATE, s, at.position, sequence);
     log_cap_operations(log, s, index - 1, at.position);
     s->end = at;
     s->written = s->written < at.position ? s->written : at.position;
-    segment_note_cut(s, at.position);
+    segment_note_truncation(s, at.position);
     tail_truncate(&log->tail, index);
     log->end = at;
     log->generation++;
-    log_forget_cursors(log);
+    log_clear_cursors(log);
     if (log->start_offset > at.offset)
         log->start_offset = at.offset;
     log_schedule(log);
@@ -123,14 +123,14 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
     ASSERT(next_index >= 1 && next_offset >= 0);
     if (log->status != 0)
         return;
-    uint64_t sequence = log_clear_floor(log, next_index - 1);
+    uint64_t sequence = log_clear_recorded_index(log, next_index - 1);
     log_cap_operations(log, NULL, 0, 0);
     while (log_active(log) != NULL)
         log_remove_segment(log, log_active(log), sequence);
     tail_truncate(&log->tail, 0);
-    log_forget_cursors(log);
+    log_clear_cursors(log);
     log->generation++;
-    log->end = (struct place){
+    log->end = (struct log_position){
         .index = next_index, .offset = next_offset, .term = previous_term, .max_timestamp_ms = -1};
     log->start_offset = next_offset;
     log->durable_index = next_index - 1;
@@ -154,8 +154,8 @@ static int64_t log_offset_after(const struct log *log, uint64_t index)
         return log->start_offset;
     if (s->end.index == index + 1)
         return s->end.offset;
-    const struct place *noted = segment_index_by_index(&s->index, index);
-    return noted != NULL ? noted->offset : s->header.base_offset;
+    const struct log_position *index_entry = segment_index_by_index(&s->index, index);
+    return index_entry != NULL ? index_entry->offset : s->header.base_offset;
 }
 
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
@@ -175,7 +175,7 @@ void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
         tail_drop_through(&log->tail, s->end.index - 1);
         log_remove_segment(log, s, 0);
         log->generation++;
-        log_forget_cursors(log);
+        log_clear_cursors(log);
     }
     log_schedule(log);
 }

@@ -52,7 +52,7 @@ static void tail_grow(struct tail *t)
     t->head = 0;
 }
 
-void tail_push(struct tail *t, const struct place *at, int64_t next_offset, struct slice bytes)
+void tail_push(struct tail *t, const struct log_position *at, int64_t next_offset, struct slice bytes)
 {
     ASSERT(t->count == 0 || tail_at(t, t->count - 1)->at.index + 1 == at->index);
     if (t->count == t->capacity)

@@ -8,9 +8,9 @@
 #include "node/storage/segment/position.h"
 
 struct tail_entry {
-    struct place at;     /* Log position before the batch. */
-    int64_t next_offset; /* Equals at.offset for a control batch. */
-    struct slice bytes;  /* Holds one reference. */
+    struct log_position at; /* Log position before the batch. */
+    int64_t next_offset;    /* Equals at.offset for a control batch. */
+    struct slice bytes;     /* Holds one reference. */
 };
 
 struct tail {
@@ -24,7 +24,7 @@ struct tail {
 void tail_init(struct tail *t);
 void tail_close(struct tail *t);
 /* Appends an entry and takes over the reference in `bytes`. */
-void tail_push(struct tail *t, const struct place *at, int64_t next_offset, struct slice bytes);
+void tail_push(struct tail *t, const struct log_position *at, int64_t next_offset, struct slice bytes);
 struct tail_entry *tail_at(const struct tail *t, size_t i); /* Entry 0 is the oldest. */
 /* Returns the entry with this Raft index, or NULL if it is not cached. */
 struct tail_entry *tail_find(const struct tail *t, uint64_t index);

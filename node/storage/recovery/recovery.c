@@ -32,7 +32,8 @@ void recovery_close(struct recovery *r)
     free(r->orphans);
 }
 
-__attribute__((format(printf, 2, 3))) static void recovery_say(struct recovery *r, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void recovery_set_message(struct recovery *r, const char *format,
+                                                                       ...)
 {
     va_list arguments;
 
@@ -43,14 +44,14 @@ __attribute__((format(printf, 2, 3))) static void recovery_say(struct recovery *
     va_end(arguments);
 }
 
-static int recovery_failed(struct recovery *r, int status, const char *what, const char *path)
+static int recovery_failed(struct recovery *r, int status, const char *action, const char *path)
 {
-    recovery_say(r, "cannot %s %s: %s%s", what, path, error_text(status), data_dir_advice(status));
+    recovery_set_message(r, "cannot %s %s: %s%s", action, path, error_text(status), data_dir_advice(status));
     r->status = status;
     return status;
 }
 
-static void recovery_damage(struct recovery *r, uint64_t index)
+static void recovery_mark_corrupt(struct recovery *r, uint64_t index)
 {
     if (env_sabotaged(r->env, SABOTAGE_DAMAGE_CUT_AWAY))
         return;
@@ -107,7 +108,7 @@ static bool recovery_marker(struct recovery *r, struct clean_marker *marker)
     char path[FORMAT_PATH_MAX];
     struct bytes content;
 
-    if (!r->marker_found || r->distrust)
+    if (!r->marker_found || r->verify_all)
         return false;
     bytes_init(&content);
     format_path(path, r->directory, "clean");
@@ -124,15 +125,15 @@ struct candidate {
     struct env_file *file;
     uint64_t size;
     bool header_ok;
-    bool foreign;  /* True if the file or its index does not belong to this log. */
-    bool finished; /* True if the index file has a body. */
-    bool final;    /* True if that body is trusted. It covers the file up to `covered`. */
-    struct place covered;
+    bool foreign;      /* True if the file or its index does not belong to this log. */
+    bool has_body;     /* True if the index file has a body. */
+    bool body_trusted; /* True if that body is trusted. It covers the file up to `covered`. */
+    struct log_position covered;
     /* Position of the last failed check that caused a re-read; UINT64_MAX if none did. */
-    uint64_t doubted;
+    uint64_t reread_position;
 };
 
-static bool index_body_usable(const struct candidate *c, const struct place *entries, unsigned n)
+static bool index_body_usable(const struct candidate *c, const struct log_position *entries, unsigned n)
 {
     const struct segment_header *h = &c->segment->header;
 
@@ -144,20 +145,21 @@ static bool index_body_usable(const struct candidate *c, const struct place *ent
 
 static void candidate_read_body(struct candidate *c, const struct bytes *content)
 {
-    struct place *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
+    struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
     unsigned n;
 
-    c->final = format_index_body_decode(content->data + FORMAT_INDEX_HEADER_SIZE,
-                                        content->size - FORMAT_INDEX_HEADER_SIZE, c->segment->header.version,
-                                        &c->covered, &c->segment->witness, entries, &n) == 0 &&
-               index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
+    c->body_trusted =
+        format_index_body_decode(content->data + FORMAT_INDEX_HEADER_SIZE,
+                                 content->size - FORMAT_INDEX_HEADER_SIZE, c->segment->header.version,
+                                 &c->covered, &c->segment->fingerprint, entries, &n) == 0 &&
+        index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
     free(entries);
 }
 
 /* Reads the index file. Its header and body are used only if the header belongs to this segment and continues
  * `at`, which is NULL for the first segment. */
 static void candidate_read_index(struct recovery *r, struct candidate *c, uint64_t base_index,
-                                 const struct place *at)
+                                 const struct log_position *at)
 {
     char path[FORMAT_PATH_MAX];
     struct segment_header header;
@@ -173,7 +175,7 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
     if (c->header_ok) {
         c->segment->header = header;
         c->segment->end = segment_begin(c->segment);
-        c->finished = content.size > FORMAT_INDEX_HEADER_SIZE;
+        c->has_body = content.size > FORMAT_INDEX_HEADER_SIZE;
         candidate_read_body(c, &content);
     }
     bytes_close(&content);
@@ -182,7 +184,7 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
 /* Derives the base offset and term of a segment that has no usable index, from the previous segment or else
  * from its first batch. A segment with base index 1 always starts at offset 0, even if its first batch is
  * corrupt. */
-static int candidate_derive_header(struct candidate *c, const struct place *at)
+static int candidate_derive_header(struct candidate *c, const struct log_position *at)
 {
     struct segment_header *h = &c->segment->header;
     unsigned char first[BATCH_HEADER_SIZE];
@@ -206,28 +208,28 @@ static int candidate_derive_header(struct candidate *c, const struct place *at)
  * was finalized. */
 static bool candidate_first_batch_fits(const struct recovery *r, const struct candidate *c)
 {
-    struct place begin = segment_begin(c->segment);
+    struct log_position begin = segment_begin(c->segment);
     struct batch_header header;
     unsigned char first[4096];
 
     if (c->covered.position == 0)
         return true;
     ssize_t n = env_file_read(c->file, first, sizeof(first), 0);
-    return n > 0 && place_step(&begin, first, (size_t)n, r->max_batch_bytes, false, &header) >= 0;
+    return n > 0 && log_position_advance(&begin, first, (size_t)n, r->max_batch_bytes, false, &header) >= 0;
 }
 
 static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base_index,
-                          const struct place *at)
+                          const struct log_position *at)
 {
     struct segment_header header = {.base_index = base_index, .raft_group_id = r->raft_group_id};
     char path[FORMAT_PATH_MAX];
 
-    *c = (struct candidate){.segment = segment_create(r->env, &header), .doubted = UINT64_MAX};
+    *c = (struct candidate){.segment = segment_create(r->env, &header), .reread_position = UINT64_MAX};
     queue_push(&r->segments, &c->segment->node);
     format_segment_path(path, r->directory, base_index, ".log");
     int status = env_file_open(r->env, path, ENV_READ, &c->file);
     if (status == ERR_NOT_A_FILE) {
-        recovery_say(r, "%s is not a regular file", path);
+        recovery_set_message(r, "%s is not a regular file", path);
         c->foreign = true;
         return 0;
     }
@@ -240,15 +242,16 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
         status = candidate_derive_header(c, at);
     if (status != 0)
         return recovery_failed(r, status, "read", path);
-    enum recovery_fit fit = c->final && c->covered.position > 0
-                                ? recovery_judge_file(r, c->file, &c->segment->witness)
-                                : RECOVERY_FITS;
-    c->foreign = c->foreign || fit == RECOVERY_FOREIGN;
-    if (c->final && (fit != RECOVERY_FITS || r->distrust || !candidate_first_batch_fits(r, c))) {
-        c->final = false;
-        segment_note_cut(c->segment, 0);
+    enum recovery_match match = c->body_trusted && c->covered.position > 0
+                                    ? recovery_check_fingerprint(r, c->file, &c->segment->fingerprint)
+                                    : RECOVERY_MATCHES;
+    c->foreign = c->foreign || match == RECOVERY_FOREIGN;
+    if (c->body_trusted &&
+        (match != RECOVERY_MATCHES || r->verify_all || !candidate_first_batch_fits(r, c))) {
+        c->body_trusted = false;
+        segment_note_truncation(c->segment, 0);
     }
-    if (c->final)
+    if (c->body_trusted)
         c->segment->end = c->covered;
     return 0;
 }
@@ -264,7 +267,7 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
     walker_init(&w, c->file, &s->end, c->size, r->max_batch_bytes,
                 !env_sabotaged(r->env, SABOTAGE_TORN_TAIL_ACCEPTED));
     for (;;) {
-        struct place before = w.at;
+        struct log_position before = w.at;
         result = walker_next(&w, &header, NULL);
         if (result != 1)
             break;
@@ -281,37 +284,37 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
 /* Evicts the file from the page cache, so data that failed its check is read again before it is discarded:
  * the error may have occurred in transfer or in memory. Returns false if this position was already
  * re-read. */
-static bool candidate_doubt(struct candidate *c)
+static bool candidate_prepare_reread(struct candidate *c)
 {
-    if (c->doubted == c->segment->end.position)
+    if (c->reread_position == c->segment->end.position)
         return false;
-    c->doubted = c->segment->end.position;
+    c->reread_position = c->segment->end.position;
     env_file_forget(c->file, 0, ENV_TO_THE_END);
     return true;
 }
 
 /* ---- last segment ---- */
 
-static void recovery_judge_tail(struct recovery *r, const struct candidate *c,
-                                const struct recovery_tail *tail)
+static void recovery_classify_tail(struct recovery *r, const struct candidate *c,
+                                   const struct recovery_tail *tail)
 {
-    const struct place *end = &c->segment->end;
+    const struct log_position *end = &c->segment->end;
 
     if (tail->garbage == 0)
         return;
-    r->cut = true;
+    r->needs_truncation = true;
     if (end->index <= r->floor_index) {
-        recovery_damage(r, end->index);
-        recovery_say(r,
-                     "segment %020" PRIu64 ".log is damaged at byte %" PRIu64 ": entry %" PRIu64
-                     " fails its check, and everything up to %" PRIu64 " had been synced",
-                     c->segment->header.base_index, end->position, end->index, r->floor_index);
-    } else if (tail->valid_far_behind) {
-        recovery_damage(r, end->index);
-        recovery_say(r,
-                     "segment %020" PRIu64 ".log is damaged at byte %" PRIu64 ": entry %" PRIu64
-                     " fails its check, but a valid batch stands at byte %" PRIu64,
-                     c->segment->header.base_index, end->position, end->index, tail->valid_position);
+        recovery_mark_corrupt(r, end->index);
+        recovery_set_message(r,
+                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                             " is invalid, and all entries up to %" PRIu64 " had been synced",
+                             c->segment->header.base_index, end->position, end->index, r->floor_index);
+    } else if (tail->has_distant_batch) {
+        recovery_mark_corrupt(r, end->index);
+        recovery_set_message(r,
+                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                             " is invalid, but a valid batch follows at byte %" PRIu64,
+                             c->segment->header.base_index, end->position, end->index, tail->valid_position);
     } else {
         r->report.torn_bytes = tail->garbage;
     }
@@ -319,7 +322,7 @@ static void recovery_judge_tail(struct recovery *r, const struct candidate *c,
 
 static bool candidate_is_clean(const struct candidate *c, const struct clean_marker *marker)
 {
-    return c->final && marker->base_index == c->segment->header.base_index &&
+    return c->body_trusted && marker->base_index == c->segment->header.base_index &&
            marker->end.position == c->size && memcmp(&marker->end, &c->covered, sizeof(c->covered)) == 0;
 }
 
@@ -339,8 +342,8 @@ static int recovery_last(struct recovery *r, struct candidate *c, const struct c
         status = recovery_tail_inspect(c->file, &c->segment->end, r->max_batch_bytes, &tail);
         if (status != 0)
             return recovery_failed(r, status, "read a segment in", r->directory);
-    } while (tail.garbage > 0 && candidate_doubt(c));
-    recovery_judge_tail(r, c, &tail);
+    } while (tail.garbage > 0 && candidate_prepare_reread(c));
+    recovery_classify_tail(r, c, &tail);
     return 0;
 }
 
@@ -350,25 +353,25 @@ static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t nex
 {
     const struct segment *s = c->segment;
 
-    if (!c->final || c->covered.position != c->size) {
+    if (!c->body_trusted || c->covered.position != c->size) {
         do {
             int status = candidate_scan(r, c);
             if (status != 0)
                 return status;
-        } while (s->end.index != next_base_index && candidate_doubt(c));
+        } while (s->end.index != next_base_index && candidate_prepare_reread(c));
     }
     if (s->end.index == next_base_index)
         return 0;
-    recovery_damage(r, s->end.index);
-    r->cut = s->end.position < c->size;
-    if (r->cut)
-        recovery_say(r,
-                     "segment %020" PRIu64 ".log is damaged at byte %" PRIu64 ": entry %" PRIu64
-                     " fails its check, and segment %020" PRIu64 ".log follows",
-                     s->header.base_index, s->end.position, s->end.index, next_base_index);
+    recovery_mark_corrupt(r, s->end.index);
+    r->needs_truncation = s->end.position < c->size;
+    if (r->needs_truncation)
+        recovery_set_message(r,
+                             "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
+                             " is invalid, and segment %020" PRIu64 ".log follows",
+                             s->header.base_index, s->end.position, s->end.index, next_base_index);
     else
-        recovery_say(
-            r, "segment %020" PRIu64 ".log is missing, or out of place: the next file is %020" PRIu64 ".log",
+        recovery_set_message(
+            r, "segment %020" PRIu64 ".log is missing or misplaced: the next file is %020" PRIu64 ".log",
             s->end.index, next_base_index);
     return 0;
 }
@@ -377,12 +380,12 @@ static int recovery_sealed(struct recovery *r, struct candidate *c, uint64_t nex
 
 /* Rejects a segment that does not belong to this log, even if its batches are valid. The log ends before
  * it. */
-static void recovery_refuse_foreign(struct recovery *r, struct candidate *c)
+static void recovery_reject_foreign(struct recovery *r, struct candidate *c)
 {
-    recovery_damage(r, r->end.index);
-    recovery_say(
-        r, "segment %020" PRIu64 ".log belongs to another partition's log, or to another time of this one",
-        c->segment->header.base_index);
+    recovery_mark_corrupt(r, r->end.index);
+    recovery_set_message(r,
+                         "segment %020" PRIu64 ".log belongs to another partition's log, or is an older copy",
+                         c->segment->header.base_index);
     queue_remove(&c->segment->node);
     segment_unref(c->segment);
 }
@@ -390,7 +393,7 @@ static void recovery_refuse_foreign(struct recovery *r, struct candidate *c)
 static int recovery_segment(struct recovery *r, unsigned i, const struct clean_marker *marker)
 {
     struct candidate c;
-    const struct place at = r->end;
+    const struct log_position at = r->end;
     int status = candidate_open(r, &c, r->files[i].base_index, i > 0 ? &at : NULL);
 
     if (status == 0 && !c.foreign) {
@@ -399,16 +402,17 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     }
     if (c.file != NULL)
         env_file_close(r->env, c.file);
-    r->report.misread = r->report.misread || c.doubted < c.segment->end.position;
+    r->report.misread = r->report.misread || c.reread_position < c.segment->end.position;
     if (c.foreign) {
-        recovery_refuse_foreign(r, &c);
+        recovery_reject_foreign(r, &c);
         return status;
     }
-    r->files[i].nameless = !c.header_ok;
-    r->files[i].unsynced = c.final ? c.covered : segment_begin(c.segment);
+    r->files[i].header_missing = !c.header_ok;
+    r->files[i].unsynced = c.body_trusted ? c.covered : segment_begin(c.segment);
     /* Rewrite an untrusted index. Otherwise it could later be trusted for different data at the same
      * positions. */
-    r->files[i].rewrite_index = !c.header_ok || (!c.final && (c.finished || c.segment->end.position > 0));
+    r->files[i].rewrite_index =
+        !c.header_ok || (!c.body_trusted && (c.has_body || c.segment->end.position > 0));
     c.segment->written = c.segment->end.position;
     r->end = c.segment->end;
     r->kept_count = i + 1;
@@ -417,30 +421,30 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
 
 /* Drops the only segment if it is empty and has no index header. The node crashed while creating it, and its
  * base offset is unknown. */
-static void recovery_drop_nameless(struct recovery *r)
+static void recovery_drop_headerless(struct recovery *r)
 {
     struct segment *s;
 
     if (r->kept_count != 1 || r->file_count != 1)
         return;
     s = QUEUE_ENTRY(queue_first(&r->segments), struct segment, node);
-    if (!r->files[0].nameless || !segment_is_empty(s) || s->header.base_index == 1)
+    if (!r->files[0].header_missing || !segment_is_empty(s) || s->header.base_index == 1)
         return;
     queue_remove(&s->node);
     segment_unref(s);
     r->kept_count = 0;
-    r->cut = false;
-    r->end = (struct place){.index = 1, .max_timestamp_ms = -1};
+    r->needs_truncation = false;
+    r->end = (struct log_position){.index = 1, .max_timestamp_ms = -1};
 }
 
-static void recovery_check_floor(struct recovery *r)
+static void recovery_check_durable_index(struct recovery *r)
 {
     if (r->report.damaged || r->end.index > r->floor_index ||
         env_sabotaged(r->env, SABOTAGE_SHORT_LOG_SERVED))
         return;
-    recovery_damage(r, r->end.index);
-    recovery_say(r, "entries %" PRIu64 " to %" PRIu64 " are missing at the end of the log in %.120s",
-                 r->end.index, r->floor_index, r->directory);
+    recovery_mark_corrupt(r, r->end.index);
+    recovery_set_message(r, "entries %" PRIu64 " to %" PRIu64 " are missing at the end of the log in %.120s",
+                         r->end.index, r->floor_index, r->directory);
 }
 
 void recovery_inspect(struct recovery *r)
@@ -456,8 +460,8 @@ void recovery_inspect(struct recovery *r)
         if (r->status != 0)
             return;
     }
-    recovery_drop_nameless(r);
-    recovery_check_floor(r);
+    recovery_drop_headerless(r);
+    recovery_check_durable_index(r);
     if (r->report.damaged) {
         recovery_find_end(r);
         r->report.clean = false;

@@ -1,6 +1,6 @@
-/* Recovery of a replica's directory at start-up (docs/disk-format.md). It has two steps, so corruption can be
- * recorded in the journal before any file changes: recovery_inspect only reads and fills in `struct
- * recovery`, and recovery_repair then truncates, renames and rebuilds files. */
+/* Recovery of a replica's directory at start-up (docs/reference/disk-format.md). It has two steps, so
+ * corruption can be recorded in the journal before any file changes: recovery_inspect only reads and fills in
+ * `struct recovery`, and recovery_repair then truncates, renames and rebuilds files. */
 #ifndef STORAGE_RECOVERY_RECOVERY_H
 #define STORAGE_RECOVERY_RECOVERY_H
 
@@ -16,14 +16,14 @@ struct recovery {
     uint64_t floor_index;
     /* True if the log is known to be corrupt. Indexes and the marker are then not trusted, and every batch is
      * checked. */
-    bool distrust;
+    bool verify_all;
 
     /* Results of recovery_inspect. */
     struct log_recovery report;
     int status;            /* If nonzero, report.message gives the reason. */
     struct queue segments; /* Queue of the segments to keep, each up to its `end`. */
     bool marker_valid;
-    struct place end; /* End of the recovered log. */
+    struct log_position end; /* End of the recovered log. */
     bool directory_missing;
 
     /* Private: the work for recovery_repair. */
@@ -32,16 +32,16 @@ struct recovery {
     unsigned kept_count; /* Number of leading files to keep. The others are renamed to *.damaged. */
     uint64_t *orphans;   /* Base indexes of .idx files that have no .log file. */
     unsigned orphan_count;
-    bool cut; /* True if the last kept file must be truncated at the end of the log. */
+    bool needs_truncation; /* True if the last kept file must be truncated at the end of the log. */
     bool marker_found;
 };
 
 struct recovery_file {
     uint64_t base_index;
-    bool nameless;      /* True if no usable index header gives the segment's base offset and term. */
-    bool rewrite_index; /* True if the index file is missing, stale or corrupt. */
+    bool header_missing; /* True if no usable index header gives the segment's base offset and term. */
+    bool rewrite_index;  /* True if the index file is missing, stale or corrupt. */
     /* Start of the data that may be unsynced. A finalized index covers only synced data. */
-    struct place unsynced;
+    struct log_position unsynced;
 };
 
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
@@ -55,9 +55,9 @@ void recovery_repair(struct recovery *r);
 
 /* The result of checking a file against the fingerprint in its finalized index (recovery_index.c). FOREIGN
  * means that the file has an intact batch other than the expected one. [worker] */
-enum recovery_fit { RECOVERY_FITS, RECOVERY_DAMAGED, RECOVERY_FOREIGN };
-enum recovery_fit recovery_judge_file(const struct recovery *r, struct env_file *file,
-                                      const struct segment_witness *witness);
+enum recovery_match { RECOVERY_MATCHES, RECOVERY_CORRUPT, RECOVERY_FOREIGN };
+enum recovery_match recovery_check_fingerprint(const struct recovery *r, struct env_file *file,
+                                               const struct segment_fingerprint *fingerprint);
 /* Reads the batch header at `position`. Returns false if it cannot be read or decoded. [worker] */
 bool recovery_read_header(const struct recovery *r, struct env_file *file, uint64_t position,
                           struct batch_header *header);
@@ -70,15 +70,15 @@ void recovery_find_end(struct recovery *r);
 struct recovery_tail {
     uint64_t garbage; /* Number of bytes up to the last nonzero one; 0 if all are zero. */
     /* True if a valid batch follows at a greater distance than one flush can cover. */
-    bool valid_far_behind;
+    bool has_distant_batch;
     uint64_t valid_position;
 };
 /* Examines the file from `at` to its end. Returns 0 or an I/O error. [worker] */
-int recovery_tail_inspect(struct env_file *file, const struct place *at, size_t max_batch_bytes,
+int recovery_tail_inspect(struct env_file *file, const struct log_position *at, size_t max_batch_bytes,
                           struct recovery_tail *tail);
 /* Finds the first valid batch in [from, end) that could follow `at`. Returns true and sets `position` if
  * there is one. [worker] */
-bool recovery_tail_search(struct env_file *file, const struct place *at, uint64_t from, uint64_t end,
+bool recovery_tail_search(struct env_file *file, const struct log_position *at, uint64_t from, uint64_t end,
                           size_t max_batch_bytes, uint64_t *position);
 
 #endif

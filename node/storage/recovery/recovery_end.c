@@ -16,7 +16,7 @@ struct end_search {
     struct recovery *recovery;
     struct env_file *file;
     uint64_t size;
-    struct place at;
+    struct log_position at;
 };
 
 /* Returns true if the first valid batch from the current position on starts at `position`. A corrupt size
@@ -82,16 +82,16 @@ static bool search_end(struct end_search *s)
 /* Returns true if the file is not the one that its index was finalized for. */
 static bool is_foreign(const struct end_search *s, const struct bytes *index, uint32_t version)
 {
-    struct place *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
-    struct segment_witness witness;
-    struct place covered;
+    struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
+    struct segment_fingerprint fingerprint;
+    struct log_position covered;
     unsigned n;
 
     bool foreign = format_index_body_decode(index->data + FORMAT_INDEX_HEADER_SIZE,
                                             index->size - FORMAT_INDEX_HEADER_SIZE, version, &covered,
-                                            &witness, entries, &n) == 0 &&
+                                            &fingerprint, entries, &n) == 0 &&
                    covered.position > 0 &&
-                   recovery_judge_file(s->recovery, s->file, &witness) == RECOVERY_FOREIGN;
+                   recovery_check_fingerprint(s->recovery, s->file, &fingerprint) == RECOVERY_FOREIGN;
     free(entries);
     return foreign;
 }
@@ -117,10 +117,10 @@ static bool begin_search(struct end_search *s, uint64_t base_index)
                  !is_foreign(s, &content, header.version);
     bytes_close(&content);
     if (valid)
-        s->at = (struct place){.index = header.base_index,
-                               .offset = header.base_offset,
-                               .term = header.previous_term,
-                               .max_timestamp_ms = -1};
+        s->at = (struct log_position){.index = header.base_index,
+                                      .offset = header.base_offset,
+                                      .term = header.previous_term,
+                                      .max_timestamp_ms = -1};
     return valid;
 }
 

@@ -23,26 +23,26 @@ static bool is_intact(struct env_file *file, uint64_t position, const struct bat
     return intact;
 }
 
-static enum recovery_fit judge_batch(const struct recovery *r, struct env_file *file,
-                                     const struct segment_witness *witness, uint64_t position)
+static enum recovery_match check_batch(const struct recovery *r, struct env_file *file,
+                                       const struct segment_fingerprint *fingerprint, uint64_t position)
 {
     struct batch_header header;
 
     if (!recovery_read_header(r, file, position, &header))
-        return RECOVERY_DAMAGED;
-    if (!format_witness_contradicts(witness, position, header.crc))
-        return RECOVERY_FITS;
-    return is_intact(file, position, &header) ? RECOVERY_FOREIGN : RECOVERY_DAMAGED;
+        return RECOVERY_CORRUPT;
+    if (!format_fingerprint_mismatch(fingerprint, position, header.crc))
+        return RECOVERY_MATCHES;
+    return is_intact(file, position, &header) ? RECOVERY_FOREIGN : RECOVERY_CORRUPT;
 }
 
-enum recovery_fit recovery_judge_file(const struct recovery *r, struct env_file *file,
-                                      const struct segment_witness *witness)
+enum recovery_match recovery_check_fingerprint(const struct recovery *r, struct env_file *file,
+                                               const struct segment_fingerprint *fingerprint)
 {
-    enum recovery_fit fit = RECOVERY_FITS;
+    enum recovery_match match = RECOVERY_MATCHES;
 
-    if (witness->knows_first)
-        fit = judge_batch(r, file, witness, 0);
-    if (fit == RECOVERY_FITS && witness->knows_last)
-        fit = judge_batch(r, file, witness, witness->last_position);
-    return fit;
+    if (fingerprint->has_first)
+        match = check_batch(r, file, fingerprint, 0);
+    if (match == RECOVERY_MATCHES && fingerprint->has_last)
+        match = check_batch(r, file, fingerprint, fingerprint->last_position);
+    return match;
 }

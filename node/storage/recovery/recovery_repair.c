@@ -9,10 +9,10 @@
 
 enum { COPY_CHUNK = 1024 * 1024 };
 
-static int repair_failed(struct recovery *r, int status, const char *what, const char *path)
+static int repair_failed(struct recovery *r, int status, const char *action, const char *path)
 {
     if (status != 0)
-        snprintf(r->report.message, sizeof(r->report.message), "cannot %s %.120s: %s%s", what, path,
+        snprintf(r->report.message, sizeof(r->report.message), "cannot %s %.120s: %s%s", action, path,
                  error_text(status), data_dir_advice(status));
     r->status = status;
     return status;
@@ -42,7 +42,7 @@ static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struc
 
 /* Copies the corrupt part of a segment to a *.damaged file for later diagnosis. The copy is skipped if the
  * disk is full. */
-static int repair_keep_evidence(struct recovery *r, const struct segment *s, struct env_file *file)
+static int repair_save_corrupt_bytes(struct recovery *r, const struct segment *s, struct env_file *file)
 {
     char suffix[48];
     char path[FORMAT_PATH_MAX];
@@ -95,7 +95,8 @@ static int repair_set_aside(struct recovery *r, uint64_t base_index)
 /* ---- kept segments ---- */
 
 /* Advances `at` past the complete, valid batches in the chunk, which starts at `at`. */
-static void pass_batches(const struct recovery *r, struct place *at, const unsigned char *chunk, size_t size)
+static void pass_batches(const struct recovery *r, struct log_position *at, const unsigned char *chunk,
+                         size_t size)
 {
     const uint64_t start = at->position;
     struct batch_header header;
@@ -103,16 +104,18 @@ static void pass_batches(const struct recovery *r, struct place *at, const unsig
 
     do
         from = (size_t)(at->position - start);
-    while (place_step(at, chunk + from, size - from, r->max_batch_bytes, true, &header) == PLACE_BATCH);
+    while (log_position_advance(at, chunk + from, size - from, r->max_batch_bytes, true, &header) ==
+           LOG_POSITION_ADVANCED);
 }
 
 /* Rewrites the batches in place. Each is validated first, so corruption in memory never reaches the disk. A
  * batch that fails was valid during inspection, so it is read once more. */
-static int rewrite_batches(const struct recovery *r, struct env_file *file, struct place at, uint64_t end)
+static int rewrite_batches(const struct recovery *r, struct env_file *file, struct log_position at,
+                           uint64_t end)
 {
     const size_t capacity = r->max_batch_bytes > COPY_CHUNK ? r->max_batch_bytes : COPY_CHUNK;
     unsigned char *chunk = memory_alloc(end - at.position < capacity ? end - at.position : capacity);
-    uint64_t doubted = UINT64_MAX;
+    uint64_t reread_position = UINT64_MAX;
     int status = 0;
 
     while (at.position < end && status == 0) {
@@ -123,9 +126,9 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
         struct env_iovec iov = {chunk, (size_t)(at.position - from)};
         if (iov.size > 0) {
             status = env_file_write(file, &iov, 1, from);
-        } else if (n >= 0 && doubted != from) {
+        } else if (n >= 0 && reread_position != from) {
             env_file_forget(file, 0, ENV_TO_THE_END);
-            doubted = from;
+            reread_position = from;
         } else {
             status = n < 0 ? (int)n : ERR_CORRUPT;
         }
@@ -137,16 +140,17 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
 /* Rewrites and syncs all data that is not known to be synced. After a failed sync, the kernel keeps serving
  * pages that never reached the disk and treats them as clean. */
 static int repair_rewrite(const struct recovery *r, const struct segment *s, struct env_file *file,
-                          const struct place *unsynced)
+                          const struct log_position *unsynced)
 {
-    const struct place *noted = segment_index_by_index(&s->index, r->floor_index + 1);
-    const struct place *from = noted != NULL && noted->position > unsynced->position ? noted : unsynced;
+    const struct log_position *index_entry = segment_index_by_index(&s->index, r->floor_index + 1);
+    const struct log_position *from =
+        index_entry != NULL && index_entry->position > unsynced->position ? index_entry : unsynced;
     int status = from->position < s->end.position ? rewrite_batches(r, file, *from, s->end.position) : 0;
 
     return status == 0 ? env_file_sync(file) : status;
 }
 
-static int repair_segment(struct recovery *r, const struct segment *s, const struct place *unsynced,
+static int repair_segment(struct recovery *r, const struct segment *s, const struct log_position *unsynced,
                           bool last)
 {
     char path[FORMAT_PATH_MAX];
@@ -156,9 +160,9 @@ static int repair_segment(struct recovery *r, const struct segment *s, const str
     int status = env_file_open(r->env, path, ENV_WRITE, &file);
     if (status != 0)
         return repair_failed(r, status, "open", path);
-    if (last && r->cut && r->report.damaged)
-        status = repair_keep_evidence(r, s, file);
-    if (status == 0 && last && r->cut)
+    if (last && r->needs_truncation && r->report.damaged)
+        status = repair_save_corrupt_bytes(r, s, file);
+    if (status == 0 && last && r->needs_truncation)
         status = env_file_truncate(file, s->end.position);
     if (status == 0)
         status = repair_rewrite(r, s, file, unsynced);
@@ -174,7 +178,7 @@ static int repair_segments(struct recovery *r)
         return 0;
     QUEUE_FOREACH (node, &r->segments) {
         const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
-        const struct place *unsynced = &r->files[i++].unsynced;
+        const struct log_position *unsynced = &r->files[i++].unsynced;
         bool last = &s->node == queue_last(&r->segments);
         int status = last || s->end.index > r->floor_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
         if (status != 0)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TAIL_CHUNK = 1024 * 1024, SEARCH_PATIENCE = 64 * 1024 * 1024 };
+enum { TAIL_CHUNK = 1024 * 1024, SEARCH_BUDGET_BYTES = 64 * 1024 * 1024 };
 
 /* ---- finding the last nonzero byte ---- */
 
@@ -48,7 +48,7 @@ static int tail_find_garbage(struct env_file *file, uint64_t from, uint64_t size
 /* Returns true if `p` could start a batch that follows `at`. The magic byte is checked first, because it
  * rejects most positions cheaply. */
 static bool plausible_batch(const unsigned char *p, size_t left, size_t max_batch_bytes,
-                            const struct place *at, struct batch_header *header)
+                            const struct log_position *at, struct batch_header *header)
 {
     return p[16] == 2 && batch_header_decode(p, left, max_batch_bytes, header) == 0 &&
            header->base_offset >= at->offset && header->leader_epoch >= (int32_t)at->term;
@@ -56,19 +56,19 @@ static bool plausible_batch(const unsigned char *p, size_t left, size_t max_batc
 
 struct tail_search {
     struct env_file *file;
-    const struct place *at;
+    const struct log_position *at;
     size_t max_batch_bytes;
     unsigned char *batch; /* Buffer for the largest candidate so far. */
     size_t batch_capacity;
-    uint64_t patience_bytes; /* Remaining number of bytes that may be read to check candidates. */
+    uint64_t budget_bytes; /* Remaining number of bytes that may be read to check candidates. */
 };
 
 static int tail_check_candidate(struct tail_search *s, uint64_t position, const struct batch_header *header,
                                 bool *valid)
 {
-    if (header->size > s->patience_bytes)
+    if (header->size > s->budget_bytes)
         return ERR_TOO_LARGE;
-    s->patience_bytes -= header->size;
+    s->budget_bytes -= header->size;
     if (header->size > s->batch_capacity) {
         s->batch = memory_realloc(s->batch, header->size);
         s->batch_capacity = header->size;
@@ -84,10 +84,10 @@ static int tail_search_chunk(struct tail_search *s, const unsigned char *chunk, 
     struct batch_header header;
     int status = 0;
 
-    for (size_t i = 0; i + BATCH_HEADER_SIZE <= size && status == 0 && !tail->valid_far_behind; i++) {
+    for (size_t i = 0; i + BATCH_HEADER_SIZE <= size && status == 0 && !tail->has_distant_batch; i++) {
         if (!plausible_batch(chunk + i, size - i, s->max_batch_bytes, s->at, &header))
             continue;
-        status = tail_check_candidate(s, position + i, &header, &tail->valid_far_behind);
+        status = tail_check_candidate(s, position + i, &header, &tail->has_distant_batch);
         tail->valid_position = position + i;
     }
     return status;
@@ -98,7 +98,7 @@ static int tail_find_batch(struct tail_search *s, uint64_t from, uint64_t end, s
     unsigned char *chunk = memory_alloc(TAIL_CHUNK);
     int status = 0;
 
-    while (from + BATCH_HEADER_SIZE <= end && status == 0 && !tail->valid_far_behind) {
+    while (from + BATCH_HEADER_SIZE <= end && status == 0 && !tail->has_distant_batch) {
         ssize_t n = env_file_read(s->file, chunk, TAIL_CHUNK, from);
         if (n < BATCH_HEADER_SIZE) {
             status = n < 0 ? (int)n : 0;
@@ -111,25 +111,25 @@ static int tail_find_batch(struct tail_search *s, uint64_t from, uint64_t end, s
     return status;
 }
 
-bool recovery_tail_search(struct env_file *file, const struct place *at, uint64_t from, uint64_t end,
+bool recovery_tail_search(struct env_file *file, const struct log_position *at, uint64_t from, uint64_t end,
                           size_t max_batch_bytes, uint64_t *position)
 {
     struct tail_search search = {
-        .file = file, .at = at, .max_batch_bytes = max_batch_bytes, .patience_bytes = SEARCH_PATIENCE};
+        .file = file, .at = at, .max_batch_bytes = max_batch_bytes, .budget_bytes = SEARCH_BUDGET_BYTES};
     struct recovery_tail tail = {0};
 
     int status = tail_find_batch(&search, from, end, &tail);
     free(search.batch);
     *position = tail.valid_position;
-    return status == 0 && tail.valid_far_behind;
+    return status == 0 && tail.has_distant_batch;
 }
 
-int recovery_tail_inspect(struct env_file *file, const struct place *at, size_t max_batch_bytes,
+int recovery_tail_inspect(struct env_file *file, const struct log_position *at, size_t max_batch_bytes,
                           struct recovery_tail *tail)
 {
     struct tail_search search = {
-        .file = file, .at = at, .max_batch_bytes = max_batch_bytes, .patience_bytes = UINT64_MAX};
-    uint64_t reach = max_batch_bytes > FORMAT_ROUND_MAX_BYTES ? max_batch_bytes : FORMAT_ROUND_MAX_BYTES;
+        .file = file, .at = at, .max_batch_bytes = max_batch_bytes, .budget_bytes = UINT64_MAX};
+    uint64_t reach = max_batch_bytes > FORMAT_FLUSH_MAX_BYTES ? max_batch_bytes : FORMAT_FLUSH_MAX_BYTES;
     uint64_t size;
 
     *tail = (struct recovery_tail){0};

@@ -34,7 +34,7 @@ static void segment_index_grow(struct segment_index *ix)
     ix->entries = memory_realloc(ix->entries, ix->capacity * sizeof(*ix->entries));
 }
 
-void segment_index_note(struct segment_index *ix, const struct place *at)
+void segment_index_note(struct segment_index *ix, const struct log_position *at)
 {
     uint64_t last = ix->n > 0 ? ix->entries[ix->n - 1].position : 0;
 
@@ -47,16 +47,16 @@ void segment_index_note(struct segment_index *ix, const struct place *at)
     ix->entries[ix->n++] = *at;
 }
 
-static bool place_in_order(const struct place *a, const struct place *b)
+static bool positions_in_order(const struct log_position *a, const struct log_position *b)
 {
     return a->position < b->position && a->index < b->index && a->offset <= b->offset && a->term <= b->term &&
            a->max_timestamp_ms <= b->max_timestamp_ms;
 }
 
-bool segment_index_load(struct segment_index *ix, const struct place *entries, unsigned n)
+bool segment_index_load(struct segment_index *ix, const struct log_position *entries, unsigned n)
 {
     for (unsigned i = 1; i < n; i++)
-        if (!place_in_order(&entries[i - 1], &entries[i]))
+        if (!positions_in_order(&entries[i - 1], &entries[i]))
             return false;
     while (ix->capacity < n)
         segment_index_grow(ix);
@@ -77,7 +77,7 @@ void segment_index_truncate(struct segment_index *ix, uint64_t position)
 
 enum index_key { KEY_INDEX, KEY_OFFSET, KEY_TIMESTAMP };
 
-static bool place_at_most(const struct place *p, enum index_key key, int64_t value)
+static bool position_at_most(const struct log_position *p, enum index_key key, int64_t value)
 {
     switch (key) {
     case KEY_INDEX:
@@ -90,15 +90,15 @@ static bool place_at_most(const struct place *p, enum index_key key, int64_t val
     return false;
 }
 
-static const struct place *segment_index_find(const struct segment_index *ix, enum index_key key,
-                                              int64_t value)
+static const struct log_position *segment_index_find(const struct segment_index *ix, enum index_key key,
+                                                     int64_t value)
 {
     unsigned low = 0;
     unsigned high = ix->n;
 
     while (low < high) {
         unsigned middle = low + (high - low) / 2;
-        if (place_at_most(&ix->entries[middle], key, value))
+        if (position_at_most(&ix->entries[middle], key, value))
             low = middle + 1;
         else
             high = middle;
@@ -106,17 +106,17 @@ static const struct place *segment_index_find(const struct segment_index *ix, en
     return low == 0 ? NULL : &ix->entries[low - 1];
 }
 
-const struct place *segment_index_by_index(const struct segment_index *ix, uint64_t index)
+const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index)
 {
     return segment_index_find(ix, KEY_INDEX, (int64_t)index);
 }
 
-const struct place *segment_index_by_offset(const struct segment_index *ix, int64_t offset)
+const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset)
 {
     return segment_index_find(ix, KEY_OFFSET, offset);
 }
 
-const struct place *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms)
+const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms)
 {
     return segment_index_find(ix, KEY_TIMESTAMP, timestamp_ms);
 }

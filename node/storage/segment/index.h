@@ -6,7 +6,7 @@
 #include "node/storage/segment/position.h"
 
 struct segment_index {
-    struct place *entries;
+    struct log_position *entries;
     unsigned n;
     unsigned capacity;
     uint64_t gap; /* Minimum number of bytes between entries. */
@@ -16,17 +16,17 @@ void segment_index_init(struct segment_index *ix);
 void segment_index_close(struct segment_index *ix);
 /* Adds a batch's position if it is at least `gap` bytes after the last entry. Positions must be passed in
  * order. */
-void segment_index_note(struct segment_index *ix, const struct place *at);
+void segment_index_note(struct segment_index *ix, const struct log_position *at);
 /* Copies the entries read from an index file. Returns false if they are not in order. */
-bool segment_index_load(struct segment_index *ix, const struct place *entries, unsigned n);
+bool segment_index_load(struct segment_index *ix, const struct log_position *entries, unsigned n);
 /* Drops the entries at or after a byte position. */
 void segment_index_truncate(struct segment_index *ix, uint64_t position);
 
 /* Return the entry from which to scan for an index, offset or timestamp: the last one whose index or offset
  * is at most the given value, or whose preceding timestamps are all below `timestamp_ms`. NULL means the
  * start of the segment. */
-const struct place *segment_index_by_index(const struct segment_index *ix, uint64_t index);
-const struct place *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
-const struct place *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);
+const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index);
+const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
+const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);
 
 #endif

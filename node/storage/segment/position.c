@@ -2,13 +2,14 @@
 #include "node/storage/segment/position.h"
 #include "proto/error.h"
 
-static void place_move(struct place *at, const struct batch_header *header)
+static void position_move(struct log_position *at, const struct batch_header *header)
 {
     at->position += header->size;
     at->index++;
 }
 
-static int place_control(struct place *at, const unsigned char *data, const struct batch_header *header)
+static int position_advance_control(struct log_position *at, const unsigned char *data,
+                                    const struct batch_header *header)
 {
     struct batch_control control;
 
@@ -16,11 +17,11 @@ static int place_control(struct place *at, const unsigned char *data, const stru
         control.term < at->term || control.next_offset != at->offset)
         return ERR_CORRUPT;
     at->term = control.term;
-    place_move(at, header);
-    return PLACE_BATCH;
+    position_move(at, header);
+    return LOG_POSITION_ADVANCED;
 }
 
-static int place_data(struct place *at, const struct batch_header *header)
+static int position_advance_data(struct log_position *at, const struct batch_header *header)
 {
     if (header->base_offset != at->offset || header->last_offset_delta < 0 || header->leader_epoch < 0)
         return ERR_CORRUPT;
@@ -31,23 +32,23 @@ static int place_data(struct place *at, const struct batch_header *header)
     at->offset = batch_next_offset(header);
     if (header->max_timestamp_ms > at->max_timestamp_ms)
         at->max_timestamp_ms = header->max_timestamp_ms;
-    place_move(at, header);
-    return PLACE_BATCH;
+    position_move(at, header);
+    return LOG_POSITION_ADVANCED;
 }
 
-int place_step(struct place *at, const unsigned char *data, size_t available, size_t max_batch_bytes,
-               bool check_crc, struct batch_header *header)
+int log_position_advance(struct log_position *at, const unsigned char *data, size_t available,
+                         size_t max_batch_bytes, bool check_crc, struct batch_header *header)
 {
     if (available < BATCH_HEADER_SIZE) {
         header->size = BATCH_HEADER_SIZE;
-        return PLACE_MORE;
+        return LOG_POSITION_NEED_MORE;
     }
     if (batch_header_decode(data, available, max_batch_bytes, header) != 0)
         return ERR_CORRUPT;
     bool is_control = batch_is_control(header);
     if ((check_crc || is_control) && available < header->size)
-        return PLACE_MORE;
+        return LOG_POSITION_NEED_MORE;
     if (check_crc && !batch_crc_ok(data, header))
         return ERR_CORRUPT;
-    return is_control ? place_control(at, data, header) : place_data(at, header);
+    return is_control ? position_advance_control(at, data, header) : position_advance_data(at, header);
 }

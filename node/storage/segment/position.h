@@ -6,7 +6,7 @@
 
 #include "proto/batch.h"
 
-struct place {
+struct log_position {
     uint64_t position; /* Byte position of the next batch in its segment. */
     uint64_t index;    /* Raft index of the next batch. */
     int64_t offset;    /* Base offset that the next data batch must have. */
@@ -15,14 +15,14 @@ struct place {
     int64_t max_timestamp_ms;
 };
 
-enum { PLACE_MORE = 0, PLACE_BATCH = 1 };
+enum { LOG_POSITION_NEED_MORE = 0, LOG_POSITION_ADVANCED = 1 };
 
 /* Validates the batch at `data`. If `check_crc` is false, only the header of a data batch needs to be
  * available. Returns:
  * - LOG_POSITION_ADVANCED if the batch continues the log. `at` is moved past it.
  * - LOG_POSITION_NEED_MORE if header->size bytes are needed to decide.
  * - ERR_CORRUPT if the batch is invalid or does not continue the log. */
-int place_step(struct place *at, const unsigned char *data, size_t available, size_t max_batch_bytes,
-               bool check_crc, struct batch_header *header);
+int log_position_advance(struct log_position *at, const unsigned char *data, size_t available,
+                         size_t max_batch_bytes, bool check_crc, struct batch_header *header);
 
 #endif

@@ -56,41 +56,42 @@ void segment_unref(struct segment *s)
     free(s);
 }
 
-struct place segment_begin(const struct segment *s)
+struct log_position segment_begin(const struct segment *s)
 {
-    return (struct place){.index = s->header.base_index,
-                          .offset = s->header.base_offset,
-                          .term = s->header.previous_term,
-                          .max_timestamp_ms = -1};
+    return (struct log_position){.index = s->header.base_index,
+                                 .offset = s->header.base_offset,
+                                 .term = s->header.previous_term,
+                                 .max_timestamp_ms = -1};
 }
 
-void segment_note_batch(struct segment *s, const struct place *before, const struct batch_header *header)
+void segment_note_batch(struct segment *s, const struct log_position *before,
+                        const struct batch_header *header)
 {
-    struct segment_witness *w = &s->witness;
+    struct segment_fingerprint *w = &s->fingerprint;
 
     segment_index_note(&s->index, before);
     if (before->position == 0) {
-        w->knows_first = true;
+        w->has_first = true;
         w->first_crc = header->crc;
     }
-    w->knows_last = true;
+    w->has_last = true;
     w->last_position = before->position;
     w->last_crc = header->crc;
 }
 
-void segment_note_cut(struct segment *s, uint64_t position)
+void segment_note_truncation(struct segment *s, uint64_t position)
 {
-    struct segment_witness *w = &s->witness;
+    struct segment_fingerprint *w = &s->fingerprint;
 
     segment_index_truncate(&s->index, position);
-    w->knows_first = w->knows_first && position > 0;
-    w->knows_last = w->knows_last && position > w->last_position;
+    w->has_first = w->has_first && position > 0;
+    w->has_last = w->has_last && position > w->last_position;
 }
 
 void segment_index_image(const struct segment *s, struct bytes *image)
 {
     format_index_header_encode(image, &s->header);
-    format_index_body_encode(image, &s->end, &s->witness, s->index.entries, s->index.n);
+    format_index_body_encode(image, &s->end, &s->fingerprint, s->index.entries, s->index.n);
 }
 
 /* ---- files ---- */
@@ -207,13 +208,13 @@ int segment_make_directory(struct env *env, const char *path)
     return status != 0 ? status : env_dir_sync(env, parent);
 }
 
-static int sync_name(struct segment *s, const char *directory)
+static int sync_directory(struct segment *s, const char *directory)
 {
     int status = env_sabotaged(s->env, SABOTAGE_DIRECTORY_NOT_SYNCED)
                      ? 0
                      : note_sync(&s->writer.sync_failed, env_dir_sync(s->env, directory));
 
-    s->writer.name_unsynced = status != 0;
+    s->writer.directory_unsynced = status != 0;
     return status;
 }
 
@@ -234,8 +235,8 @@ int segment_file_create(struct segment *s, const char *directory)
     if (status != 0)
         return status;
     s->writer.allocated = s->writer.zeroed_end = 0;
-    s->writer.name_unsynced = true;
-    return is_first ? 0 : sync_name(s, directory);
+    s->writer.directory_unsynced = true;
+    return is_first ? 0 : sync_directory(s, directory);
 }
 
 static int sync_data(struct segment *s)
@@ -251,7 +252,7 @@ int segment_file_sync(struct segment *s, const char *directory)
 {
     int status = note_sync(&s->writer.sync_failed, sync_data(s));
 
-    return status == 0 && s->writer.name_unsynced ? sync_name(s, directory) : status;
+    return status == 0 && s->writer.directory_unsynced ? sync_directory(s, directory) : status;
 }
 
 int segment_file_open(struct segment *s, const char *directory)
@@ -265,7 +266,7 @@ int segment_file_open(struct segment *s, const char *directory)
     return status != 0 ? status : env_file_size(s->writer.file, &s->writer.allocated);
 }
 
-static uint64_t whole_pages(uint64_t size)
+static uint64_t round_up_to_page(uint64_t size)
 {
     return (size + ALLOCATE_PAGE - 1) / ALLOCATE_PAGE * ALLOCATE_PAGE;
 }
@@ -288,10 +289,10 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit)
     if (end <= w->allocated)
         return 0;
     segment_adapt_step(w, env_clock_ns(s->env));
-    uint64_t least = whole_pages(end);
-    uint64_t wanted = whole_pages(end) + w->step;
+    uint64_t least = round_up_to_page(end);
+    uint64_t wanted = round_up_to_page(end) + w->step;
     if (wanted > limit)
-        wanted = least > limit ? least : whole_pages(limit);
+        wanted = least > limit ? least : round_up_to_page(limit);
     int status = env_file_allocate(w->file, w->allocated, wanted - w->allocated);
     if (status == ERR_NO_SPACE && wanted > least) {
         wanted = least;
@@ -307,7 +308,7 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit)
 uint64_t segment_file_zeros(struct segment *s, uint64_t end)
 {
     struct segment_writer *w = &s->writer;
-    uint64_t until = whole_pages(end + (end < ZEROS_MAX ? end : ZEROS_MAX));
+    uint64_t until = round_up_to_page(end + (end < ZEROS_MAX ? end : ZEROS_MAX));
 
     if (until > w->allocated)
         until = w->allocated;
@@ -354,7 +355,7 @@ int segment_file_seal(struct segment *s, const char *directory, uint64_t size, c
     return status;
 }
 
-int segment_file_leave(struct segment *s, const char *directory, const struct bytes *image)
+int segment_file_close_clean(struct segment *s, const char *directory, const struct bytes *image)
 {
     char path[FORMAT_PATH_MAX];
     int status = segment_file_open(s, directory);
@@ -370,7 +371,7 @@ int segment_file_leave(struct segment *s, const char *directory, const struct by
 
 /* Removes the body of a finalized index, because it describes bytes that are about to be replaced. The header
  * stays. */
-static int segment_unfinish_index(struct segment *s, const char *directory)
+static int segment_remove_index_body(struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
     struct env_file *file;
@@ -392,7 +393,7 @@ static int segment_unfinish_index(struct segment *s, const char *directory)
 
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size)
 {
-    int status = segment_unfinish_index(s, directory);
+    int status = segment_remove_index_body(s, directory);
 
     if (status == 0)
         status = segment_file_open(s, directory);

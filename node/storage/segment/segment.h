@@ -19,15 +19,15 @@ struct segment_writer {
     uint64_t last_step_ns;
     bool sync_failed; /* True if the last error came from a sync. */
     /* True if the directory must be synced before the segment's data counts as durable. */
-    bool name_unsynced;
+    bool directory_unsynced;
 };
 
 struct segment {
     struct queue node;            /* Links the segment into the log's list, sorted by base index. */
     struct segment_header header; /* Immutable. */
-    struct place end;             /* Log position after the last submitted batch. */
+    struct log_position end;      /* Log position after the last submitted batch. */
     struct segment_index index;
-    struct segment_witness witness;
+    struct segment_fingerprint fingerprint;
     uint64_t written; /* Number of bytes written to the file. */
     struct segment_writer writer;
     struct env *env;     /* private */
@@ -38,12 +38,13 @@ struct segment {
 struct segment *segment_create(struct env *env, const struct segment_header *header);
 struct segment *segment_ref(struct segment *s);
 void segment_unref(struct segment *s); /* Closes the file when the last reference is dropped. */
-struct place segment_begin(const struct segment *s);
+struct log_position segment_begin(const struct segment *s);
 /* Updates the index and fingerprint for the batch that starts at `before`. Batches must be passed in
  * order. */
-void segment_note_batch(struct segment *s, const struct place *before, const struct batch_header *header);
+void segment_note_batch(struct segment *s, const struct log_position *before,
+                        const struct batch_header *header);
 /* Updates the index and fingerprint after the batches from `position` on were removed. */
-void segment_note_cut(struct segment *s, uint64_t position);
+void segment_note_truncation(struct segment *s, uint64_t position);
 static inline bool segment_is_empty(const struct segment *s)
 {
     return s->end.position == 0;
@@ -83,7 +84,7 @@ void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
  * both, and closes the writer. */
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image);
 /* Releases preallocated space and writes the index, without syncing. Called when the log closes. */
-int segment_file_leave(struct segment *s, const char *directory, const struct bytes *image);
+int segment_file_close_clean(struct segment *s, const char *directory, const struct bytes *image);
 /* Truncates the file to `size`, removes the body of a finalized index, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);

@@ -3,13 +3,13 @@
 #include "node/base/memory.h"
 #include <stdlib.h>
 
-enum { WALKER_CHUNK = 128 * 1024, WALKER_WHOLE_CHUNK = 1024 * 1024 };
+enum { WALKER_CHUNK = 128 * 1024, WALKER_CRC_CHUNK = 1024 * 1024 };
 
-void walker_init(struct walker *w, struct env_file *file, const struct place *from, uint64_t end,
-                 size_t max_batch_bytes, bool whole)
+void walker_init(struct walker *w, struct env_file *file, const struct log_position *from, uint64_t end,
+                 size_t max_batch_bytes, bool check_crc)
 {
     *w = (struct walker){
-        .at = *from, .file = file, .end = end, .max_batch_bytes = max_batch_bytes, .whole = whole};
+        .at = *from, .file = file, .end = end, .max_batch_bytes = max_batch_bytes, .check_crc = check_crc};
 }
 
 void walker_close(struct walker *w)
@@ -20,7 +20,7 @@ void walker_close(struct walker *w)
 
 static size_t walker_chunk_size(const struct walker *w, size_t need)
 {
-    size_t size = w->whole ? WALKER_WHOLE_CHUNK : WALKER_CHUNK;
+    size_t size = w->check_crc ? WALKER_CRC_CHUNK : WALKER_CHUNK;
     uint64_t left = w->end - w->at.position;
 
     if (size < need)
@@ -65,10 +65,10 @@ int walker_next(struct walker *w, struct batch_header *header, const unsigned ch
     for (;;) {
         size_t available;
         const unsigned char *view = walker_view(w, &available);
-        int result = place_step(&w->at, view, available, w->max_batch_bytes, w->whole, header);
-        if (result == PLACE_BATCH && bytes != NULL)
+        int result = log_position_advance(&w->at, view, available, w->max_batch_bytes, w->check_crc, header);
+        if (result == LOG_POSITION_ADVANCED && bytes != NULL)
             *bytes = view;
-        if (result != PLACE_MORE)
+        if (result != LOG_POSITION_NEED_MORE)
             return result;
         if (filled && available < header->size && w->at.position + available >= w->end)
             return ERR_CORRUPT; /* The batch extends past the end of the data. */
@@ -81,13 +81,13 @@ int walker_next(struct walker *w, struct batch_header *header, const unsigned ch
     }
 }
 
-static int walker_seek(struct walker *w, bool (*passed)(const struct place *at, int64_t target),
+static int walker_seek(struct walker *w, bool (*passed)(const struct log_position *at, int64_t target),
                        int64_t target)
 {
     struct batch_header header;
 
     for (;;) {
-        struct place before = w->at;
+        struct log_position before = w->at;
         int result = walker_next(w, &header, NULL);
         if (result != 1)
             return result;
@@ -98,22 +98,22 @@ static int walker_seek(struct walker *w, bool (*passed)(const struct place *at, 
     }
 }
 
-static bool place_passed_index(const struct place *at, int64_t target)
+static bool position_passed_index(const struct log_position *at, int64_t target)
 {
     return at->index > (uint64_t)target;
 }
 
-static bool place_passed_offset(const struct place *at, int64_t target)
+static bool position_passed_offset(const struct log_position *at, int64_t target)
 {
     return at->offset > target;
 }
 
 int walker_seek_index(struct walker *w, uint64_t index)
 {
-    return walker_seek(w, place_passed_index, (int64_t)index);
+    return walker_seek(w, position_passed_index, (int64_t)index);
 }
 
 int walker_seek_offset(struct walker *w, int64_t offset)
 {
-    return walker_seek(w, place_passed_offset, offset);
+    return walker_seek(w, position_passed_offset, offset);
 }

@@ -8,11 +8,11 @@
 
 struct walker {
     /* Position of the next batch. After an error, the position of the batch that failed. */
-    struct place at;
+    struct log_position at;
     struct env_file *file; /* private from here */
     uint64_t end;
     size_t max_batch_bytes;
-    bool whole;
+    bool check_crc;
     unsigned char *chunk;
     size_t capacity;
     size_t size;
@@ -22,8 +22,8 @@ struct walker {
 /* Starts a scan that stops at byte `end`. If `check_crc` is true, each batch is read completely and its CRC
  * is verified. Otherwise only the headers of data batches are read, and control batches are read completely
  * without that check. The caller keeps ownership of the file. */
-void walker_init(struct walker *w, struct env_file *file, const struct place *from, uint64_t end,
-                 size_t max_batch_bytes, bool whole);
+void walker_init(struct walker *w, struct env_file *file, const struct log_position *from, uint64_t end,
+                 size_t max_batch_bytes, bool check_crc);
 void walker_close(struct walker *w);
 /* Reads the next batch. Returns 1 on success, 0 at the end, ERR_CORRUPT if the data at w->at does not
  * continue the log, or an I/O error. If `bytes` is not NULL and the batch was read completely, it points to

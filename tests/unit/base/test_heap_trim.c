@@ -13,12 +13,12 @@ enum { MIB = 1024 * 1024, BLOCKS = 512, BLOCK_BYTES = 100 * 1024 };
 static void test_heap_trim_with_persistently_unused_memory_triggers(void **state)
 {
     (void)state;
-    struct slack s = {.sample_count = 0};
+    struct heap_trim s = {.sample_count = 0};
     for (unsigned round = 0; round < 2; round++) {
-        for (unsigned i = 1; i < SLACK_LOOKS; i++)
-            assert_false(slack_look(&s, 40 * MIB));
-        assert_true(slack_look(&s, 40 * MIB));
-        slack_note_left(&s, 1 * MIB);
+        for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
+            assert_false(heap_trim_sample(&s, 40 * MIB));
+        assert_true(heap_trim_sample(&s, 40 * MIB));
+        heap_trim_set_unreleasable(&s, 1 * MIB);
     }
 }
 
@@ -26,30 +26,30 @@ static void test_heap_trim_with_persistently_unused_memory_triggers(void **state
 static void test_heap_trim_with_unreleasable_memory_does_not_repeat(void **state)
 {
     (void)state;
-    struct slack s = {.sample_count = 0};
-    for (unsigned i = 1; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 60 * MIB));
-    assert_true(slack_look(&s, 60 * MIB));
-    slack_note_left(&s, 30 * MIB);
-    for (unsigned i = 0; i < 10 * SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, (30 + i % 10) * MIB));
-    for (unsigned i = 1; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 60 * MIB)); /* More memory becomes unused. */
-    assert_true(slack_look(&s, 60 * MIB));
-    slack_note_left(&s, 30 * MIB);
-    for (unsigned i = 0; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 5 * MIB)); /* Even the fragmented part is reused. */
-    for (unsigned i = 1; i < SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, 30 * MIB));
-    assert_true(slack_look(&s, 30 * MIB));
+    struct heap_trim s = {.sample_count = 0};
+    for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, 60 * MIB));
+    assert_true(heap_trim_sample(&s, 60 * MIB));
+    heap_trim_set_unreleasable(&s, 30 * MIB);
+    for (unsigned i = 0; i < 10 * HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, (30 + i % 10) * MIB));
+    for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, 60 * MIB)); /* More memory becomes unused. */
+    assert_true(heap_trim_sample(&s, 60 * MIB));
+    heap_trim_set_unreleasable(&s, 30 * MIB);
+    for (unsigned i = 0; i < HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, 5 * MIB)); /* Even the fragmented part is reused. */
+    for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, 30 * MIB));
+    assert_true(heap_trim_sample(&s, 30 * MIB));
 }
 
 static void test_heap_trim_with_reused_memory_does_not_trigger(void **state)
 {
     (void)state;
-    struct slack s = {.sample_count = 0};
-    for (unsigned i = 0; i < 10 * SLACK_LOOKS; i++)
-        assert_false(slack_look(&s, i % SLACK_LOOKS == 1 ? 1 * MIB : 40 * MIB));
+    struct heap_trim s = {.sample_count = 0};
+    for (unsigned i = 0; i < 10 * HEAP_TRIM_SAMPLES; i++)
+        assert_false(heap_trim_sample(&s, i % HEAP_TRIM_SAMPLES == 1 ? 1 * MIB : 40 * MIB));
 }
 
 static void test_heap_trim_release_after_free_reduces_unused_memory(void **state)
@@ -59,7 +59,7 @@ static void test_heap_trim_release_after_free_reduces_unused_memory(void **state
     skip(); /* Sanitizers replace malloc. */
 #endif
     static void *blocks[BLOCKS];
-    size_t before = slack_bytes();
+    size_t before = heap_unused_bytes();
     for (unsigned i = 0; i < BLOCKS; i++) {
         blocks[i] = malloc(BLOCK_BYTES);
         assert_non_null(blocks[i]);
@@ -67,10 +67,10 @@ static void test_heap_trim_release_after_free_reduces_unused_memory(void **state
     }
     for (unsigned i = 0; i + 1 < BLOCKS; i++) /* The last block keeps free() from trimming the heap. */
         free(blocks[i]);
-    size_t freed = slack_bytes();
+    size_t freed = heap_unused_bytes();
     assert_true(freed > before + 40 * MIB);
-    slack_release();
-    assert_true(slack_bytes() < before + 10 * MIB);
+    heap_trim_release();
+    assert_true(heap_unused_bytes() < before + 10 * MIB);
     free(blocks[BLOCKS - 1]);
 }
 

@@ -13,13 +13,13 @@ static void test_log_limit_allows_one_line_per_host_and_interval(void **state)
 {
     (void)state;
     struct log_limit l = {0};
-    assert_int_equal(log_limit_pass(&l, 5, "refused", "10.0.0.1:1000"), 0);
+    assert_int_equal(log_limit_pass(&l, 5, "rejected", "10.0.0.1:1000"), 0);
     for (unsigned i = 0; i < 500; i++)
-        assert_int_equal(log_limit_pass(&l, 6 + i, "refused", i % 2 ? "10.0.0.1:1" : "10.0.0.1:65000"), -1);
-    assert_int_equal(log_limit_pass(&l, 7, "refused", "10.0.0.2:1000"), 0); /* A different host. */
-    assert_int_equal(log_limit_pass(&l, 8, "garbage", "10.0.0.1:1000"), 0); /* A different message. */
-    assert_int_equal(log_limit_pass(&l, 5 + LOG_LIMIT_INTERVAL_MS, "refused", "10.0.0.1:7"), 500);
-    assert_int_equal(log_limit_pass(&l, 6 + 2 * LOG_LIMIT_INTERVAL_MS, "refused", "10.0.0.1:7"), 0);
+        assert_int_equal(log_limit_pass(&l, 6 + i, "rejected", i % 2 ? "10.0.0.1:1" : "10.0.0.1:65000"), -1);
+    assert_int_equal(log_limit_pass(&l, 7, "rejected", "10.0.0.2:1000"), 0); /* A different host. */
+    assert_int_equal(log_limit_pass(&l, 8, "garbage", "10.0.0.1:1000"), 0);  /* A different message. */
+    assert_int_equal(log_limit_pass(&l, 5 + LOG_LIMIT_INTERVAL_MS, "rejected", "10.0.0.1:7"), 500);
+    assert_int_equal(log_limit_pass(&l, 6 + 2 * LOG_LIMIT_INTERVAL_MS, "rejected", "10.0.0.1:7"), 0);
 }
 
 /* The number of lines is limited regardless of the number of hosts. */
@@ -31,10 +31,10 @@ static void test_log_limit_with_many_hosts_uses_overflow_slot(void **state)
     for (unsigned i = 0; i < 10000; i++) {
         char peer[32];
         snprintf(peer, sizeof(peer), "[fe80::%x]:9", i);
-        lines += log_limit_pass(&l, 1, "refused", peer) >= 0;
+        lines += log_limit_pass(&l, 1, "rejected", peer) >= 0;
     }
     assert_int_equal(lines, LOG_LIMIT_HOSTS + 1);
-    assert_int_equal(log_limit_pass(&l, 1 + LOG_LIMIT_INTERVAL_MS, "refused", "[fe80::270f]:9"), 0);
+    assert_int_equal(log_limit_pass(&l, 1 + LOG_LIMIT_INTERVAL_MS, "rejected", "[fe80::270f]:9"), 0);
 }
 
 int main(void)

@@ -31,13 +31,13 @@ static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
     static void *blocks[BLOCKS];
     struct env *env = *state;
     struct slack_timer timer;
-    size_t before = slack_bytes();
+    size_t before = heap_unused_bytes();
     slack_timer_start(&timer, env, 2 * MS);
     for (unsigned round = 0; round < 2; round++) {
         void *last = take_memory(blocks);
         free_memory(blocks);
-        assert_true(slack_bytes() > before + 40 * MIB);
-        RUN_UNTIL(env, slack_bytes() < before + 10 * MIB);
+        assert_true(heap_unused_bytes() > before + 40 * MIB);
+        RUN_UNTIL(env, heap_unused_bytes() < before + 10 * MIB);
         free(last);
     }
     slack_timer_stop(&timer);

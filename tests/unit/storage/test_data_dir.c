@@ -133,7 +133,7 @@ static void test_data_dir_with_lost_identity_restores_it_from_journal(void **sta
         assert_int_not_equal(open_dir(f, &p, 3, "blue", &dir), 0);
         assert_int_not_equal(open_dir(f, &p, 2, "green", &dir), 0);
         assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
-        assert_non_null(strstr(p.message, "identity was damaged or missing"));
+        assert_non_null(strstr(p.message, "identity was corrupt or missing"));
         data_dir_close(dir);
         assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
         assert_string_equal(p.message, "");
