@@ -1,5 +1,9 @@
-/* The flotilla command: what its sub-commands share. Each sub-command is one file, cmd_*.c, that knows the
- * cluster through flotilla.h only (`log` reads files offline through node/storage/inspect/inspect.h). */
+/* Declarations shared by the sub-commands of the flotilla program: exit statuses, option parsing, output and
+ * time.
+ *
+ * Each sub-command is a struct cli_command, defined in a cmd_*.c file and listed in cli_commands.
+ * Sub-commands access a cluster only through the public API in flotilla.h. The `log` commands read a node's
+ * files offline, through node/storage/inspect/inspect.h. */
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 
@@ -8,26 +12,26 @@
 #include <stdint.h>
 #include <stdio.h>
 
-/* What the exit status means, for scripts; `flotilla help` lists it. */
+/* Exit statuses. Scripts depend on them, and `flotilla help` lists them. */
 enum cli_exit {
     CLI_OK = 0,
-    CLI_FAILED = 1,      /* the operation was refused or failed */
-    CLI_USAGE = 2,       /* the command line is wrong */
-    CLI_UNREACHABLE = 3, /* no node of the cluster answered */
-    CLI_DATA_LOSS = 4,   /* a check found lost, duplicated, reordered or damaged data */
-    CLI_UNHEALTHY = 5,   /* `cluster status` found a problem */
+    CLI_FAILED = 1,      /* The operation was rejected or failed. */
+    CLI_USAGE = 2,       /* The command line is invalid. */
+    CLI_UNREACHABLE = 3, /* No node of the cluster responded. */
+    CLI_DATA_LOSS = 4,   /* A check found lost, duplicated, reordered or corrupt data. */
+    CLI_UNHEALTHY = 5,   /* `cluster status` found a problem. */
     CLI_INTERRUPTED = 130,
 };
 
 /* ---- options ---- */
 
 enum cli_option_kind {
-    CLI_FLAG,     /* bool */
-    CLI_TEXT,     /* const char * */
-    CLI_NUMBER,   /* int64_t */
-    CLI_SIZE,     /* int64_t bytes: 4096, 64KiB, 10MB */
-    CLI_DURATION, /* int64_t milliseconds: 250ms, 10s, 5m, 7d */
-    CLI_LIST,     /* struct cli_list: may be given more than once */
+    CLI_FLAG,     /* Stored as a bool. */
+    CLI_TEXT,     /* Stored as a string pointer. */
+    CLI_NUMBER,   /* Stored as an int64_t. */
+    CLI_SIZE,     /* Stored as int64_t bytes. Examples: 4096, 64KiB, 10MB. */
+    CLI_DURATION, /* Stored as int64_t milliseconds. Examples: 250ms, 10s, 5m, 7d. */
+    CLI_LIST,     /* Stored as a struct cli_list. The option may be repeated. */
 };
 
 struct cli_list {
@@ -36,35 +40,37 @@ struct cli_list {
 };
 
 struct cli_option {
-    const char *name; /* without the dashes */
-    char letter;      /* 0: none */
+    const char *name; /* Long name, without the leading dashes. */
+    char letter;      /* Short name, or 0 if the option has none. */
     enum cli_option_kind kind;
-    void *value;          /* holds the default before parsing */
-    const char *argument; /* in the help: "HOST:PORT,..." */
+    void *value;          /* Destination of the parsed value. It holds the default before parsing. */
+    const char *argument; /* Placeholder shown in the help, such as "HOST:PORT,...". */
     const char *help;
-    int64_t min, max; /* of numbers, sizes and durations; both 0: no bound */
+    int64_t min, max; /* Range of a number, size or duration. If both are 0, any value is allowed. */
 };
 
 struct cli_command {
-    const char *name;      /* "topic create" */
-    const char *arguments; /* "NAME"; positional ones, in the help */
+    const char *name;      /* The words that select the command, such as "topic create". */
+    const char *arguments; /* Positional arguments as shown in the help, such as "NAME". */
     const char *summary;
-    const char *examples; /* one a line */
+    const char *examples; /* Example command lines, one per line. */
     int (*run)(const struct cli_command *self, int argc, char **argv);
 };
 
 #define CLI_COUNT(options) (sizeof(options) / sizeof((options)[0]))
 
-/* Parses argv[1..]; prints the help (exit 0) or what is wrong with the nearest known name (exit 2) and
- * returns that exit status, or -1 to go on. `rest` gets the positional arguments, of which there must be
- * `min_rest` to `max_rest`. */
+/* Parses argv[1..] into `options`. Stores the positional arguments in `rest`, which points into argv; there
+ * must be between `min_rest` and `max_rest` of them.
+ *
+ * Returns -1 if the command should continue. Otherwise returns the exit status: CLI_OK after printing the
+ * help, or CLI_USAGE after printing an error. */
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest);
 
-/* What the help shows as the default; "" for none. */
+/* Formats the option's default value into `out` and returns `out`, which is empty if there is no default. */
 const char *cli_option_default(const struct cli_option *option, char *out, size_t size);
 
-extern const struct cli_command *const cli_commands[]; /* NULL at the end */
+extern const struct cli_command *const cli_commands[]; /* All sub-commands, terminated by NULL. */
 void cli_list_free(struct cli_list *list);
 
 /* Converts "10s" to 10000. Returns false if the text is not a duration. */
@@ -72,28 +78,29 @@ bool cli_parse_duration(const char *text, int64_t *milliseconds);
 
 /* ---- output ---- */
 
-/* On stderr: "flotilla topic create: ..." */
+/* Prints an error line to stderr, with a prefix such as "flotilla topic create:". `command` may be NULL. */
 void cli_error(const struct cli_command *command, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* A line on standard error for who sits there, and for no script. */
+/* Prints a hint to stderr, but only if stderr is a terminal. */
 void cli_hint(const char *text);
 
 bool cli_is_terminal(FILE *out);
-/* One that does not know escape sequences. */
+/* Returns true if the terminal does not support escape sequences. */
 bool cli_is_dumb_terminal(void);
-/* Escape sequences, or "" when `out` is no terminal, a dumb one, or NO_COLOR is set. */
+/* Text styles. cli_colour returns the escape sequence for a style, or "" if `out` is not a terminal, the
+ * terminal is dumb, or NO_COLOR is set. */
 enum cli_colour { CLI_PLAIN, CLI_BOLD, CLI_DIM, CLI_RED, CLI_GREEN, CLI_YELLOW, CLI_CYAN };
 const char *cli_colour(FILE *out, enum cli_colour colour);
 
-/* A table whose columns align; cells are copied. Numbers are aligned to the right when `right` says so. A
- * column whose cells are all "" is left out. */
+/* A text table with aligned columns. Cells are added row by row and are copied. Column i is right-aligned if
+ * `right[i]` is true. A column whose cells are all empty is omitted. */
 struct cli_table;
 struct cli_table *cli_table_create(const char *const *headings, const bool *right, size_t columns);
 void cli_table_cell(struct cli_table *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void cli_table_print(const struct cli_table *t, FILE *out);
 void cli_table_destroy(struct cli_table *t);
 
-/* "1.5 GiB", "12,345" */
+/* These functions format a size ("1.5 GiB") or a count ("12,345") into `out` and return `out`. */
 const char *cli_bytes(char *out, size_t size, uint64_t bytes);
 const char *cli_count(char *out, size_t size, uint64_t count);
 

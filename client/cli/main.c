@@ -1,4 +1,4 @@
-/* The flotilla command: finds the sub-command and runs it. */
+/* Entry point of the flotilla program: finds the sub-command and runs it. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/man.h"
@@ -24,7 +24,7 @@ static void print_overview(FILE *out)
         "reordered or damaged data was found; 5 the cluster is unhealthy; 130 interrupted before the end.\n");
 }
 
-/* The words of `name` that argv begins with; 0 when it begins with another command. */
+/* Returns the number of words in `name` if argv starts with all of them, and 0 otherwise. */
 static int words_matched(const char *name, int argc, char **argv)
 {
     int words = 0;
@@ -38,7 +38,7 @@ static int words_matched(const char *name, int argc, char **argv)
     return words;
 }
 
-/* `flotilla topic`: what there is under it. */
+/* Lists the sub-commands that start with `prefix`, such as "topic". Returns false if there are none. */
 static bool print_group(const char *prefix)
 {
     bool any = false;
@@ -55,7 +55,8 @@ static bool print_group(const char *prefix)
     return any;
 }
 
-/* `flotilla status`: the commands whose last word it is. */
+/* Suggests the commands that end in `word`, such as "cluster status" for "status". Returns false if there are
+ * none. */
 static bool suggest_by_last_word(const char *word)
 {
     char found[256] = "";
@@ -114,7 +115,7 @@ static const struct cli_command *find_command(int argc, char **argv, int *words)
     return NULL;
 }
 
-/* `flotilla help topic create` is `flotilla topic create --help`. */
+/* Runs `flotilla help COMMAND` as `flotilla COMMAND --help`. Returns the exit status. */
 static int help_on(int argc, char **argv)
 {
     char *arguments[] = {argv[0], (char[]){"--help"}, NULL};
@@ -158,7 +159,7 @@ static int run(int argc, char **argv)
     return unknown_command(argc - 1, argv + 1);
 }
 
-/* What was printed is out only now. A reader that left is no error, a full disk is one. */
+/* Flushes stdout and returns the final exit status. A closed pipe is not an error, but a full disk is. */
 static int end_output(int status)
 {
     if (fflush(stdout) == 0 || errno == EPIPE || status != CLI_OK) {

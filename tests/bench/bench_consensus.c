@@ -1,7 +1,7 @@
-/* Three nodes in one process and thread, over loopback TCP and real files with fdatasync: what a proposal
- * costs from propose to commit. One loop does the work of three nodes, so that throughput is a lower bound.
+/* Measures the time from proposal to commit on three nodes, over loopback TCP and real files with fdatasync.
+ * All three nodes share one thread, so the throughput is a lower bound.
  *
- *     bench_consensus [seconds per line, default 2] */
+ *     bench_consensus [seconds per measurement, default 2] */
 #include "helper_cluster.h"
 #include "node/base/memory.h"
 #include <stdio.h>
@@ -41,7 +41,7 @@ static void on_committed(struct proposal *p, int status)
         propose(slot);
 }
 
-/* Each proposal is stamped in place, so that each has a copy of its own. */
+/* Proposes a copy of the batch. Each proposal needs its own copy, because the leader stamps it in place. */
 static void propose(struct slot *slot)
 {
     struct bench *b = slot->bench;
@@ -119,7 +119,8 @@ int main(int argc, char **argv)
     static struct bench b;
     double seconds = argc > 1 ? atof(argv[1]) : 2;
     b.env = env_uv_create(0);
-    cluster_init(&b.cluster, 3, 2, b.env); /* group 0 belongs to the oracle, which is not measured */
+    /* Raft group 0 is reserved for the test cluster's checker and is not measured. */
+    cluster_init(&b.cluster, 3, 2, b.env);
     b.cluster.heartbeat_ms = 100;
     b.cluster.election_timeout_ms = 1000;
     b.cluster.segment_bytes = 256 << 20;

@@ -1,6 +1,7 @@
-/* Commits of a group's members, durable on a quorum: three nodes and all members in this one process, on one
- * core, with real disks. bench_groups [SECONDS [MEMBERS]] Prints commits per second, their latency, and what
- * the offsets take on each node's disk. */
+/* Measures replicated offset commits. Three nodes and all group members run in this process, on one core,
+ * with real disks. It prints the commit rate, the latency and each node's disk usage.
+ *
+ *     bench_groups [SECONDS [MEMBERS [PARTITIONS]]] */
 #include "node/base/metrics.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -31,7 +32,7 @@ struct member {
     int64_t epoch;
     uint32_t partition;
     bool joined, owns;
-    uint64_t sent_ns[IN_FLIGHT]; /* of the commits under way, a ring */
+    uint64_t sent_ns[IN_FLIGHT]; /* Ring buffer with the send times of the in-flight commits. */
     unsigned first, under_way;
     int64_t offset;
 };
@@ -119,7 +120,7 @@ static void take_frames(struct member *m)
     }
 }
 
-/* ---- the run ---- */
+/* ---- the benchmark ---- */
 
 static bool all_own(void *data)
 {

@@ -1,7 +1,7 @@
-/* What the client's and the node's hot paths cost per core: building, checking and walking record batches,
- * the CRC.
+/* Measures the per-core throughput of the hot paths that client and node share: CRC computation, and
+ * building, validating and reading record batches.
  *
- *     bench_proto [seconds per line, default 0.5] */
+ *     bench_proto [seconds per measurement, default 0.5] */
 #include "node/base/prng.h"
 #include "proto/batch.h"
 #include "proto/crc32c.h"
@@ -18,13 +18,13 @@ enum {
 };
 
 struct bench {
-    double seconds; /* per line */
+    double seconds; /* Duration of each measurement. */
     unsigned char *value;
     struct batch_builder builder;
     struct batch_reader reader;
     struct bytes batch;
     enum batch_codec codec;
-    uint64_t checksum; /* of the results, so that nothing is optimised away */
+    uint64_t checksum; /* Accumulates the results, so the compiler cannot optimize the work away. */
 };
 
 static double now_s(void)
@@ -34,7 +34,7 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* Runs `step` for a while; `bytes` and `records` are what one step handles. */
+/* Runs `step` repeatedly and prints its throughput. `bytes` and `records` are the amounts per step. */
 static void bench_run(struct bench *b, const char *name, void (*step)(struct bench *b), size_t bytes,
                       size_t records)
 {
@@ -53,7 +53,7 @@ static void bench_run(struct bench *b, const char *name, void (*step)(struct ben
     printf("\n");
 }
 
-/* Text-like: 16 letters, so that the codecs have something to do. */
+/* Fills the value buffer with random text from 16 letters, so the codecs can compress it. */
 static void bench_init(struct bench *b, double seconds)
 {
     struct prng p;

@@ -1,12 +1,12 @@
-/* What the storage room adds to the disk's own price, each measured in the same run and the same directory:
+/* Measures the overhead of the storage layer over raw disk I/O, in the same run and the same directory:
  *
- *     one record in flight:  append to durable callback, against pwrite + fdatasync of the same bytes into a
- * preallocated file sustained:             batches into 12 logs at once, against as many threads doing
- * nothing but pwrite + fdatasync
+ * - Latency: one append until its durable callback, compared with pwrite and fdatasync on a preallocated
+ *   file.
+ * - Throughput: concurrent appends to 12 logs, compared with 12 threads that only call pwrite and fdatasync.
  *
- * The two sides take turns in short slices, because a disk's speed changes by the second.
+ * The two sides alternate in short time slices, because a disk's speed varies from second to second.
  *
- *     bench_storage [seconds per line, default 2] [directory, default $TMPDIR or /tmp] */
+ *     bench_storage [seconds per measurement, default 2] [directory, default $TMPDIR or /tmp] */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/storage/log/log.h"
@@ -93,8 +93,8 @@ static void on_appended(struct log_append_req *req, int status)
         append_next(a);
 }
 
-/* The log is done with the bytes, so that the same batch can be stamped anew: but not while the tail cache
- * shares it, for which the benchmark does not care. */
+/* Stamps and appends the same batch again, which is safe because the previous append has completed. This
+ * would corrupt a copy in the tail cache, but the benchmark never reads the log. */
 static void append_next(struct append *a)
 {
     struct log *log = a->writer->log;
@@ -162,7 +162,7 @@ static void stop_turn(struct env_timer *timer)
     (void)timer;
 }
 
-/* Keeps `in_flight` appends per log going for the time; returns bytes per second. */
+/* Keeps `in_flight` appends pending on each log for `duration_ns`. Returns bytes per second. */
 static double writers_run(struct bench *b, struct writer *writers, struct append *appends, unsigned n,
                           unsigned in_flight, uint64_t duration_ns)
 {
@@ -194,7 +194,7 @@ static void writers_close(struct bench *b, struct writer *writers, unsigned n)
     run_until_zero(b, &left);
 }
 
-/* ---- the disk alone ---- */
+/* ---- raw disk I/O ---- */
 
 struct raw {
     char path[PATH_SIZE + 32];
@@ -268,7 +268,7 @@ static double raw_run(struct raw *raws, unsigned n, uint64_t duration_ns)
     return (double)bytes * 1e9 / (double)(now_ns() - start_ns);
 }
 
-/* ---- lines ---- */
+/* ---- measurements ---- */
 
 static void bench_latency(struct bench *b, double seconds)
 {

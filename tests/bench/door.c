@@ -1,3 +1,4 @@
+/* Encodes, sends and completes produce requests in the Kafka and native protocols. */
 #include "tests/bench/door.h"
 #include "proto/error.h"
 #include "proto/kafka/codec.h"
@@ -13,10 +14,10 @@
 
 enum {
     TIMEOUT_MS = 30000,
-    KAFKA_VERSION = 8, /* the newest in which nothing follows the records */
+    KAFKA_VERSION = 8, /* The newest Produce version in which the records are the last field. */
     KAFKA_LENGTH_SIZE = 4,
     RECEIVE_SIZE = 64 * 1024,
-    SEND_AT_ONCE = 16, /* requests */
+    SEND_AT_ONCE = 16, /* Maximum number of requests per sendmsg call. */
     ARENA_BYTES = 1024 * 1024,
 };
 
@@ -124,7 +125,8 @@ static size_t request_size(const struct door *d, const struct door_lane *lane)
     return lane->head.size + d->batch.size;
 }
 
-/* What is left of the first request, and whole ones behind it. */
+/* Fills `chunks` with the unsent part of the first request and the requests after it. Returns the number of
+ * chunks. */
 static int gather(const struct door *d, struct iovec *pieces)
 {
     size_t skip = d->sent;
@@ -164,7 +166,7 @@ void door_send(struct door *d)
         has_sent(d, (size_t)n);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static struct door_lane *find_lane(struct door *d, uint64_t correlation)
 {
@@ -175,7 +177,7 @@ static struct door_lane *find_lane(struct door *d, uint64_t correlation)
     return NULL;
 }
 
-/* Bytes of the first answer; 0: it is not whole. */
+/* Returns the size of the first response in `data`, or 0 if it is incomplete. */
 static size_t answer_size(const struct door *d, const unsigned char *data, size_t size)
 {
     struct frame_head head;

@@ -1,9 +1,10 @@
-/* The Kafka path against the native one: the very same record batches through both doors of a cluster, as
- * many in flight for each partition over as many connections, without any client library, in turns.
+/* Compares the produce throughput of the Kafka and native protocols. Both send identical record batches, with
+ * the same number of connections and requests in flight, and without a client library. The protocols
+ * alternate in time slices.
  *
- *   door_meter BOOTSTRAP [--pids P,P,P] [--rounds N] [--seconds N] [--in-flight N]
+ *   bench_protocols BOOTSTRAP [--pids P,P,P] [--rounds N] [--seconds N] [--in-flight N]
  *
- * BOOTSTRAP is the native one of a cluster on this machine; `seconds` are those of one turn of one door. */
+ * BOOTSTRAP is the native address of a cluster on this machine. --seconds is the length of one time slice. */
 #include "client/include/flotilla.h"
 #include "tests/bench/door.h"
 #include "tests/bench/kafka_meter_host.h"
@@ -23,7 +24,7 @@ struct meter {
     struct flotilla_client *client;
     struct host_processes processes;
     unsigned rounds, in_flight;
-    double seconds; /* of one turn */
+    double seconds; /* Length of one time slice. */
     struct bytes batch;
 };
 
@@ -33,7 +34,7 @@ struct turn {
     unsigned count;
     unsigned in_flight;
     double end_s;
-    uint64_t acked; /* batches */
+    uint64_t acked; /* Number of acknowledged batches. */
 };
 
 struct result {
@@ -53,7 +54,7 @@ static void die(const char *what, const char *why)
     exit(1);
 }
 
-/* ---- a turn ---- */
+/* ---- one time slice ---- */
 
 static void on_acked(void *data, struct door *d, struct door_lane *lane)
 {
@@ -76,7 +77,7 @@ static void fill(struct turn *t, unsigned in_flight)
             }
 }
 
-/* Until everything has been acknowledged. */
+/* Sends and receives until every request has been acknowledged. */
 static void run(struct turn *t)
 {
     while (t->in_flight > 0) {
@@ -94,7 +95,7 @@ static void run(struct turn *t)
     }
 }
 
-/* One connection to each node that leads partitions, which are its lanes. */
+/* Opens one connection to each node and adds the partitions that the node leads. */
 static void connect_to_leaders(struct turn *t, struct meter *m, enum door_kind kind,
                                const struct flotilla_topic_info *topic,
                                const struct flotilla_cluster_info *cluster)
@@ -118,7 +119,8 @@ static const struct flotilla_topic_info *describe(struct meter *m, const char *n
     return topic;
 }
 
-/* A leader that is not the first replica would move there in the middle of a turn. */
+/* Waits until every partition is led by its first replica. Otherwise leadership would move during a
+ * measurement. */
 static void await_home(struct meter *m, const char *name)
 {
     bool home = false;
@@ -191,7 +193,8 @@ static void measure(struct meter *m, size_t batch_size)
     for (unsigned kind = 0; kind < DOOR_KINDS; kind++)
         take_turn(m, kind, topic, WARM_UP_S, &warm_up);
     for (unsigned i = 0; i < m->rounds * DOOR_KINDS; i++) {
-        enum door_kind kind = (i + i / DOOR_KINDS) % DOOR_KINDS; /* who goes first changes */
+        /* The protocol that goes first alternates between rounds. */
+        enum door_kind kind = (i + i / DOOR_KINDS) % DOOR_KINDS;
         take_turn(m, kind, topic, m->seconds, &results[kind]);
     }
     print(batch_size, results);

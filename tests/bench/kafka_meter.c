@@ -1,14 +1,17 @@
-/* What a Kafka client gets: throughput and latency through librdkafka, of one cluster or of two in turns, so
- * that the ratio says something although the machine's figures vary.
+/* Measures throughput and latency through librdkafka. With two clusters, each measurement runs on one and
+ * then on the other, so the ratio is meaningful even if the machine's speed varies.
  *
- *   kafka_meter BOOTSTRAP [OF IT...] [--against BOOTSTRAP [OF IT...]] [--seconds N]
- *   of a cluster:  --pids P,P,P    its processes: memory and processor time
- *                  --kill COMMAND --revive COMMAND    how to kill node {} and to start it again
- *                  --kills N                          so often, for the time without an ack
- *   --only-kills                                        nothing else
+ *   bench_kafka BOOTSTRAP [CLUSTER OPTIONS] [--against BOOTSTRAP [CLUSTER OPTIONS]] [--seconds N]
+ * [--only-kills]
  *
- * Each measurement runs on one cluster, then on the other, with the same client and settings (acks=all, three
- * replicas); what is read is of the same size on both. */
+ * The cluster options are:
+ *
+ *   --pids P,P,P                       the brokers' processes, for memory usage and CPU time
+ *   --kill COMMAND --revive COMMAND    commands that kill and restart node {}
+ *   --kills N                          number of failovers to time
+ *
+ * Both clusters get the same client settings (acks=all, three replicas) and the same amount of data to read.
+ * --only-kills runs only the failover measurement. */
 #include "kafka_meter_client.h"
 #include "kafka_shelf.h"
 #include <stdio.h>
@@ -16,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { RATE_PER_S = 10000, READ_RECORDS = 600000 /* of 1 KiB */, PRODUCE_MAX_S = 120 };
+enum { RATE_PER_S = 10000, READ_RECORDS = 600000 /* Each record is 1 KiB. */, PRODUCE_MAX_S = 120 };
 
 struct figure {
     const char *name, *unit;
@@ -26,7 +29,8 @@ struct figure {
 
 /* ---- measurements ---- */
 
-/* As fast as the cluster takes them, until the time or the number is reached. `topic` is left for reading. */
+/* Creates a topic and produces as fast as possible until `seconds` or `count` is reached. Writes the topic's
+ * name to `topic` and returns records per second. */
 static double produce_until(struct meter *m, size_t size, double seconds, uint64_t count, char *topic)
 {
     meter_create_topic(m, topic, PARTITIONS);
@@ -47,7 +51,7 @@ static double produce_until(struct meter *m, size_t size, double seconds, uint64
     return rate;
 }
 
-/* Records a second. */
+/* Produces for the configured duration. Returns records per second. */
 static double produce(struct meter *m, size_t size, char *topic)
 {
     return produce_until(m, size, m->seconds, UINT64_MAX, topic);
@@ -58,7 +62,7 @@ static void produce_count(struct meter *m, uint64_t count, char *topic)
     produce_until(m, 1024, PRODUCE_MAX_S, count, topic);
 }
 
-/* Latency from the intended send time at a fixed rate. */
+/* Produces at a fixed rate and records the latency from each intended send time. */
 static void produce_at_rate(struct meter *m)
 {
     char topic[TOPIC_SIZE];
@@ -172,7 +176,7 @@ static void print_figure(enum figure_id id, bool both)
     fflush(stdout);
 }
 
-/* The three figures from `first` on. */
+/* Stores the three results of a read for cluster `i`, starting at figure `first`. */
 static void keep_reading(unsigned i, enum figure_id first, const struct read_figures *f)
 {
     figures[first].value[i] = f->mb_per_s;
@@ -180,7 +184,8 @@ static void keep_reading(unsigned i, enum figure_id first, const struct read_fig
     figures[first + 2].value[i] = f->client_cpu_s;
 }
 
-/* Produce, then read a topic that is of the same size everywhere: memory is looked at after each. */
+/* Measures producing, then reading a topic of a fixed size. The brokers' memory is sampled after each
+ * phase. */
 static void load(struct meter *m, unsigned i)
 {
     char topic[TOPIC_SIZE];
@@ -199,7 +204,7 @@ static void load(struct meter *m, unsigned i)
     keep_reading(i, CONSUME_COLD, &cold);
 }
 
-/* What this client reads on this machine at most, whoever the broker is. */
+/* Measures the client's maximum read rate on this machine, using the stub broker. */
 static void limit(const struct shelf *shelf, double seconds)
 {
     struct meter m = {.bootstrap = shelf->bootstrap, .seconds = seconds};
@@ -214,7 +219,7 @@ static void keep_quantiles(struct meter *m, unsigned i, enum figure_id p50, enum
     figures[p99].value[i] = quantile(m, 0.99);
 }
 
-/* One kind of load after the other, each on every cluster, and what came of it at once. */
+/* Runs each kind of load on every cluster, and prints its results before starting the next kind. */
 static void measure(struct meter *meters, unsigned count, const struct shelf *shelf)
 {
     static const enum figure_id last_of_load = LIMIT_CLIENT_CPU;
@@ -261,7 +266,7 @@ static const char usage[] =
     "usage: kafka_meter BOOTSTRAP [--pids P,P,P] [--kill COMMAND --revive COMMAND] [--kills N]\n"
     "                   [--against BOOTSTRAP [the same of it]] [--seconds N] [--only-kills]";
 
-/* False: it is none of a cluster's. */
+/* Sets a per-cluster option. Returns false if the option is unknown or the pid list is invalid. */
 static bool set_option(struct meter *m, const char *name, const char *value)
 {
     if (strcmp(name, "--pids") == 0)

@@ -1,3 +1,4 @@
+/* Creates librdkafka clients and topics, sends records and counts their deliveries. */
 #include "kafka_meter_client.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,7 +37,7 @@ void meter_add_latency(struct meter *m, double ms)
     m->latencies_ms[m->latency_count++] = ms;
 }
 
-/* The opaque of a message is its intended send time in microseconds. */
+/* Counts a delivery. The message's opaque pointer holds its intended send time in microseconds. */
 static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
     struct meter *m = opaque;
@@ -56,7 +57,7 @@ rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *ling
     char reason[256];
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     set(conf, "bootstrap.servers", m->bootstrap);
-    set(conf, "log_level", "2"); /* nodes die on purpose */
+    set(conf, "log_level", "2"); /* Suppress the connection errors that killed nodes cause. */
     rd_kafka_conf_set_opaque(conf, m);
     if (type == RD_KAFKA_PRODUCER) {
         set(conf, "acks", "all");
@@ -94,7 +95,7 @@ void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions)
     rd_kafka_NewTopic_destroy(wanted);
     rd_kafka_queue_destroy(queue);
     rd_kafka_destroy(client);
-    sleep(1); /* until every node knows who leads */
+    sleep(1); /* Give every node time to learn the new partitions' leaders. */
 }
 
 void meter_send(rd_kafka_t *client, const char *topic, const void *value, size_t size, double intended_s)

@@ -1,5 +1,5 @@
-/* The librdkafka clients that the meter drives one cluster with, and what they count. Errors end the program.
- */
+/* The librdkafka clients and measurements that bench_kafka runs against one cluster. Any error exits the
+ * program. */
 #ifndef TESTS_BENCH_KAFKA_METER_CLIENT_H
 #define TESTS_BENCH_KAFKA_METER_CLIENT_H
 
@@ -10,7 +10,7 @@
 
 enum { PARTITIONS = 12, REPLICAS = 3, TOPIC_SIZE = 64, POLL_MS = 100, WARM_UP_S = 1 };
 
-/* One cluster. */
+/* The settings and counters for one cluster under test. */
 struct meter {
     const char *bootstrap;
     double seconds;
@@ -29,23 +29,24 @@ __attribute__((noreturn)) void meter_die(const char *what, const char *why);
 
 rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *linger_ms);
 void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions);
-/* Forgets what was counted; latencies count from a second later on. */
+/* Resets the counters. Latencies are recorded only after a warm-up of WARM_UP_S. */
 void meter_begin(struct meter *m);
 void meter_add_latency(struct meter *m, double ms);
-/* Waits for room. */
+/* Sends a record, and waits if the producer's queue is full. */
 void meter_send(rd_kafka_t *producer, const char *topic, const void *value, size_t size, double intended_s);
-/* The caller frees it. */
+/* Returns `size` random bytes, which the caller frees. */
 char *meter_random_value(size_t size);
 
 struct read_figures {
     double mb_per_s;
-    double node_cpu_s, client_cpu_s; /* per gigabyte */
+    double node_cpu_s, client_cpu_s; /* CPU seconds per gigabyte read. */
 };
-/* A topic from its start to its end, again and again until that has taken `seconds`. `is_cold`: with nothing
- * of it in the page cache; all 0 without the right to see to that. */
+/* Reads the entire topic repeatedly for at least m->seconds. With `is_cold`, drops the page cache before each
+ * pass, and returns zeros if this user may not do that. */
 struct read_figures meter_consume(struct meter *m, const char *topic, bool is_cold);
 
-/* Kills and revives partition 0's leader `kills` times and leaves the silences as the meter's latencies. */
+/* Kills and restarts the leader of partition 0 m->kills times. Stores the longest acknowledgement gap of each
+ * failover in m->latencies_ms. */
 void meter_fail_over(struct meter *m);
 
 #endif

@@ -1,3 +1,4 @@
+/* Reads process statistics from /proc and runs shell commands. */
 #include "kafka_meter_host.h"
 #include <fcntl.h>
 #include <spawn.h>

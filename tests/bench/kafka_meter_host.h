@@ -1,4 +1,5 @@
-/* What the meter sees and does of the brokers' processes, when they run on this machine. */
+/* Helpers for brokers that run on this machine: their CPU time and memory, the page cache, and shell
+ * commands. */
 #ifndef TESTS_BENCH_KAFKA_METER_HOST_H
 #define TESTS_BENCH_KAFKA_METER_HOST_H
 
@@ -7,22 +8,23 @@
 
 enum { HOST_PROCESSES_MAX = 32 };
 
-/* "1234,1235": of all nodes. Empty: not known, and what is asked about them is 0. */
+/* The process ids of all brokers. If the list is empty, CPU time and memory are reported as 0. */
 struct host_processes {
     int pids[HOST_PROCESSES_MAX];
     unsigned count;
 };
 
-/* False: this is no such list. */
+/* Parses a list such as "1234,1235". Returns false if it is invalid. */
 bool host_processes_parse(struct host_processes *p, const char *list);
 double host_cpu_s(const struct host_processes *p);
-double host_own_cpu_s(void); /* of this process */
+double host_own_cpu_s(void); /* Returns the CPU time of this process. */
 double host_resident_mib(const struct host_processes *p);
-/* The page cache is emptied, so that what is read next comes from the disk. False without the right to. */
+/* Drops the page cache, so the next reads come from disk. Returns false without the required privileges. */
 bool host_drop_caches(void);
-/* Runs a command of the shell in which "{}" stands for the number. False: it has failed. */
+/* Runs a shell command after replacing "{}" with `number`. Returns true if it succeeds. */
 bool host_run(const char *command, int number);
-/* The same beside this process. Ends this one when it fails. */
+/* Starts a command like host_run, but in the background, and returns its pid. host_has_ended exits the
+ * program if the command fails. */
 pid_t host_start(const char *command, int number);
 bool host_has_ended(pid_t command);
 

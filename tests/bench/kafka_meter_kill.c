@@ -1,4 +1,4 @@
-/* After a kill -9 of the leader: the longest time without an acknowledgement. */
+/* Measures the longest gap between acknowledgements after a kill -9 of the leader. */
 #include "kafka_meter_client.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 
 enum { AFTERMATH_S = 1 };
 
-/* Of partition 0, once as many nodes as replicas are there; -1: not yet. */
+/* Returns the leader of partition 0, or -1 unless all brokers are up and all replicas are in sync. */
 static int find_leader(rd_kafka_t *client, const char *name)
 {
     const struct rd_kafka_metadata *metadata;
@@ -40,8 +40,8 @@ static void send_one(struct meter *m, rd_kafka_t *client, const char *topic, con
         rd_kafka_poll(client, 10);
 }
 
-/* The longest time without an acknowledgement, in milliseconds, while the leader is killed: one record is
- * always in flight, also at that moment. */
+/* Kills the leader while one record is always in flight. Returns the longest gap between acknowledgements, in
+ * milliseconds. */
 static double time_kill(struct meter *m, rd_kafka_t *client, const char *topic, const char *value, int leader)
 {
     double longest = 0, last = 0, end = 0;
@@ -60,9 +60,8 @@ static double time_kill(struct meter *m, rd_kafka_t *client, const char *topic, 
     return longest * 1e3;
 }
 
-/* Leaves the times as the meter's latencies. A new client each time: librdkafka doubles its pause before it
- * connects to a node with every time that it has within ten seconds, which a node that really dies does not
- * do to it. */
+/* Each kill uses a new client. librdkafka doubles its reconnect backoff for every reconnect within ten
+ * seconds, and isolated real failures do not trigger that. */
 void meter_fail_over(struct meter *m)
 {
     char topic[TOPIC_SIZE];

@@ -1,16 +1,17 @@
-/* Reading counts from the first record to the last, by a client that is connected to all nodes. */
+/* Measures consumer throughput from the first record to the last, after the client has connected to all
+ * nodes. */
 #include "kafka_meter_client.h"
 
 enum {
     CONNECT_MS = 10000,
-    READ_MAX = 4096, /* records at a time */
+    READ_MAX = 4096, /* Maximum number of records per consume call. */
     READ_WAIT_MS = 5,
     READ_MAX_S = 60,
 };
 
-/* librdkafka takes half a second to connect to its second node, and again to its third; and another half
- * second, by chance, until it asks a partition whose leader it did not know yet where it begins. So the
- * reading starts from offsets, when all nodes have been reached. */
+/* Returns all partitions of the topic with explicit start offsets; the caller destroys the list. Querying the
+ * offsets connects the client to every leader, which keeps librdkafka's delays out of the measurement: half a
+ * second for each further node, and sometimes another half second to look up a start offset. */
 static rd_kafka_topic_partition_list_t *whole_topic(rd_kafka_t *client, const char *topic)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(PARTITIONS);
@@ -24,9 +25,9 @@ static rd_kafka_topic_partition_list_t *whole_topic(rd_kafka_t *client, const ch
 }
 
 struct reading {
-    double first_s, last_s; /* when records came */
+    double first_s, last_s; /* Arrival times of the first and the last record. */
     double bytes;
-    int ended; /* partitions */
+    int ended; /* Number of partitions that have reached their end. */
 };
 
 static void take(struct reading *r, rd_kafka_message_t *message, double now)
@@ -58,7 +59,7 @@ struct total {
     double bytes, seconds, node_cpu_s, client_cpu_s;
 };
 
-/* A topic from its start to its end. */
+/* Reads the topic once from start to end and adds the results to `t`. */
 static void pass(struct meter *m, const char *topic, struct total *t)
 {
     rd_kafka_t *client = meter_client(m, RD_KAFKA_CONSUMER, NULL);

@@ -1,3 +1,5 @@
+/* The stub broker. It serves each connection on its own thread and handles only the requests that a consumer
+ * needs. */
 #include "tests/bench/kafka_shelf.h"
 #include "proto/kafka/codec.h"
 #include "proto/kafka/errors.h"
@@ -19,18 +21,18 @@ enum {
     BATCH_BYTES = 256 * 1024,
     FRAME_MAX = 1024 * 1024,
     LENGTH_BYTES = 4,
-    OFFSET_BYTES = 8, /* a batch begins with its base offset */
+    OFFSET_BYTES = 8, /* Size of the base offset, which is the first field of a batch. */
     ARENA_BYTES = 4 * 1024 * 1024,
     ANSWER_BATCHES_MAX = 64,
-    CUTS_MAX = 64, /* partitions of a fetch */
+    CUTS_MAX = 64, /* Maximum number of partitions in a fetch. */
     PIECES_MAX = 2 * (ANSWER_BATCHES_MAX + CUTS_MAX),
     END_WAIT_US = 20000,
-    NEWEST_FETCH = 11, /* topics by name */
+    NEWEST_FETCH = 11, /* A version that still identifies topics by name. */
     NEWEST_METADATA = 8,
     NEWEST_FIND_COORDINATOR = 2,
 };
 
-/* What all connections share; nobody changes it. */
+/* Read-only state that all connections share. */
 struct stock {
     int32_t partitions;
     int64_t records, batch_records;
@@ -43,20 +45,21 @@ struct visitor {
     const struct stock *stock;
     int fd;
     struct arena arena;
-    struct bytes head; /* the answer without its records */
+    struct bytes head; /* The encoded response without its records. */
     struct kafka_request_header header;
     const unsigned char *body;
     size_t body_size;
-    /* What is sent: the head, and between its parts the records of a fetch. */
+    /* The chunks to send: parts of `head`, interleaved with the records of a fetch. */
     struct iovec pieces[PIECES_MAX];
     int piece_count;
     struct cut {
         int piece;
-        size_t position; /* of the head's end there */
+        size_t position; /* Position in `head` at which the records are inserted. */
     } cuts[CUTS_MAX];
     unsigned cut_count;
     unsigned char offsets[ANSWER_BATCHES_MAX][OFFSET_BYTES];
-    unsigned batches, placed; /* in the answer; among the pieces */
+    /* Number of batches in the response, and number already added to `chunks`. */
+    unsigned batches, placed;
 };
 
 static void die(const char *what)
@@ -65,7 +68,7 @@ static void die(const char *what)
     exit(1);
 }
 
-/* ---- the stock ---- */
+/* ---- setup ---- */
 
 static void fill(struct stock *s)
 {
@@ -88,7 +91,7 @@ static void open_doors(struct stock *s)
     }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void *take(struct visitor *v, size_t count, size_t size)
 {
@@ -204,14 +207,15 @@ static void answer_list_offsets(struct visitor *v, const struct kafka_list_offse
     encode(v, &response);
 }
 
-/* ---- a fetch ---- */
+/* ---- fetch responses ---- */
 
 static void add_piece(struct visitor *v, const void *data, size_t size)
 {
     v->pieces[v->piece_count++] = (struct iovec){(void *)(uintptr_t)data, size};
 }
 
-/* How many batches there are from the offset on, within both bounds. */
+/* Returns the number of batches to send from the fetch offset, within the partition and response size
+ * limits. */
 static int64_t available(const struct visitor *v, const struct kafka_fetch_request_partition *asked,
                          int32_t max_bytes)
 {
@@ -240,13 +244,15 @@ static void read_partition(struct visitor *v, const struct kafka_fetch_request *
         store_be64(v->offsets[v->batches++], (uint64_t)(asked->fetch_offset + i * v->stock->batch_records));
 }
 
-/* The head up to here, then batches that differ only in their base offset, which the checksum leaves out. */
+/* Adds the chunks for one partition's records. The batches differ only in their base offset, which the CRC
+ * does not cover. */
 static void on_records(void *data, size_t position, struct kafka_bytes records)
 {
     struct visitor *v = data;
     const struct bytes *batch = &v->stock->batch;
     v->cuts[v->cut_count++] = (struct cut){v->piece_count, position};
-    add_piece(v, NULL, 0); /* the head moves while it grows */
+    /* This is a placeholder for add_head_chunks, because `head` may still be reallocated. */
+    add_piece(v, NULL, 0);
     for (int64_t size = records.size; size > 0; size -= (int64_t)batch->size) {
         add_piece(v, v->offsets[v->placed++], OFFSET_BYTES);
         add_piece(v, batch->data + OFFSET_BYTES, batch->size - OFFSET_BYTES);
@@ -286,7 +292,7 @@ static void answer_fetch(struct visitor *v, const struct kafka_fetch_request *m)
         die("encode");
 }
 
-/* ---- a connection ---- */
+/* ---- connections ---- */
 
 static bool answer(struct visitor *v)
 {

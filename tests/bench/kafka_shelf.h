@@ -1,6 +1,6 @@
-/* Something that looks like three Kafka brokers to a consumer and has nothing to do: no disk, no replicas, no
- * check; every answer is there before it is asked for. What a client reads from it is as fast as this client
- * reads on this machine, whoever the broker is. */
+/* A stub that appears to a consumer as three Kafka brokers. It serves one prebuilt batch from memory, without
+ * disk I/O, replication or validation. A client's read rate from the stub is therefore the highest that this
+ * client can reach on this machine with any broker. */
 #ifndef TESTS_BENCH_KAFKA_SHELF_H
 #define TESTS_BENCH_KAFKA_SHELF_H
 
@@ -10,12 +10,12 @@
 enum { SHELF_BROKERS = 3, SHELF_BOOTSTRAP_SIZE = 128 };
 
 struct shelf {
-    pid_t pid; /* of the process that is all three */
+    pid_t pid; /* The process that serves all three brokers. */
     char bootstrap[SHELF_BOOTSTRAP_SIZE];
 };
 
-/* Starts it: any topic that it is asked for has `partitions` with `records` of 1 KiB each, in batches of up
- * to 256 KiB. To be called before the process has other threads. Errors end the program. */
+/* Forks the stub. Every requested topic has `partitions` partitions, each with about `records` records of 1
+ * KiB in batches of up to 256 KiB. Call it before starting any thread. Any error exits the program. */
 void shelf_start(struct shelf *s, int32_t partitions, int64_t records);
 void shelf_stop(struct shelf *s);
 

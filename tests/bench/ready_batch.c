@@ -1,3 +1,4 @@
+/* Builds one uncompressed record batch for the benchmarks. */
 #include "tests/bench/ready_batch.h"
 #include "proto/batch.h"
 #include <stdio.h>

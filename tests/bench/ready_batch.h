@@ -1,11 +1,11 @@
-/* What both ends of a measurement send again and again. */
+/* Builds the record batch that the raw producer and the stub broker send repeatedly. */
 #ifndef TESTS_BENCH_READY_BATCH_H
 #define TESTS_BENCH_READY_BATCH_H
 
 #include "proto/bytes.h"
 
-/* Makes `batch` one record batch of about `size` bytes: records of 1 KiB that no codec can make smaller.
- * Returns how many; ends the program when it cannot be built. */
+/* Fills `batch` with one record batch of about `size` bytes, made of 1 KiB records with a random value.
+ * Returns the number of records. Exits the program on an error. */
 int32_t ready_batch_build(struct bytes *batch, size_t size);
 
 #endif

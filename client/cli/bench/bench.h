@@ -1,5 +1,11 @@
-/* What the benchmarks share: figures with what they are measured against, latency samples, and the cluster
- * under test. */
+/* The benchmark framework behind `flotilla bench` and tests/bench/cluster.
+ *
+ * A benchmark runs a load against a struct bench_cluster and adds its results to a struct bench_report. Where
+ * possible, a result is compared with a baseline: the same disk or network operation measured on this machine
+ * without a broker.
+ *
+ * Benchmarks inject faults only into a scratch cluster, which is a temporary local cluster that they started.
+ * On an existing cluster, they delete the topics and consumer groups that they created. */
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
@@ -7,18 +13,18 @@
 #include "client/cli/local/local.h"
 #include "client/cli/util/connect.h"
 
-/* Of --bootstrap. */
+/* Help text of the --bootstrap option. */
 #define BENCH_TARGET_HELP "what to measure; default: FLOTILLA_BOOTSTRAP, or a cluster of its own"
 
-/* One line of the report. */
+/* One row of the report. */
 struct bench_figure {
     char name[112];
-    double figure; /* NAN: this machine does not tell */
+    double figure; /* The measured value, or NAN if this machine cannot measure it. */
     const char *unit;
-    double ratio; /* of the figure to what `against` names, when it names something */
+    double ratio; /* The value divided by the reference named in `against`, if there is one. */
     char against[64];
-    char target[32]; /* "<= 2.5", or "" */
-    int met;         /* 1 yes, 0 no, -1 no target */
+    char target[32]; /* The target as text, such as "<= 2.5", or "" if there is none. */
+    int met;         /* 1 if the target is met, 0 if it is missed, -1 if there is no target. */
 };
 
 struct bench_report {
@@ -29,10 +35,11 @@ struct bench_report {
 struct bench_figure *bench_add(struct bench_report *r, double figure, const char *unit, const char *name, ...)
     __attribute__((format(printf, 4, 5)));
 void bench_against(struct bench_figure *f, double ratio, const char *against);
-/* Marks a target of the figure's ratio; or of the figure itself when it has none, which is its ratio then. */
+/* These functions set a target. It applies to the ratio if bench_against was called, and otherwise to the
+ * value. In the second case, the ratio becomes the value divided by the target. */
 void bench_target_at_most(struct bench_figure *f, double bound);
 void bench_target_at_least(struct bench_figure *f, double bound);
-/* A table, or one line of JSON a figure. */
+/* Prints the report as a table, or as one line of JSON per row. */
 void bench_print(const struct bench_report *r, bool json);
 
 /* Latency samples in nanoseconds. */
@@ -46,77 +53,82 @@ void samples_add(struct samples *s, uint64_t ns);
 double samples_ms(struct samples *s, double quantile);
 void samples_close(struct samples *s);
 
-/* This machine's own disk, in `directory`: appends of `size` bytes to a preallocated file with fdatasync
- * after each; and sequential writes of 256 KiB with fdatasync, over `files` files in parallel, in bytes per
- * second. */
+/* Disk baselines, measured in `directory`. bench_disk_latency appends `size` bytes at a time to a
+ * preallocated file, with an fdatasync after each append; it returns false on an I/O error.
+ * bench_disk_throughput writes and syncs 256 KiB chunks to `files` files in parallel; it returns bytes per
+ * second, or -1 on an error. */
 bool bench_disk_latency(const char *directory, size_t size, unsigned count, struct samples *s);
 double bench_disk_throughput(const char *directory, unsigned files, uint64_t bytes);
 
-/* An open file of that size, preallocated, without a name: it goes with its descriptor. -1: not possible. */
+/* Creates a preallocated, unlinked file of `size` bytes. Returns its descriptor, or -1 on an error. */
 int bench_scratch_file(const char *directory, uint64_t size);
 
-/* A record of 1 KiB to another thread and back over TCP on 127.0.0.1. */
+/* Measures `count` round trips of 1 KiB between two threads over loopback TCP. Returns false on an error. */
 bool bench_loopback(unsigned count, struct samples *s);
-/* Two ends of a TCP connection on 127.0.0.1; false: `ends[1]` is -1. */
+/* Creates a connected pair of loopback TCP sockets. On an error, returns false and sets `ends[1]` to -1. */
 bool bench_connect_pair(int ends[2]);
 
-/* What this machine needs for one record in flight: 1 KiB from a client to a leader and two followers, which
- * all sync it, and the answer back once two have, over loopback and without any broker. */
+/* Measures the baseline latency of replicating one 1 KiB record to three replicas without a broker (see
+ * baseline_latency.c). Returns false on an error. */
 bool bench_path(const char *directory, unsigned count, struct samples *s);
 
-/* This machine's limit for replicated produce with frames of that size, 64 of them in flight, in bytes per
- * second; -1 when it cannot be measured. */
+/* Measures the baseline throughput of replicating frames of `frame_size` bytes, with 64 in flight (see
+ * baseline_throughput.c). Returns bytes per second, or -1 on an error. */
 double bench_limit(const char *directory, size_t frame_size, uint64_t bytes);
 
-/* The best that was seen: a machine that is busy with something else is a lenient yardstick. */
+/* The best latencies of all baseline runs. A run on a busy machine would make the broker's ratios too
+ * good. */
 struct bench_yardstick {
-    double p50_ms; /* 0: not measured */
+    double p50_ms; /* Median latency, or 0 if it has not been measured. */
     double p99_ms;
 };
 
-/* The cluster under test: the one that --bootstrap names, or a scratch cluster of its own. */
+/* The cluster under test: the one given with --bootstrap, or else a scratch cluster. */
 struct bench_cluster {
     const struct cli_command *command;
     struct cli_target target;
     struct local_cluster local;
     struct guard guard;
     bool scratch;
-    double start_ms; /* of a scratch cluster, until all of it was ready */
-    double idle_mib; /* resident memory of its largest node by then */
+    double start_ms; /* Time that the scratch cluster took to become ready. */
+    double idle_mib; /* Largest resident memory of a scratch node right after start-up. */
     char bootstrap[256];
     struct flotilla_client *client;
-    pthread_mutex_t lock; /* of the two below: Ctrl-C deletes them */
-    char (*topics)[64];   /* that were made on somebody's cluster */
+    pthread_mutex_t lock; /* Protects `topics` and `topic_count`, which the Ctrl-C cleanup reads. */
+    char (*topics)[64];   /* Topics that the benchmark created on an existing cluster. */
     size_t topic_count;
     struct bench_yardstick disk;
     struct bench_yardstick path;
 };
 bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
                         const struct cli_target *target);
-/* A cluster that is somebody's is left as it was. */
+/* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. */
 void bench_cluster_close(struct bench_cluster *b);
-/* Only the nodes of a scratch cluster; says so otherwise. */
+/* Returns true for a scratch cluster. Otherwise prints an error and returns false. */
 bool bench_may_kill(const struct bench_cluster *b);
-/* Where the scratch cluster's files are, or would be. */
+/* Returns the directory for disk baselines: the scratch cluster's parent directory, or the working
+ * directory. */
 const char *bench_disk_directory(const struct bench_cluster *b);
-/* Measures that disk once more; the best of what was seen stays in b->disk. */
+/* Measures the disk latency and keeps the best result in b->disk. Returns false after printing an error. */
 bool bench_look_at_disk(struct bench_cluster *b);
-/* The same for what one record in flight needs at least. */
+/* Measures the baseline replication latency and keeps the best result in b->path. Returns false after
+ * printing an error. */
 bool bench_look_at_path(struct bench_cluster *b);
-/* Creates a topic of its own for one measurement; the name goes into `name`. */
+/* Creates a topic with a unique name, which is written to `name`. Returns false after printing an error. */
 bool bench_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name, size_t size);
-/* Processor time that a scratch cluster's nodes have used; 0 for another cluster. */
+/* Returns the CPU time used by the nodes of a scratch cluster, or 0 for any other cluster. */
 double bench_server_cpu_seconds(const struct bench_cluster *b);
 double bench_client_cpu_seconds(void);
-/* What this virtual machine's host has kept from its processors so far; 0 where nobody counts it. */
+/* Returns the CPU steal time of this virtual machine since boot, or 0 if the kernel does not report it. */
 double bench_stolen_seconds(void);
 
-/* What the nodes of a scratch cluster do, as the kernel counts it. */
+/* Events that the kernel's performance counters count for the nodes of a scratch cluster. */
 enum bench_event { BENCH_INSTRUCTIONS, BENCH_SYSTEM_CALLS, BENCH_SWITCHES, BENCH_EVENTS };
 enum { BENCH_WORK_FILES = 512 };
 struct bench_work {
-    double count[BENCH_EVENTS]; /* after bench_work_end; NAN: the kernel does not tell */
-    unsigned files;             /* private */
+    /* Totals, valid after bench_work_end. NAN if a counter is unavailable. */
+    double count[BENCH_EVENTS];
+    unsigned files; /* Private: the open counters. */
     int file[BENCH_WORK_FILES];
     enum bench_event event[BENCH_WORK_FILES];
 };
@@ -125,70 +137,78 @@ void bench_work_end(struct bench_work *w);
 void bench_report_work(struct bench_report *r, const double count[BENCH_EVENTS], uint64_t records,
                        const char *what);
 
-/* ---- the measurements ---- */
+/* ---- measurements ---- */
 
 struct bench_load {
     uint32_t partitions;
     size_t record_size;
     double seconds;
-    uint64_t bytes; /* sustained: at most so many of values; 0: no bound */
+    uint64_t bytes; /* Limit on the value bytes that a sustained load sends, or 0 for no limit. */
     const char *acks;
-    uint64_t rate;             /* open loop, records per second; 0: as fast as they are taken */
-    const _Atomic bool *until; /* open loop: ends early when this is true; or NULL */
+    uint64_t rate; /* Records per second of an open-loop load, or 0 to send as fast as possible. */
+    /* If not NULL, an open-loop load ends early when this flag becomes true. */
+    const _Atomic bool *until;
     bool one_in_flight;
-    bool has_keys;   /* each record goes where its key belongs */
-    bool never_wait; /* open loop: a record for which there is no room at once has failed */
+    bool has_keys;   /* Whether records have keys and are partitioned by key. */
+    bool never_wait; /* Whether a record fails instead of waiting when the producer's buffer is full. */
 };
 struct bench_load_result {
-    uint64_t records; /* acknowledged */
+    uint64_t records; /* Number of records acknowledged or consumed. */
     uint64_t failed;
     double seconds;
     double records_per_s;
     double bytes_per_s;
-    double server_cpu_seconds; /* of a scratch cluster; 0 otherwise */
+    double server_cpu_seconds; /* CPU time of the nodes; 0 unless the cluster is a scratch cluster. */
     double client_cpu_seconds;
-    double work[BENCH_EVENTS];   /* of a scratch cluster's nodes; NAN: not known */
-    struct samples acknowledged; /* from the intended send time, with a rate or one in flight */
-    struct samples received;     /* the same to a consumer, with e2e */
+    double work[BENCH_EVENTS]; /* Event counts of the nodes, or NAN if they are unavailable. */
+    /* Latency from the intended send time to the acknowledgement. Only open-loop and one-in-flight loads
+     * record it. */
+    struct samples acknowledged;
+    /* Latency from the intended send time to the consumer. Only bench_e2e records it. */
+    struct samples received;
     char error[512];
 };
 bool bench_produce(struct bench_cluster *b, const char *topic, const struct bench_load *load,
                    struct bench_load_result *result);
-/* Open loop with a consumer beside it. */
+/* Runs an open-loop load while a consumer reads the topic. Returns false if a record failed. */
 bool bench_e2e(struct bench_cluster *b, const char *topic, const struct bench_load *load,
                struct bench_load_result *result);
-/* Reads a topic from the beginning: all of it, or for so many seconds at most (0: no bound). */
+/* Reads a topic from the beginning to the end, for at most `seconds` (0 for no limit). Returns false on an
+ * error. */
 bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
                    struct bench_load_result *result);
 void bench_load_close(struct bench_load_result *result);
 
-/* Reads a topic from its beginning. */
+/* Returns a consumer that reads the topic from the beginning, or NULL on an error. The caller destroys it. */
 struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,
                                          size_t error_size);
 
 /* Waits until every partition has a leader and all replicas are in sync; or, with `in_sync` false, until
  * every partition has a leader and some replica is out of sync. On a timeout, sets b->local.error. */
 bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync);
-/* Sends the signal (0: it has been) and starts the node when it is gone: how long until all is ready and in
- * sync. Says what fails. */
+/* Sends `signal` to a node (0 if the node was already signalled), waits for it to exit and starts it again.
+ * Sets `ms` to the time from the start until all replicas are in sync. Returns false after printing an
+ * error. */
 bool bench_stop_and_start(struct bench_cluster *b, unsigned node, int signal, double *ms);
 
-/* Processor time of this process when it sends 100,000 small records/s. */
+/* Measures the CPU time that this process needs to produce 100,000 small records per second. Returns false on
+ * an error. */
 bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
 
-/* The largest resident set of a scratch cluster's nodes. */
+/* Returns the largest current resident memory among the nodes of a scratch cluster. */
 double bench_resident_mib(const struct bench_cluster *b);
-/* The largest that any of them ever had. */
+/* Returns the largest peak resident memory among the nodes of a scratch cluster. */
 double bench_peak_resident_mib(const struct bench_cluster *b);
 /* Creates a topic and writes a record to each partition. Returns the milliseconds from the start until all
  * partitions had a leader, and until all had acknowledged their record. */
 bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *led_ms, double *written_ms);
-/* So many `times` a node of a scratch cluster dies that leads `led` partitions, and follows twice as many. */
+/* Kills a scratch node `times` times and reports the failover time. The node leads `led` partitions and
+ * follows twice as many. Returns false on an error. */
 bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times);
 
 enum bench_fault { BENCH_KILL, BENCH_PAUSE, BENCH_PLANNED, BENCH_DRAIN };
-/* `times` faults on the leader of a one-partition topic of a scratch cluster; the time until the next
- * acknowledged record. */
+/* Injects a fault into the leader of a one-partition topic `times` times, and adds each interruption of the
+ * producer to `s`. Needs a scratch cluster. Returns false on an error. */
 bool bench_failover(struct bench_cluster *b, enum bench_fault fault, unsigned times, struct samples *s,
                     uint64_t *failed, char *error, size_t error_size);
 

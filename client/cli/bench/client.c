@@ -1,4 +1,4 @@
-/* What the library costs a program that sends 100,000 small records a second. */
+/* Measures the CPU cost of the client library at 100,000 small records per second. */
 #include "client/cli/bench/bench.h"
 
 #include <stdlib.h>
@@ -7,7 +7,8 @@
 enum { RATE = 100000, TICK_US = 1000, RECORD_SIZE = 100, PARTITIONS = 12, FLUSH_MS = 30000 };
 static const double SECONDS = 5;
 
-/* In ticks, as a server has requests: a sleep for each record would cost more than the record. */
+/* Sends the records in one burst per tick, because a sleep per record would cost more CPU time than the
+ * record itself. Returns 0 or a library error. */
 static int send_at_rate(struct flotilla_producer *producer, const char *topic)
 {
     const char value[RECORD_SIZE] = "something that a service tells the others";

@@ -1,4 +1,4 @@
-/* The cluster under test, and what it is measured against. */
+/* Starts, restarts and cleans up the cluster under test, and measures its latency baselines. */
 #include "client/cli/bench/bench.h"
 
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 
 enum { NODES = 3, DISK_SAMPLES = 1000, PATH_SAMPLES = 3000, RESTART_TIMEOUT_MS = 600000 };
 
-/* ---- yardsticks ---- */
+/* ---- baselines ---- */
 
 const char *bench_disk_directory(const struct bench_cluster *b)
 {
@@ -21,8 +21,8 @@ static void keep_best(struct bench_yardstick *y, struct samples *s)
     y->p99_ms = first || p99_ms < y->p99_ms ? p99_ms : y->p99_ms;
 }
 
-/* The disk is measured before the cluster starts and again after the load, and the better figures count:
- * right after a cluster started or a load ended, the file system is still busy with it. */
+/* The disk is measured before the cluster starts and again after the load, and the better result is kept.
+ * Right after a start or a load, the file system may still be busy with writeback. */
 bool bench_look_at_disk(struct bench_cluster *b)
 {
     struct samples s = {NULL, 0, 0, false};
@@ -51,7 +51,7 @@ bool bench_look_at_path(struct bench_cluster *b)
 
 /* ---- the cluster under test ---- */
 
-/* Their names begin with that of the topic that they read. */
+/* Deletes the benchmark's consumer groups. Their names start with the name of the topic that they read. */
 static void delete_groups(struct bench_cluster *b, const struct flotilla_groups *groups, const char *topic)
 {
     for (size_t i = 0; i < groups->count; i++) {
@@ -88,7 +88,8 @@ static void take_down(struct bench_cluster *b)
     }
 }
 
-/* Beside a measurement, which makes nothing more until the process ends. */
+/* Cleans up after Ctrl-C while a benchmark is still running. It never releases the lock, so the benchmark
+ * cannot create another topic before the process exits. */
 static void on_interrupt(void *data)
 {
     struct bench_cluster *b = data;

@@ -1,4 +1,4 @@
-/* flotilla bench produce, consume, e2e and failover */
+/* The commands `flotilla bench produce`, `consume`, `e2e` and `failover`. */
 #include "client/cli/bench/measure.h"
 #include "client/cli/bench/runner.h"
 #include "client/cli/commands/commands.h"

@@ -1,4 +1,4 @@
-/* flotilla bench groups */
+/* The command `flotilla bench groups`. */
 #include "client/cli/bench/groups.h"
 #include "client/cli/commands/commands.h"
 
@@ -25,7 +25,8 @@ static bool is_part(const char *part)
 
 bool bench_groups(struct bench_cluster *b, struct bench_report *r, const char *part, unsigned rounds)
 {
-    /* First: the partitions of the others cost more than groups do. */
+    /* The idle benchmark runs first, because the partitions that the other benchmarks create would use more
+     * resources than the idle groups. */
     bool ok = !wants(part, "idle") || bench_groups_idle(b, r, IDLE_GROUPS, IDLE_MEMBERS);
     ok = ok && (!wants(part, "client") || bench_client_cost(b, r));
     ok = ok && (!wants(part, "churn") || bench_groups_churn(b, r, rounds));

@@ -1,4 +1,4 @@
-/* Processor time of the cluster under test and of this process, and the nodes' memory. */
+/* Reads the CPU time of the nodes and of this process, and the nodes' memory usage. */
 #include "client/cli/bench/bench.h"
 
 #include <stdlib.h>
@@ -33,7 +33,7 @@ double bench_stolen_seconds(void)
     return (double)stolen / (double)sysconf(_SC_CLK_TCK);
 }
 
-/* A line of /proc/PID/status in MiB; 0 when there is none. */
+/* Returns the field `name` of /proc/PID/status in MiB, or 0 if it is missing. */
 static double status_mib(pid_t pid, const char *name)
 {
     char path[64], line[256];

@@ -1,4 +1,4 @@
-/* The yardstick: what this machine's disk does without any broker. */
+/* Disk baselines: the latency and throughput of this machine's disk without a broker. */
 #include "client/cli/bench/bench.h"
 
 #include <fcntl.h>

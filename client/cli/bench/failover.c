@@ -1,4 +1,4 @@
-/* How long a partition's producer waits when its leader dies, freezes, or is stopped as planned. */
+/* Measures how long a producer waits when the partition's leader is killed, frozen, stopped or drained. */
 #include "client/cli/bench/bench.h"
 
 #include <pthread.h>
@@ -8,7 +8,7 @@
 
 enum { SEND_EVERY_MS = 1, RECOVER_TIMEOUT_MS = 30000, SETTLE_ACKS = 200, PAUSE_MS = 5000 };
 
-/* A producer that sends one small record a millisecond and watches the acknowledgements. */
+/* A producer that sends one small record per millisecond and records when acknowledgements arrive. */
 struct probe {
     const char *topic;
     struct flotilla_producer *producer;
@@ -16,8 +16,9 @@ struct probe {
     _Atomic bool stop;
     _Atomic uint64_t acknowledged;
     _Atomic uint64_t failed;
-    _Atomic uint64_t fault_ns;     /* 0: none is being measured */
-    _Atomic uint64_t recovered_ns; /* first acknowledgement of a record sent after the fault */
+    _Atomic uint64_t fault_ns; /* Time of the current fault, or 0 if no fault is being measured. */
+    /* Time of the first acknowledgement of a record sent after the fault. */
+    _Atomic uint64_t recovered_ns;
     _Atomic uint64_t last_ns;
     _Atomic uint64_t longest_gap_ns;
 };
@@ -84,7 +85,8 @@ static bool wait_for_acks(struct probe *p, uint64_t more)
     return true;
 }
 
-/* Waits until the partition has a leader and all replicas are in sync with it; 0 when they never are. */
+/* Waits until the partition has a leader and all replicas are in sync. Returns the leader's id, or 0 on a
+ * timeout. */
 static unsigned settled_leader(struct bench_cluster *b, const char *topic)
 {
     uint64_t deadline = cli_now_ns() + RECOVER_TIMEOUT_MS * 1000000ull;
@@ -128,7 +130,7 @@ static bool wait_recovered(struct probe *p)
     return p->recovered_ns != 0;
 }
 
-/* Puts the struck node back. */
+/* Undoes the fault. Returns false on an error. */
 static bool repair(struct bench_cluster *b, enum bench_fault fault, unsigned node)
 {
     if (fault == BENCH_PAUSE) {
@@ -158,8 +160,8 @@ static bool one_fault(struct bench_cluster *b, struct probe *p, enum bench_fault
         return false;
     }
     if (fault == BENCH_PLANNED || fault == BENCH_DRAIN) {
-        /* The node goes on until its leaderships are handed over: only the longest gap says what a producer
-         * felt. */
+        /* The node keeps serving until it has transferred leadership, so the interruption is the longest gap
+         * between acknowledgements, not the time to the next one. */
         if ((fault == BENCH_PLANNED && !local_wait_down(&b->local, leader, RECOVER_TIMEOUT_MS)) ||
             !wait_for_acks(p, SETTLE_ACKS)) {
             snprintf(error, error_size, "%s", b->local.error);

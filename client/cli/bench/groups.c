@@ -1,5 +1,5 @@
-/* A group under a producer: members 1 -> 2 -> 3 -> 6 -> 12 -> 3 -> 1 in order, then one is killed, one is
- * frozen, and the coordinator's node is killed. */
+/* The churn benchmark. While a producer writes, a consumer group is resized gracefully to 1, 2, 3, 6, 12, 3
+ * and 1 members. Then one member is killed, one is frozen, and the coordinator's node is killed. */
 #include "client/cli/bench/groups.h"
 #include "client/cli/workload/consumer_workload.h"
 
@@ -10,7 +10,7 @@
 enum {
     PARTITIONS = 12,
     RATE = 5000,
-    STEADY_MS = 1000, /* between two changes, so that every partition is read by whom it should */
+    STEADY_MS = 1000, /* Pause between group sizes, which lets every new owner start reading. */
     STABLE_TIMEOUT_MS = 20000,
     TAKEN_TIMEOUT_MS = 60000,
     FINISH_TIMEOUT_MS = 60000,
@@ -21,8 +21,8 @@ struct churn {
     struct bench_report *r;
     struct crew crew;
     char topic[64];
-    struct samples stable; /* each change until the assignment is stable */
-    struct samples moved;  /* silences */
+    struct samples stable; /* Time from each join or leave until the assignment is stable. */
+    struct samples moved;  /* Longest delivery gaps of the partitions that changed owner. */
     struct samples stayed;
 };
 
@@ -37,7 +37,7 @@ static void add_ms(struct samples *s, double ms)
     samples_add(s, ms > 0 ? (uint64_t)(ms * 1e6) : 0);
 }
 
-/* ---- in order ---- */
+/* ---- graceful joins and leaves ---- */
 
 static bool last_member(const struct crew *crew, int *member)
 {
@@ -50,7 +50,8 @@ static bool last_member(const struct crew *crew, int *member)
     return false;
 }
 
-/* One after the other, so that each change is timed by itself. */
+/* Adds or removes one member and times the rebalance, so changes never overlap. Returns false after printing
+ * an error. */
 static bool one_change(struct churn *c, bool join)
 {
     int member = 0;
@@ -121,7 +122,8 @@ static bool in_order(struct churn *c, unsigned rounds)
 
 /* ---- faults ---- */
 
-/* A process takes a share, then gets the signal. */
+/* Adds a member process, sends it `signal` once it owns partitions, and times the takeover. Returns false
+ * after printing an error. */
 static bool strike_member(struct churn *c, int signal, const char *name, double target_ms)
 {
     uint64_t since = cli_now_ns();
@@ -143,7 +145,7 @@ static bool strike_member(struct churn *c, int signal, const char *name, double 
         bench_target_at_most(f, target_ms);
     }
     if (signal == SIGSTOP) {
-        crew_signal(&c->crew, member, SIGCONT); /* comes back as a new member */
+        crew_signal(&c->crew, member, SIGCONT); /* The process rejoins as a new member. */
         return crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS) >= 0 ||
                failed(c, "the frozen member did not come back");
     }
@@ -186,7 +188,7 @@ static bool strike_coordinator(struct churn *c)
 static bool with_faults(struct churn *c)
 {
     if (!c->b->scratch) {
-        return true; /* of somebody else's cluster no node is killed */
+        return true; /* Faults are injected only into a scratch cluster. */
     }
     return go_to(c, 3) && strike_member(c, SIGKILL, "kill -9", 1500) && go_to(c, 3) &&
            strike_member(c, SIGSTOP, "SIGSTOP", 0) && strike_coordinator(c);

@@ -1,20 +1,22 @@
-/* The measurements of consumer groups. Each returns false after saying what went wrong. */
+/* Consumer group benchmarks. Each adds its results to the report and returns false on an error. */
 #ifndef CLI_BENCH_GROUPS_H
 #define CLI_BENCH_GROUPS_H
 
 #include "client/cli/bench/bench.h"
 
-/* Members come, go, hang and die while a producer writes. */
+/* Measures rebalances while a producer writes and members join, leave, freeze and crash. */
 bool bench_groups_churn(struct bench_cluster *b, struct bench_report *r, unsigned rounds);
-/* Many members of one group at once, and one more. */
+/* Measures how long a group takes to stabilize when many members join concurrently, and when one more
+ * joins. */
 bool bench_groups_crowd(struct bench_cluster *b, struct bench_report *r, unsigned members,
                         uint32_t partitions);
-/* Many groups that do nothing. */
+/* Measures the nodes' CPU and memory usage with many idle groups. */
 bool bench_groups_idle(struct bench_cluster *b, struct bench_report *r, unsigned groups, unsigned members);
-/* Commits of one partition each, as fast as they go. */
+/* Measures the maximum commit rate when each member commits one partition. */
 bool bench_groups_commits(struct bench_cluster *b, struct bench_report *r, unsigned members, double seconds);
 
-/* All of them, or the one that `part` names: client, churn, commits, crowd, idle. */
+/* Runs the benchmark named by `part` (client, churn, commits, crowd or idle), or all of them if it is
+ * NULL. */
 bool bench_groups(struct bench_cluster *b, struct bench_report *r, const char *part, unsigned rounds);
 
 #endif

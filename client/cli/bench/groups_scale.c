@@ -1,4 +1,4 @@
-/* Many members, many groups, many commits. */
+/* Consumer group benchmarks with many members, many groups or many commits. */
 #include "client/cli/bench/groups.h"
 
 #include <pthread.h>
@@ -8,7 +8,7 @@
 
 enum { CLIENTS = 10, TIMEOUT_MS = 60000, IDLE_SECONDS = 4, STABLE_EVERY_MS = 2, MEMBERS_MAX = 4096 };
 
-/* Members that read nothing: their application does not poll. */
+/* A set of group members that join but never poll for records. */
 struct crowd {
     struct bench_cluster *b;
     struct flotilla_client *clients[CLIENTS];
@@ -131,9 +131,9 @@ bool bench_groups_crowd(struct bench_cluster *b, struct bench_report *r, unsigne
     return ok;
 }
 
-/* ---- groups that do nothing ---- */
+/* ---- idle groups ---- */
 
-/* Cores in use. */
+/* Returns the average number of cores that the nodes use during the next IDLE_SECONDS. */
 static double cpu_of_nodes(const struct bench_cluster *b)
 {
     double before = bench_server_cpu_seconds(b);
@@ -156,7 +156,8 @@ static bool measure_idle(struct crowd *c, struct bench_report *r, const char *to
     if (wait_stable(c, 0, groups * members, groups * members, since) < 0) {
         return failed(c, "the assignments did not become stable");
     }
-    double cpu = cpu_of_nodes(c->b); /* with the nodes' own, which differs by more than the groups cost */
+    /* The nodes' idle CPU usage is not subtracted, because it varies by more than the groups cost. */
+    double cpu = cpu_of_nodes(c->b);
     if (c->b->scratch) {
         bench_target_at_most(bench_add(r, 100 * cpu, "% of a core",
                                        "%u idle groups of %u members: processor time of all nodes", groups,
@@ -208,7 +209,7 @@ static void *commit_on(void *argument)
     return NULL;
 }
 
-/* Each member commits for the partition that is its own. */
+/* Looks up the partition that the member owns. Returns false unless it owns exactly one. */
 static bool find_partition(struct committer *w)
 {
     const struct flotilla_membership *m = NULL;

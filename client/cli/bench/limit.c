@@ -1,9 +1,9 @@
-/* The yardstick for sustained load: what this machine does at best for the same job, without any broker
- * logic.
+/* The throughput baseline: the best rate at which this machine can replicate data without any broker logic.
  *
- * A client streams frames over loopback to a leader, which checks the CRC, forwards them to two followers and
- * writes them to one of 12 preallocated files; so does each follower. Every member syncs its dirty files in
- * parallel, and a frame is acknowledged when two of the three have it on disk. */
+ * A client streams frames over loopback to a leader. The leader computes the CRC, forwards each frame to two
+ * followers, and writes it to one of 12 preallocated files. The followers compute the CRC and write too.
+ * Every member syncs its dirty files in parallel. A frame is acknowledged when two of the three members have
+ * it on disk. */
 #include "client/cli/bench/bench.h"
 #include "proto/crc32c.h"
 
@@ -23,17 +23,17 @@ struct head {
 
 struct limit;
 
-/* member 0 leads */
+/* One replica. Member 0 is the leader. */
 struct member {
     struct limit *limit;
-    int in; /* frames come, numbers of durable ones go */
+    int in; /* Socket that receives frames and sends the numbers of the durable ones. */
     int files[FILES];
     pthread_t receiver;
     pthread_t syncer;
-    pthread_t listener; /* a follower's: the leader's ear for it */
+    pthread_t listener; /* For a follower, the leader's thread that receives its acknowledgements. */
     pthread_mutex_t lock;
     pthread_cond_t more;
-    bool dirty[FILES]; /* guarded by the lock, as is all below */
+    bool dirty[FILES]; /* `lock` protects this field and those below it. */
     uint32_t *written;
     size_t written_count;
 };
@@ -43,9 +43,9 @@ struct limit {
     uint32_t frames;
     uint32_t in_flight;
     struct member members[MEMBERS];
-    int sockets[SOCKETS];   /* pairs: towards the member, and its end */
-    _Atomic uint8_t *acks;  /* by number */
-    _Atomic uint32_t acked; /* at the client */
+    int sockets[SOCKETS];   /* One pair per member: the upstream end, then the member's end. */
+    _Atomic uint8_t *acks;  /* Number of members that have synced each frame, indexed by frame number. */
+    _Atomic uint32_t acked; /* Number of acknowledgements that the client has received. */
     _Atomic bool failed;
 };
 
@@ -60,7 +60,7 @@ static void *allocate(size_t count, size_t size)
 
 /* ---- sockets ---- */
 
-/* Unblocks every thread. */
+/* Marks the run as failed and unblocks every thread. Always returns false. */
 static bool give_up(struct limit *l)
 {
     l->failed = true;
@@ -101,7 +101,7 @@ static bool transmit(struct limit *l, int fd, const void *from, size_t size)
     return true;
 }
 
-/* ---- a member ---- */
+/* ---- replicas ---- */
 
 static void durable(struct member *m, uint32_t number)
 {
@@ -210,7 +210,7 @@ static void *receive_frames(void *argument)
     return NULL;
 }
 
-/* The leader's ear for a follower. */
+/* Receives one follower's acknowledgements on behalf of the leader. */
 static void *hear_follower(void *argument)
 {
     struct member *m = argument;
@@ -317,7 +317,7 @@ static bool limit_run(struct limit *l)
     pthread_t ear;
     for (unsigned i = 0; i < MEMBERS; i++) {
         if (!start_member(&l->members[i])) {
-            abort(); /* a machine that cannot start ten threads */
+            abort(); /* There is no useful recovery if the machine cannot start ten threads. */
         }
     }
     if (pthread_create(&ear, NULL, hear_leader, l) != 0) {

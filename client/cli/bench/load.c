@@ -1,4 +1,5 @@
-/* Loads: sustained, one in flight, open loop with a consumer beside it, and reading back. */
+/* Load generators: sustained, one record in flight, open loop with a concurrent consumer, and consume
+ * only. */
 #include "client/cli/bench/bench.h"
 
 #include <pthread.h>
@@ -13,7 +14,7 @@ struct load_run {
     const struct bench_load *load;
     struct bench_load_result *result;
     _Atomic uint64_t delivered;
-    uint64_t refused; /* with never_wait */
+    uint64_t refused; /* Records rejected because the buffer was full and `never_wait` is set. */
     uint64_t first_ns;
     uint64_t last_ns;
 };
@@ -23,7 +24,7 @@ static uint64_t intended_ns(const void *opaque)
     return (uint64_t)(uintptr_t)opaque;
 }
 
-/* On the library's thread; `result` is read after the flush. */
+/* Runs on the library's I/O thread. The caller reads `result` only after the flush, so no lock is needed. */
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct load_run *run = data;
@@ -85,8 +86,8 @@ static void wait_until(uint64_t due_ns)
     }
 }
 
-/* With block.ms=0 a producer that would have to wait is refused instead. Only the first record may wait, for
- * the topic to be looked up. */
+/* Sends a record, or counts it as rejected if `never_wait` is set and the producer would block. Only the
+ * first record is retried, because it has to wait for the topic's metadata. Returns 0 or a library error. */
 static int send_or_count(struct load_run *run, struct flotilla_producer *producer, const char *topic,
                          char *value, uint64_t when_ns, bool is_first)
 {

@@ -1,4 +1,4 @@
-/* The yardstick: what this machine's loopback does without any broker. */
+/* The network baseline: loopback round-trip time without a broker. */
 #include "client/cli/bench/bench.h"
 
 #include <netinet/in.h>

@@ -1,4 +1,4 @@
-/* Measurements on a topic with many partitions: its creation, and the death of a node that leads many. */
+/* Benchmarks with many partitions: topic creation, and failover of a node that leads many partitions. */
 #include "client/cli/bench/bench.h"
 
 #include <signal.h>
@@ -12,7 +12,7 @@ static double ms_since(uint64_t began_ns)
     return (double)(cli_now_ns() - began_ns) / 1e6;
 }
 
-/* ---- a record into every partition ---- */
+/* ---- producing to every partition ---- */
 
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
@@ -46,7 +46,7 @@ static bool all_accept(struct flotilla_producer *producer, const char *topic, ui
     return ok && flotilla_producer_flush(producer, TIMEOUT_MS) == 0;
 }
 
-/* False when a record has failed. */
+/* Destroys the producer. Returns false if any record failed. */
 static bool close_producer(struct bench_cluster *b, struct flotilla_producer *producer,
                            _Atomic unsigned *failed)
 {
@@ -61,7 +61,7 @@ static bool close_producer(struct bench_cluster *b, struct flotilla_producer *pr
 
 /* ---- leaders ---- */
 
-/* Node 0: those without a leader. */
+/* Returns the number of partitions that `node` leads. For node 0, returns the number without a leader. */
 static uint32_t count_led(const struct flotilla_topic_info *info, unsigned node)
 {
     uint32_t led = 0;
@@ -71,8 +71,8 @@ static uint32_t count_led(const struct flotilla_topic_info *info, unsigned node)
     return led;
 }
 
-/* Until all partitions have a leader, and `node` is that of so many at least. The caller frees the result;
- * NULL: not in time. */
+/* Waits until every partition has a leader and `node` leads at least `led` of them. Returns the topic's
+ * description, which the caller frees, or NULL on a timeout. */
 static const struct flotilla_topic_info *wait_for_leaders(struct bench_cluster *b, const char *topic,
                                                           unsigned node, uint32_t led)
 {
@@ -91,7 +91,7 @@ static const struct flotilla_topic_info *wait_for_leaders(struct bench_cluster *
     return NULL;
 }
 
-/* ---- the measurements ---- */
+/* ---- measurements ---- */
 
 bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *led_ms, double *written_ms)
 {
@@ -108,7 +108,8 @@ bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *le
     return close_producer(b, producer, &failed) && ok;
 }
 
-/* Until each partition that the node had led has acknowledged a record. */
+/* Kills the node and measures the time until every partition that it led has acknowledged a record. Returns
+ * false on an error. */
 static bool time_death(struct bench_cluster *b, struct flotilla_producer *producer, const char *topic,
                        unsigned node, uint32_t led, struct samples *s)
 {

@@ -1,11 +1,12 @@
+/* Runs the individual measurements and compares their results with the baselines and targets. */
 #include "client/cli/bench/measure.h"
 
 enum { LOOPBACK_SAMPLES = 5000, READ_FILL_SECONDS = 60, FILL_SECONDS = 600 };
 static const uint64_t DISK_BYTES = 256ull << 20;
 static const uint64_t LIMIT_BYTES = 512ull << 20;
-enum { LIMIT_FRAME = 256 * 1024 }; /* the client's default batch.bytes */
-/* What the best of the others reach on such a machine, measured once beside an earlier version: see
- * docs/performance.md. */
+enum { LIMIT_FRAME = 256 * 1024 }; /* The client's default batch.bytes. */
+/* The best results of other brokers on a comparable machine. They were measured once, alongside an earlier
+ * version of Flotilla. */
 static const double KAFKA_BYTES_PER_S = 48e6;
 static const double OPEN_LOOP_BEST_MS = 37;
 
@@ -66,7 +67,7 @@ bool measure_one_in_flight(struct bench_cluster *b, struct bench_report *r, cons
     return true;
 }
 
-/* Processor time does not depend on what else the machine does, so it compares where throughput does not. */
+/* Reports CPU time per gigabyte. Unlike throughput, it hardly depends on other load on the machine. */
 static void report_cpu(struct bench_report *r, const char *what, const struct bench_load_result *result,
                        double target)
 {
@@ -121,7 +122,7 @@ static double look_at_limit(const struct bench_cluster *b)
     return bench_limit(bench_disk_directory(b), LIMIT_FRAME, LIMIT_BYTES);
 }
 
-/* The limit is measured before and after the load, and the higher one counts. */
+/* The baseline is measured before and after the load, and the higher result is used. */
 bool measure_sustained(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load)
 {
     struct bench_load_result result;

@@ -1,8 +1,8 @@
-/* The yardstick for one record in flight: the way it has to go, without any broker.
+/* The latency baseline: the replication path of a single record without a broker.
  *
- * A client sends 1 KiB over loopback to a leader, which sends it on to two followers; all three append it to
- * a file and sync that, and as soon as the leader and one of the others have, the client hears of it. One
- * thread each, which does nothing but wait in a system call for what comes next. */
+ * A client sends 1 KiB over loopback to a leader, which forwards it to two followers. All three append it to
+ * a file and sync the file. The leader acknowledges the record once it and one follower have synced. Each
+ * member is one thread that makes only blocking system calls. */
 #include "client/cli/bench/bench.h"
 
 #include <poll.h>
@@ -15,9 +15,9 @@
 enum { RECORD = 1024, MEMBERS = 3, FOLLOWERS = MEMBERS - 1 };
 
 struct member {
-    int in;                   /* records come, an acknowledgement of one byte each goes; -1 ends both */
-    int file;                 /* -1: none */
-    int followers[FOLLOWERS]; /* the leader's ends */
+    int in;   /* Socket that receives records and sends a one-byte acknowledgement for each. */
+    int file; /* The member's data file, or -1 if it is not open. */
+    int followers[FOLLOWERS]; /* The leader's sockets to the followers. */
     unsigned stored[FOLLOWERS];
     pthread_t thread;
     bool started;
@@ -43,7 +43,7 @@ static bool acknowledge(const struct member *m)
     return send(m->in, "", 1, MSG_NOSIGNAL) == 1;
 }
 
-/* A record is acknowledged when the first of them has it; the other may lag. */
+/* Waits until either follower has stored record `number`; the other may lag. Returns false on an error. */
 static bool wait_for_follower(struct member *m, unsigned number)
 {
     struct pollfd ends[FOLLOWERS];
@@ -123,7 +123,7 @@ static void close_if_open(int fd)
 
 struct path {
     struct member members[MEMBERS];
-    int ends[MEMBERS][2]; /* towards the member, and its own */
+    int ends[MEMBERS][2]; /* One socket pair per member: the upstream end, then the member's end. */
 };
 
 static bool path_open(struct path *p, const char *directory, unsigned count)
@@ -147,7 +147,7 @@ static void path_close(struct path *p)
 {
     for (unsigned i = 0; i < MEMBERS; i++) {
         if (p->ends[i][0] >= 0) {
-            shutdown(p->ends[i][0], SHUT_RDWR); /* ends the member's thread */
+            shutdown(p->ends[i][0], SHUT_RDWR); /* This makes the member's thread exit. */
         }
     }
     for (unsigned i = 0; i < MEMBERS; i++) {

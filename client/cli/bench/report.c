@@ -1,3 +1,4 @@
+/* Collects benchmark results and latency samples, and prints the report as a table or as JSON. */
 #include "client/cli/bench/bench.h"
 
 #include <jansson.h>
@@ -31,7 +32,7 @@ static double compared(const struct bench_figure *f)
     return f->against[0] != 0 ? f->ratio : f->figure;
 }
 
-/* A figure with nothing else to compare it with is compared with its target. */
+/* Uses the target as the reference of the ratio if the row has no other reference. */
 static void compare_with_target(struct bench_figure *f, double bound)
 {
     if (f->against[0] == 0 && bound > 0) {
@@ -53,11 +54,11 @@ void bench_target_at_least(struct bench_figure *f, double bound)
     compare_with_target(f, bound);
 }
 
-/* Every line has every key; null where there is nothing to say. */
+/* Prints one row as JSON. Every key is always present, and missing values are null. */
 static void print_json(const struct bench_figure *f)
 {
     bool is_compared = f->against[0] != 0, has_target = f->met >= 0;
-    json_t *figure = json_real(f->figure); /* NULL of NAN */
+    json_t *figure = json_real(f->figure); /* json_real returns NULL for NAN. */
     json_t *ratio = is_compared ? json_real(f->ratio) : NULL;
     json_t *root =
         json_pack("{s:s, s:o?, s:s, s:o?, s:s?, s:s?, s:o?}", "name", f->name, "figure", figure, "unit",

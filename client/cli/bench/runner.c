@@ -1,3 +1,4 @@
+/* Parses the options that benchmarks share and runs their steps. */
 #include "client/cli/bench/runner.h"
 #include "client/cli/bench/measure.h"
 
@@ -107,7 +108,7 @@ int bench_run_steps(const struct cli_command *self, const struct bench_options *
         }
         ok = bench_cluster_open(&b, self, &o->target) && steps[i].measure(&b, o, &report) && ok;
         bench_cluster_close(&b);
-        if (i == 0 && b.disk.p50_ms > 0) { /* what the ratios stand on */
+        if (i == 0 && b.disk.p50_ms > 0) { /* The baselines are reported once, after the first step. */
             measure_disk(&b, &report);
             measure_loopback(&report);
         }

@@ -20,7 +20,7 @@ typedef bool (*bench_measure_fn)(struct bench_cluster *b, const struct bench_opt
                                  struct bench_report *r);
 
 struct bench_step {
-    const char *name; /* printed as progress if there are several steps */
+    const char *name; /* Printed as progress if there are several steps. */
     bench_measure_fn measure;
 };
 
@@ -30,7 +30,7 @@ struct bench_options bench_default_options(void);
 int bench_parse(const struct cli_command *self, struct bench_options *o, const char *takes, int argc,
                 char **argv);
 struct bench_load bench_load_of(const struct bench_options *o);
-/* Runs each step on a cluster of its own and prints the report. Returns the exit status. */
+/* Runs each step on a freshly opened cluster and prints the report. Returns the exit status. */
 int bench_run_steps(const struct cli_command *self, const struct bench_options *o,
                     const struct bench_step *steps, size_t count);
 /* Parses the options and runs a single step. Returns the exit status. */

@@ -1,5 +1,5 @@
-/* What the nodes do per record, in numbers that hardly depend on what else the machine does: instructions,
- * system calls, context switches. Counted by the kernel for each of their threads. */
+/* Counts the nodes' instructions, system calls and context switches with the kernel's per-thread performance
+ * counters. These counts hardly depend on other load on the machine. */
 #include "client/cli/bench/bench.h"
 
 #include <dirent.h>
@@ -12,7 +12,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The kernel's list of events: where it is mounted, or a mount of our own that nobody else sees. */
+/* Opens the events directory of tracefs, through a private mount if tracefs is not mounted. Returns a
+ * descriptor, or -1 on an error. */
 static int open_events(void)
 {
     int directory = open("/sys/kernel/tracing/events", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -32,7 +33,7 @@ static int open_events(void)
     return directory;
 }
 
-/* 0: not known, or not for this user. */
+/* Returns the id of the sys_enter tracepoint, or 0 if it is missing or this user may not read it. */
 static uint64_t system_call_event(void)
 {
     char text[32] = "";
@@ -54,7 +55,7 @@ static bool describe(enum bench_event event, struct perf_event_attr *attributes)
 {
     memset(attributes, 0, sizeof(*attributes));
     attributes->size = sizeof(*attributes);
-    attributes->inherit = 1; /* threads that come later */
+    attributes->inherit = 1; /* Also count threads that start later. */
     switch (event) {
     case BENCH_INSTRUCTIONS:
         attributes->type = PERF_TYPE_HARDWARE;
@@ -83,7 +84,7 @@ static void count_thread(struct bench_work *w, enum bench_event event, pid_t thr
     }
     long fd = syscall(SYS_perf_event_open, &attributes, thread, -1, -1, PERF_FLAG_FD_CLOEXEC);
     if (fd < 0) {
-        w->count[event] = -1; /* part of it would be no figure */
+        w->count[event] = -1; /* A count that omits a thread would be misleading. */
         return;
     }
     w->file[w->files] = (int)fd;

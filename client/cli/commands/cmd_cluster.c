@@ -1,4 +1,4 @@
-/* flotilla cluster ... */
+/* The `flotilla cluster` commands: status, drain, upgrade, log-level and throttle. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 
@@ -15,7 +15,8 @@ static json_t *problems_json(const struct flotilla_cluster_info *info)
     json_t *problems = json_array();
     for (size_t i = 0; i < info->problem_count; i++) {
         const struct flotilla_problem *p = info->problems[i];
-        json_t *message = json_string(p->message); /* NULL if it quotes a path that is not UTF-8 */
+        /* NULL if the message quotes a path that is not valid UTF-8. */
+        json_t *message = json_string(p->message);
         json_array_append_new(problems,
                               json_pack("{s:o, s:s, s:s, s:o?, s:s}", "node",
                                         p->node_id != 0 ? json_integer(p->node_id) : json_null(), "code",
@@ -175,7 +176,8 @@ static void print_cluster(const struct flotilla_cluster_info *info)
     print_problems(info);
 }
 
-/* While leadership moves, a partition has no leader for some milliseconds although no node has a problem. */
+/* Returns true if the cluster is unhealthy although no node reports an error. This happens for a few
+ * milliseconds during a leadership transfer, while a partition has no leader. */
 static bool may_be_transient(const struct flotilla_cluster_info *info)
 {
     for (size_t i = 0; i < info->problem_count; i++) {
@@ -215,7 +217,7 @@ static int status(const struct cli_command *self, int argc, char **argv)
     return rc;
 }
 
-/* 0 after saying that `text` is no node number. */
+/* Parses a node id. Returns 0 after printing an error. */
 static uint32_t parse_node(const struct cli_command *self, const char *text)
 {
     char *end;
@@ -339,7 +341,8 @@ static int throttle_node(const struct cli_command *self, struct cli_session *s, 
     return CLI_OK;
 }
 
-/* Continues after a node fails, because the limits matter most while a node is down. */
+/* Applies the limits to every node and returns the exit status. It continues after a node fails, because the
+ * limits matter most while a node is down. */
 static int throttle_all(const struct cli_command *self, struct cli_session *s, uint64_t min, uint64_t max)
 {
     const struct flotilla_cluster_info *info = NULL;

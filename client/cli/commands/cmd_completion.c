@@ -1,13 +1,14 @@
-/* flotilla completion: a script for bash, zsh or fish, made from the table of commands; options come from
- * each command's own --help. */
+/* The command `flotilla completion`, which prints a completion script for bash, zsh or fish. The script lists
+ * the commands of cli_commands and reads each command's options from its --help at completion time. */
 #include "client/cli/commands/commands.h"
 
 #include <string.h>
 
-/* ---- names that the cluster has ---- */
+/* ---- topic and group names ---- */
 
-/* For each kind of name, between `open` and `call`, the commands whose first argument is one; then what
- * prints the names, and `end`. */
+/* Prints one shell `case` branch for topics and one for groups. A branch consists of `open`, the commands
+ * whose first argument is such a name (joined by `between`), `call`, the arguments that list the names, and
+ * `end`. */
 static void print_lists(const char *open, const char *between, const char *call, const char *end)
 {
     static const char *const kinds[][2] = {{"TOPIC", "topic"}, {"GROUP", "group"}};
@@ -61,9 +62,9 @@ static void print_bash(void)
           stdout);
 }
 
-/* ---- what zsh and fish show beside each word ---- */
+/* ---- descriptions for zsh and fish ---- */
 
-/* A line: what was typed before, the next word, what that does; between tabs. */
+/* Prints one tab-separated row: the words already typed, the next word, and its description. */
 static void print_line(const char *typed, const char *word, size_t size, const char *summary, bool quoted)
 {
     printf("%s\t%.*s\t", typed, (int)size, word);
@@ -73,7 +74,7 @@ static void print_line(const char *typed, const char *word, size_t size, const c
     putchar('\n');
 }
 
-/* Commands have two words at most. */
+/* Prints the rows for all commands. It assumes that a command name has at most two words. */
 static void print_table(bool quoted)
 {
     for (size_t i = 0; cli_commands[i] != NULL; i++) {

@@ -1,4 +1,4 @@
-/* flotilla consume: records in, lines out. */
+/* The command `flotilla consume`, which prints records as lines of text or JSON. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/assignment.h"
 #include "client/cli/util/connect.h"
@@ -22,24 +22,25 @@ struct consume {
     struct flotilla_client *client;
     char **topics;
     size_t topic_count;
-    const char *pattern; /* of topics; NULL: none */
+    const char *pattern; /* Topic pattern to subscribe to, or NULL. */
     const char *format;
-    const char *group; /* NULL: none */
+    const char *group; /* Consumer group, or NULL. */
     int64_t partition;
-    int64_t count; /* 0: no limit */
+    int64_t count; /* Number of records to print, or 0 for no limit. */
     bool exit_at_end;
-    bool group_begins_at_end; /* where it has committed nothing */
+    bool group_begins_at_end; /* Whether a partition without a committed offset starts at the end. */
     enum flotilla_start start;
     int64_t start_value;
     int64_t printed;
     uint64_t committed_ns;
-    int output_errno; /* why standard output takes no more; 0: it does */
-    bool joins;       /* as a member of the group */
+    int output_errno; /* The error that occurred on stdout, or 0. */
+    bool joins;       /* Whether the consumer joins the group as a member. */
     bool is_leaving;
     struct shares shares;
 };
 
-/* Nothing given: the group's committed offset, or the end without a group. */
+/* Sets the start position from --from. The default is the committed offset with a group, the beginning with
+ * --exit-at-end, and the end otherwise. Returns false after printing an error. */
 static bool parse_from(struct consume *c, const char *from)
 {
     if (from == NULL) {
@@ -101,7 +102,8 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
     }
 }
 
-/* "orders/1: offset 99 is out of range: there are 0 to 41" */
+/* Prints a partition's error, with the valid range if the requested offset is out of range. Returns the exit
+ * status. */
 static int partition_failed(const struct consume *c, const struct flotilla_batch *batch)
 {
     int status = flotilla_batch_status(batch), timeout_ms = (int)c->target->timeout_ms;
@@ -139,8 +141,8 @@ static int take_batch(struct consume *c, struct flotilla_batch *batch)
     }
 }
 
-/* Only what is out is committed: a record that the next command in the pipe has not been given is read again.
- */
+/* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
+ * never reached the pipe is read again. */
 static void commit_now_and_then(struct consume *c, struct flotilla_consumer *consumer)
 {
     uint64_t now = cli_now_ns();
@@ -150,14 +152,15 @@ static void commit_now_and_then(struct consume *c, struct flotilla_consumer *con
     }
 }
 
-/* Also while there is nothing to write: `consume | head -n 1` on a quiet topic. */
+/* Returns true if stdout is a pipe whose reader has exited. This lets `consume | head -n 1` end on an idle
+ * topic, where no write would fail. */
 static bool reader_is_gone(void)
 {
     struct pollfd out = {.fd = STDOUT_FILENO};
     return poll(&out, 1, 0) == 1 && (out.revents & POLLERR) != 0;
 }
 
-/* A closed pipe is how `consume | head` ends. */
+/* Returns the exit status for a failed write. A closed pipe is the normal end of `consume | head`. */
 static int output_failed(const struct consume *c)
 {
     if (c->output_errno == EPIPE) {
@@ -183,7 +186,8 @@ static int last_commit(struct consume *c, struct flotilla_consumer *consumer, in
     return status;
 }
 
-/* Everything is read; in a group that is only known once nobody's share changes any more. */
+/* Returns true if --exit-at-end is set and every assigned partition has been read to its end. A group member
+ * also waits until the assignment is stable. */
 static bool all_read(struct consume *c, struct flotilla_consumer *consumer)
 {
     const struct flotilla_membership *membership = NULL;
@@ -208,7 +212,8 @@ static bool waits_for_group(const struct consume *c, struct flotilla_consumer *c
     return waits;
 }
 
-/* A script must not wait for ever for the end of a partition, or for a group, that nobody leads. */
+/* With --exit-at-end, fails if nothing arrives within --timeout. Otherwise a script would wait forever for a
+ * partition without a leader or a group without a coordinator. Returns CLI_OK or an exit status. */
 static int check_silence(const struct consume *c, struct flotilla_consumer *consumer, uint64_t heard_ns)
 {
     const struct share *share = shares_first_before_end(&c->shares);
@@ -233,7 +238,8 @@ static int check_silence(const struct consume *c, struct flotilla_consumer *cons
     return CLI_OK;
 }
 
-/* A backup that was cut short must not pass for a whole one. */
+/* Returns CLI_INTERRUPTED if a signal ended a finite read early, so a script does not mistake a truncated
+ * backup for a complete one. Otherwise returns `status`. */
 static int check_interrupted(const struct consume *c, int status)
 {
     bool has_end = c->exit_at_end || c->count > 0;
@@ -270,7 +276,7 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
     return is_done ? status : check_interrupted(c, status);
 }
 
-/* What moves to another member is committed first; what is printed to nobody is not. */
+/* Commits before partitions are revoked, unless a write to stdout has failed, and updates the assignment. */
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
 {
@@ -339,7 +345,8 @@ static int consume(struct consume *c, const struct flotilla_options *options)
     return status;
 }
 
-/* Names with * or ? are a pattern, of which a group can have one. Takes it out of the list. */
+/* Moves a topic name that contains * or ? from the topic list to `pattern`. Only a group member may have a
+ * pattern, and only one. Returns false after printing an error. */
 static bool take_pattern(struct consume *c)
 {
     size_t kept = 0;
@@ -384,7 +391,7 @@ static bool set_settings(const struct cli_command *command, struct flotilla_opti
 
 static bool set_options(const struct consume *c, struct flotilla_options *library)
 {
-    /* An offset that does not exist must not silently become another. */
+    /* An explicit offset that is out of range is an error and must not be reset silently. */
     const char *reset = c->start == FLOTILLA_START_OFFSET ? "error"
                         : c->group_begins_at_end          ? "latest"
                                                           : "earliest";

@@ -1,4 +1,4 @@
-/* flotilla group list | describe | members | remove | delete */
+/* The commands `flotilla group list`, `describe`, `members`, `remove` and `delete`. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/group_lag.h"
@@ -118,7 +118,7 @@ static void number_cell(struct cli_table *table, int64_t number)
     cli_table_cell(table, number >= 0 ? "%" PRId64 : "-", number);
 }
 
-/* "0.4 s", "12 s", "3 min", "5 h", "9 d" */
+/* Formats a duration as "0.4 s", "12 s", "3 min", "5 h" or "9 d". Returns `out`. */
 static const char *span_text(char *out, size_t size, int64_t milliseconds)
 {
     double seconds = (double)milliseconds / 1000;
@@ -148,7 +148,8 @@ static bool ends_with_uuid(const char *text, size_t size)
     return size >= length;
 }
 
-/* Of a member's id, up to the first eight digits of the UUID in it: `group members` shows it whole. */
+/* Adds a cell with the owner's id. A trailing UUID is shortened to eight digits; `group members` shows the
+ * full id. */
 static void owner_cell(struct cli_table *table, const struct flotilla_group_member *owner)
 {
     const char *name = owner == NULL                ? "-"
@@ -224,7 +225,7 @@ static int describe(const struct cli_command *self, int argc, char **argv)
 
 /* ---- members ---- */
 
-/* "orders 0-2,5 clicks 1" */
+/* Formats a sorted partition list with ranges, such as "orders 0-2,5 clicks 1". */
 static void partitions_text(char *out, size_t size, const struct flotilla_partition *const *p, size_t count)
 {
     size_t used = 0;

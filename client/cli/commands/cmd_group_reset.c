@@ -1,4 +1,4 @@
-/* flotilla group reset: moves a group's offsets while nobody reads. */
+/* The command `flotilla group reset`, which moves the committed offsets of a group that has no members. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/position.h"
@@ -13,15 +13,15 @@ struct reset {
     const char *to;
     int64_t shift_by;
     struct cli_list topics;
-    int64_t partition; /* -1: all */
+    int64_t partition; /* The partition to reset, or -1 for all. */
     bool dry_run;
     enum flotilla_start start;
     int64_t value;
 };
 
 struct move {
-    struct flotilla_group_offset offset; /* what will be committed */
-    int64_t before;                      /* -1: nothing */
+    struct flotilla_group_offset offset; /* The offset to commit. */
+    int64_t before;                      /* The previously committed offset, or -1 if there is none. */
 };
 
 struct plan {
@@ -44,7 +44,7 @@ static int64_t committed(const struct flotilla_offsets *offsets, const char *top
     return -1;
 }
 
-/* Where the group will stand in one partition: always within the log. */
+/* Computes the new offset of one partition, clamped to the range of its log. Returns 0 or a library error. */
 static int target(struct reset *r, const struct flotilla_topic_info *topic, uint32_t index, int64_t before,
                   int64_t *offset)
 {
@@ -88,7 +88,8 @@ static int plan_topic(struct reset *r, struct plan *plan, const struct flotilla_
     return 0;
 }
 
-/* The topics that were named, else all in which the group has offsets. */
+/* Plans the reset of the topics given with --topic, or else of all topics in which the group has offsets.
+ * Returns 0 or a library error. */
 static int plan_all(struct reset *r, struct plan *plan, const struct flotilla_offsets *offsets)
 {
     size_t named = r->topics.count, count = named > 0 ? named : offsets->count;
@@ -167,7 +168,8 @@ static int explain(const struct reset *r, int rc)
     return cli_failed(r->command, &r->session.target, rc, r->session.error);
 }
 
-/* Before anything else is said: members that have not committed yet hide behind "no offsets". */
+/* Returns FLOTILLA_ERR_GROUP_NOT_EMPTY if the group has members. This check runs first; otherwise a group
+ * whose members have not committed yet would get the misleading "no offsets" error. */
 static int refuse_members(struct reset *r)
 {
     const struct flotilla_group_description *group = NULL;

@@ -1,4 +1,4 @@
-/* flotilla log ...: a node's files, read offline. */
+/* The commands `flotilla log dump` and `verify`, which read a node's files offline. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/record_json.h"
 
@@ -12,10 +12,10 @@ enum { MESSAGE_SIZE = 512 };
 struct printer {
     bool json;
     bool records;
-    bool quiet; /* verify: problems only */
+    bool quiet; /* Set by `log verify`, which prints only problems, and prints them to stdout. */
 };
 
-/* One line of JSON; takes the object over. */
+/* Prints the object as one line of JSON and frees it. */
 static void print_json(json_t *object)
 {
     json_dumpf(object, stdout, JSON_COMPACT);

@@ -1,4 +1,4 @@
-/* flotilla produce: lines in, records out. */
+/* The command `flotilla produce`, which sends each input line as a record. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
@@ -15,7 +15,8 @@ enum {
     HEADERS_MAX = 32,
     PROGRESS_EVERY_NS = 1000000000,
     FLUSH_STEP_MS = 50,
-    INTERRUPTS_MAX = 2 /* the first one ends the input, the second the wait for acknowledgements */
+    /* The first signal ends the input, and the second ends the wait for acknowledgements. */
+    INTERRUPTS_MAX = 2
 };
 
 struct produce {
@@ -82,7 +83,7 @@ static void show_progress(struct produce *p, bool last)
             last ? "\n" : "");
 }
 
-/* Waits until the record number `sent` is due. */
+/* Waits until --rate allows the next record to be sent. */
 static void keep_rate(struct produce *p, struct flotilla_producer *producer)
 {
     if (p->rate == 0) {
@@ -127,8 +128,8 @@ static int send_text(struct produce *p, struct flotilla_producer *producer, cons
     return send_record(p, producer, &r);
 }
 
-/* A record as it was: key, value, headers and time, in the partition that it came from, as far as the line
- * has them. */
+/* Sends a line in the format of `consume --json`. The record keeps the key, headers, timestamp and partition
+ * that the line specifies. Returns 0 or a library error. */
 static int send_json(struct produce *p, struct flotilla_producer *producer, const char *line, size_t size)
 {
     struct record_json json;
@@ -167,7 +168,8 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
             show_progress(p, false);
         }
     }
-    if (status == 0 && interrupt_count() == 0 && ferror(in)) { /* a directory, a disk that fails */
+    /* The input is a directory, for example, or the disk failed. */
+    if (status == 0 && interrupt_count() == 0 && ferror(in)) {
         snprintf(p->bad_input, sizeof(p->bad_input), "cannot read the input: %s", strerror(errno));
         status = FLOTILLA_ERR_INVALID_ARGUMENT;
     }
@@ -252,7 +254,7 @@ static int produce(struct produce *p, const struct cli_target *target, const str
     if (client == NULL) {
         return CLI_USAGE;
     }
-    /* Before a line is read: whoever types them learns at once that there is no such topic. */
+    /* Check the topic before reading input, so an interactive user sees the error immediately. */
     int status =
         p->create ? CLI_OK : cli_find_topic(p->command, target, client, p->topic, p->partition, NULL);
     if (status == CLI_OK) {

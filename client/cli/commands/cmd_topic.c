@@ -1,4 +1,4 @@
-/* flotilla topic ... */
+/* The `flotilla topic` commands: create, list, describe, alter and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 
@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* "name=value" items as the pairs that the library takes. The result's strings are its own. */
+/* Splits NAME=VALUE items into the array of names and values that the library expects. The caller frees it
+ * with free_pairs. Returns NULL after printing an error. */
 static char **config_pairs(const struct cli_command *self, const struct cli_list *list)
 {
     char **pairs = calloc(2 * list->count + 1, sizeof(*pairs));
@@ -43,7 +44,8 @@ static void free_pairs(char **pairs, size_t count)
 
 enum { CHECK_TIMEOUT_MS = 1000 };
 
-/* The majority of two replicas is two: such a topic is less available than one with a single replica. */
+/* Prints a warning. The majority of two replicas is two, so such a topic is less available than one with a
+ * single replica. */
 static void warn_about_two_replicas(const char *topic)
 {
     fprintf(
@@ -58,7 +60,8 @@ static bool has_two_replicas(const struct flotilla_topic_info *topic)
     return topic->partition_count > 0 && topic->partitions[0]->replica_count == 2;
 }
 
-/* `replicas` 0 stands for the cluster's default, which is two on a cluster of two nodes. */
+/* Creates the topic and warns if it has two replicas. `replicas` 0 selects the cluster's default, which is
+ * two on a two-node cluster. Returns 0 or a library error. */
 static int create_and_check(struct cli_session *s, uint32_t partitions, uint32_t replicas, char **pairs,
                             size_t pair_count)
 {
@@ -132,7 +135,7 @@ static json_t *partition_json(const struct flotilla_partition_info *p)
                      numbers_json(p->replicas, p->replica_count));
 }
 
-/* What a list of all topics tells of one. */
+/* Returns the JSON object that `topic list` prints for one topic. */
 static json_t *topic_json(const struct flotilla_topic_info *topic)
 {
     json_t *partitions = json_array();

@@ -1,4 +1,4 @@
-/* All sub-commands, in the order in which the help lists them. */
+/* The table of sub-commands, in the order in which the help lists them. */
 #include "client/cli/commands/commands.h"
 
 /* clang-format off */

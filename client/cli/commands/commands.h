@@ -1,4 +1,4 @@
-/* Every sub-command, for the table in main.c. */
+/* Declares every sub-command, for the table in commands.c. */
 #ifndef CLI_COMMANDS_COMMANDS_H
 #define CLI_COMMANDS_COMMANDS_H
 

@@ -1,4 +1,5 @@
-/* flotilla demo: an order fan-out through the death of a node, with an independent check of what came out. */
+/* The command `flotilla demo`. It sends orders to four consumer groups, kills a node halfway through, and
+ * verifies that every group received every acknowledged order. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/demo/source.h"
 #include "client/cli/demo/view.h"
@@ -17,7 +18,8 @@ enum {
     RESTART_AFTER_MS = 3000,
     TICK_MS = 200,
     STATUS_TIMEOUT_MS = 250,
-    SECONDS_MIN = 5 /* however few messages: time to see the kill */
+    /* Minimum duration, which leaves time to watch the failover even with few messages. */
+    SECONDS_MIN = 5
 };
 
 static const char topic_name[] = "order.created";
@@ -35,11 +37,12 @@ struct demo {
     struct demo_view view;
     bool json;
     bool keep;
-    unsigned victim; /* 0: none yet */
+    unsigned victim; /* The killed node, or 0 before the kill. */
     uint64_t killed_ns;
     bool recovery_told;
     bool restarted;
-    uint32_t leads[NODES + 1]; /* by node, of the demo's topic; [0]: led by nobody */
+    /* Number of partitions that each node leads. Index 0 counts those without a leader. */
+    uint32_t leads[NODES + 1];
     struct demo_node_view nodes[NODES];
 };
 
@@ -75,7 +78,7 @@ static void show(struct demo *d, bool last)
     demo_view_show(&d->view, &d->fleet, d->nodes, NODES, last);
 }
 
-/* ---- the fault ---- */
+/* ---- fault injection ---- */
 
 static bool kill_busiest(struct demo *d)
 {
@@ -149,13 +152,13 @@ static bool steer(struct demo *d)
     return ok && (d->killed_ns == 0 || d->restarted || restart_victim(d));
 }
 
-/* ---- the verdict ---- */
+/* ---- results ---- */
 
 struct result {
-    struct ledger_verdict total; /* summed over the groups */
+    struct ledger_verdict total; /* Counts summed over all groups. */
     uint64_t read[GROUPS];
-    bool clean;    /* nothing acknowledged was lost, repeated, reordered or altered */
-    bool complete; /* and everything was acknowledged */
+    bool clean;    /* No acknowledged record was lost, duplicated, reordered or altered. */
+    bool complete; /* Every record was acknowledged. */
 };
 
 static struct result judge(const struct demo *d)
@@ -175,7 +178,8 @@ static struct result judge(const struct demo *d)
     return r;
 }
 
-/* null: there was no kill, or no acknowledgement after it. */
+/* Returns JSON null for a negative time, which means that there was no kill or no acknowledgement after
+ * it. */
 static json_t *milliseconds_json(double milliseconds)
 {
     return milliseconds >= 0 ? json_real(milliseconds) : json_null();
@@ -252,7 +256,7 @@ static void print_table(const struct demo *d, const struct result *r)
     print_conclusion(r, d->fleet.count);
 }
 
-/* ---- */
+/* ---- the command ---- */
 
 static bool prepare(struct demo *d)
 {

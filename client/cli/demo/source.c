@@ -1,3 +1,4 @@
+/* Generates the demo's order events, and loads a file as a list of messages. */
 #include "client/cli/demo/source.h"
 
 #include <errno.h>
@@ -29,7 +30,8 @@ static void order(void *data, uint64_t number, const void **key, size_t *key_siz
 
 const struct fleet_source demo_orders = {order, NULL};
 
-/* The line's number is its key, so that lines spread over the partitions. */
+/* Returns line `number` of the file. The key is the line number, which spreads the lines over the
+ * partitions. */
 static void line(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
                  size_t *value_size, char *scratch, size_t scratch_size)
 {

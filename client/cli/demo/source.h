@@ -1,4 +1,4 @@
-/* What the demo sends: order events made up from their number, or the lines of a real file. */
+/* Message sources for the demo: order events generated from the message number, or the lines of a file. */
 #ifndef CLI_DEMO_SOURCE_H
 #define CLI_DEMO_SOURCE_H
 
@@ -8,11 +8,12 @@ struct demo_file {
     char *text;
     size_t size;
     uint64_t lines;
-    const char **starts; /* of each line, and one past the last */
+    const char **starts; /* Start of each line, followed by the end of the last line. */
 };
 
 extern const struct fleet_source demo_orders;
-/* False with a reason when the file can't be read, is empty, or holds a line that no record can take. */
+/* Loads a file and splits it into lines. Returns false and sets `reason` if the file is unreadable, is empty,
+ * or has a line that is too long for a record. The caller calls demo_file_close in either case. */
 bool demo_file_load(struct demo_file *file, const char *path, char *reason, size_t reason_size);
 void demo_file_close(struct demo_file *file);
 struct fleet_source demo_file_source(struct demo_file *file);

@@ -1,3 +1,4 @@
+/* Draws the demo's progress as a terminal dashboard or as plain lines. */
 #include "client/cli/demo/view.h"
 
 #include "client/cli/cli.h"
@@ -46,7 +47,7 @@ void demo_view_say(struct demo_view *v, const char *format, ...)
     if (v->quiet) {
         return;
     }
-    /* Under a picture it waits for the next one: both appear in one write. */
+    /* While the dashboard is visible, the line is buffered and written together with the next redraw. */
     FILE *out = v->drawn_lines > 0 ? v->events_stream : stdout;
     fprintf(out, "%5.1f s  ", seconds(v));
     va_start(arguments, format);
@@ -76,7 +77,8 @@ static void measure(struct demo_view *v, const struct fleet *f)
     v->last_ns = now;
 }
 
-/* Padded before it is coloured: escape sequences have no width. */
+/* Prints one node's state. The text is padded before it is coloured, because printf would count the escape
+ * sequences. */
 static void put_node(FILE *out, unsigned id, const struct demo_node_view *n)
 {
     char text[32];
@@ -105,7 +107,7 @@ static void print_plain(const struct demo_view *v, const struct fleet *f, const 
     fflush(stdout);
 }
 
-/* ---- the picture ---- */
+/* ---- the dashboard ---- */
 
 static unsigned bar_width(void)
 {
@@ -168,7 +170,7 @@ static void draw(struct demo_view *v, const struct fleet *f, const struct demo_n
     }
     fputs(wrap_on, out);
     fclose(out);
-    fwrite(picture, 1, size, stdout); /* at once: a picture in pieces flickers */
+    fwrite(picture, 1, size, stdout); /* A single write avoids flicker. */
     fflush(stdout);
     free(picture);
 }

@@ -1,5 +1,5 @@
-/* What the demo shows while it runs: on a terminal a picture that is redrawn in place under the lines that
- * tell what happened; elsewhere plain lines; with --json nothing. */
+/* The demo's progress display. On a terminal, a dashboard is redrawn in place below a log of events. Other
+ * outputs get plain lines, and --json suppresses the display. */
 #ifndef CLI_DEMO_VIEW_H
 #define CLI_DEMO_VIEW_H
 
@@ -8,7 +8,7 @@
 
 struct demo_node_view {
     bool down;
-    uint32_t leads; /* partitions of the demo's topic */
+    uint32_t leads; /* Number of the demo topic's partitions that the node leads. */
 };
 
 enum { DEMO_ROWS_MAX = FLEET_READERS_MAX + 1 };
@@ -21,21 +21,23 @@ struct demo_view {
     unsigned ticks;
     uint64_t started_ns;
     uint64_t last_ns;
-    uint64_t last_count[DEMO_ROWS_MAX]; /* acknowledged, then read by each group */
+    /* Row 0 counts acknowledged records, and the other rows count each group's reads. */
+    uint64_t last_count[DEMO_ROWS_MAX];
     double rate[DEMO_ROWS_MAX];
-    char *events; /* told since the last picture */
+    char *events; /* Event lines buffered since the last redraw. */
     size_t events_size;
     FILE *events_stream;
 };
 
 void demo_view_init(struct demo_view *v, bool quiet);
-/* One line, with the time since the start. */
+/* Prints an event line, prefixed with the time since the start. */
 void demo_view_say(struct demo_view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Call often; on no terminal most calls print nothing, but a `last` one does. */
+/* Updates the display; call it on every tick. If stdout is not a terminal, it prints only on some ticks and
+ * when `last` is true. */
 void demo_view_show(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
                     unsigned node_count, bool last);
 void demo_view_close(struct demo_view *v);
-/* Gives the terminal back its cursor; for an interrupted demo. */
+/* Restores the terminal's cursor and line wrapping after an interrupt. */
 void demo_view_restore_terminal(void);
 
 #endif

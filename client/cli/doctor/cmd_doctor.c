@@ -1,4 +1,4 @@
-/* flotilla doctor: a node's host and settings, before it starts or while it runs. */
+/* The command `flotilla doctor`, which checks a node's host and settings before or while the node runs. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/doctor/doctor.h"
 

@@ -1,5 +1,4 @@
-/* Where the data lies: whether it may be written, how much room there is, and how long a sync takes, for
- * which every acknowledgement waits. */
+/* Checks of the data directory: ownership, write access, file system type, free space and sync latency. */
 #include "client/cli/bench/bench.h"
 #include "client/cli/doctor/doctor.h"
 #include "node/config/cluster_id.h"
@@ -17,7 +16,7 @@
 
 enum { APPENDS = 200, APPEND_SIZE = 4096, XFS_MAGIC = 0x58465342 };
 
-/* The directory itself, or the nearest one above it that exists. */
+/* Writes `directory` to `out` if it exists, and otherwise its nearest existing ancestor. */
 static void existing(const char *directory, char *out, size_t size)
 {
     snprintf(out, size, "%s", directory);
@@ -68,7 +67,7 @@ static void check_room(struct doctor_report *r, const char *directory)
     uint64_t available = (uint64_t)fs.f_bavail * fs.f_frsize, total = (uint64_t)fs.f_blocks * fs.f_frsize;
     cli_bytes(room, sizeof(room), available);
     cli_bytes(size, sizeof(size), total);
-    bool out_of_inodes = fs.f_files != 0 && fs.f_favail == 0; /* btrfs counts none */
+    bool out_of_inodes = fs.f_files != 0 && fs.f_favail == 0; /* btrfs reports zero inodes. */
     enum doctor_state state = available < (1u << 30) || out_of_inodes ? DOCTOR_CHANGE
                               : available < total / 10                ? DOCTOR_CONSIDER
                                                                       : DOCTOR_FINE;
@@ -105,7 +104,8 @@ static void check_sync(struct doctor_report *r, const char *directory)
     }
 }
 
-/* What the node would say when it refuses to start: what is wrong, then a colon, then what to do. */
+/* Runs the node's own start-up check of the data directory. Its error has the form "problem: remedy", which
+ * is split into a finding and its advice. Returns true if the check passes. */
 static bool check_owner(struct doctor_report *r, const struct node_config *config)
 {
     char message[1400];

@@ -1,18 +1,18 @@
-/* What `flotilla doctor` looks at. Each check adds what it found, how bad that is, and what to do about it.
- */
+/* The checks of `flotilla doctor`. Each check appends findings to a struct doctor_report. A finding consists
+ * of an observation, a severity and advice. */
 #ifndef CLI_DOCTOR_DOCTOR_H
 #define CLI_DOCTOR_DOCTOR_H
 
 #include "client/cli/cli.h"
 #include "node/config/config.h"
 
-enum doctor_state { DOCTOR_FINE, DOCTOR_CONSIDER, DOCTOR_CHANGE }; /* from best to worst */
+enum doctor_state { DOCTOR_FINE, DOCTOR_CONSIDER, DOCTOR_CHANGE }; /* Ordered by increasing severity. */
 
 struct doctor_finding {
     enum doctor_state state;
     char check[24];
     char found[256];
-    char advice[320]; /* what to change and why; "" when all is fine */
+    char advice[320]; /* The recommended change and its reason, or "" if none is needed. */
 };
 
 struct doctor_report {
@@ -20,21 +20,23 @@ struct doctor_report {
     size_t count;
 };
 
-/* Returns the finding, whose advice is filled in with doctor_advise. */
+/* Appends a finding and returns it for doctor_advise. The pointer is valid until the next doctor_add. */
 struct doctor_finding *doctor_add(struct doctor_report *r, enum doctor_state state, const char *check,
                                   const char *format, ...) __attribute__((format(printf, 4, 5)));
 void doctor_advise(struct doctor_finding *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
-enum doctor_state doctor_worst(const struct doctor_report *r); /* DOCTOR_FINE of an empty one */
-void doctor_print(const struct doctor_report *r, bool json);   /* aligned text, or a line of JSON each */
+/* Returns the highest severity in the report, or DOCTOR_FINE if it is empty. */
+enum doctor_state doctor_worst(const struct doctor_report *r);
+/* Prints the findings as aligned text, or as one line of JSON each. */
+void doctor_print(const struct doctor_report *r, bool json);
 void doctor_close(struct doctor_report *r);
 
-/* host.c */
+/* Host checks (host.c). */
 void doctor_files(struct doctor_report *r, const struct node_config *config);
 void doctor_memory(struct doctor_report *r, const struct node_config *config);
 void doctor_clock(struct doctor_report *r);
-/* disk.c */
+/* Data directory checks (disk.c). */
 void doctor_disk(struct doctor_report *r, const struct node_config *config);
-/* network.c */
+/* Network checks (network.c). */
 void doctor_ports(struct doctor_report *r, const struct node_config *config);
 void doctor_addresses(struct doctor_report *r, const struct node_config *config);
 

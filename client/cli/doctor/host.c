@@ -1,4 +1,4 @@
-/* Limits, memory and the clock. */
+/* Checks of the open-file limit, memory and the clock. */
 #include "client/cli/doctor/doctor.h"
 
 #include "node/frontend/common/file_budget.h"
@@ -47,7 +47,7 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
     }
 }
 
-/* The first line of a small file of the kernel's; "" when there is none. */
+/* Reads the first line of a /proc or /sys file into `out` and returns `out`, which is empty on an error. */
 static const char *read_line(const char *path, char *out, size_t size)
 {
     FILE *f = fopen(path, "re");
@@ -61,7 +61,7 @@ static const char *read_line(const char *path, char *out, size_t size)
     return out;
 }
 
-/* What this process may use: the machine's memory, or less in a container. */
+/* Returns the machine's memory, or the cgroup's memory limit if that is lower. */
 static uint64_t memory_bytes(void)
 {
     struct sysinfo info;

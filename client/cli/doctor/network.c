@@ -1,4 +1,4 @@
-/* Ports, and whether nodes and clients can find each other under the names they are told. */
+/* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
 
 #include <arpa/inet.h>
@@ -31,7 +31,8 @@ static bool is_loopback(const struct sockaddr *a)
            ntohl(((const struct sockaddr_in *)(const void *)a)->sin_addr.s_addr) >> 24 == 127;
 }
 
-/* What Debian's /etc/hosts gives a host's own name: the other hosts get another answer. */
+/* Returns true for 127.0.1.1, to which Debian's /etc/hosts maps the local host name. Other hosts resolve that
+ * name to the real address. */
 static bool is_own_name(const struct sockaddr *a)
 {
     return a->sa_family == AF_INET &&
@@ -46,7 +47,7 @@ static bool is_any(const struct sockaddr *a)
     return a->sa_family == AF_INET && ((const struct sockaddr_in *)(const void *)a)->sin_addr.s_addr == 0;
 }
 
-/* 0, or why a socket cannot be bound there. */
+/* Returns 0 if a socket can listen on the address, and otherwise the errno. */
 static int try_bind(const struct addrinfo *a)
 {
     int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
@@ -116,7 +117,7 @@ void doctor_ports(struct doctor_report *r, const struct node_config *config)
     check_port(r, config->listen_host, config->peer_port, "peer-port");
 }
 
-/* Whether other machines are part of the cluster. */
+/* Returns true if the peers are on more than one host. */
 static bool spans_hosts(const struct node_config *config)
 {
     for (unsigned i = 1; i < config->peer_count; i++) {
@@ -150,8 +151,9 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
     freeaddrinfo(list);
 }
 
-/* Unlike advertise-host, a listener may serve another network, from which its host resolves differently or,
- * behind a port mapping, is a loopback address. So these findings are only advice. */
+/* Checks a listener's advertised address. A listener may serve another network, where its host name resolves
+ * differently or where a port mapping makes a loopback address valid. The findings are therefore only
+ * advice. */
 static void check_listener(struct doctor_report *r, const struct node_config *config,
                            const struct listener_config *l)
 {

@@ -1,4 +1,4 @@
-/* What the checks found, for people and for scripts. */
+/* Collects the doctor's findings and prints them as text or JSON. */
 #include "client/cli/doctor/doctor.h"
 
 #include <jansson.h>

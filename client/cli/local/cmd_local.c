@@ -1,4 +1,4 @@
-/* flotilla local ...: a cluster on this machine, and the faults one wants to try on it. */
+/* The `flotilla local` commands, which run a cluster on this machine and inject faults into it. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/local/local.h"
 
@@ -14,12 +14,13 @@ enum { NODES_DEFAULT = 3, READY_TIMEOUT_MS = 30000 };
 
 static const char DIRECTORY_HELP[] = "the cluster's directory";
 
-/* Every `local` command but `start` works on a cluster that exists; what else it takes: */
+/* Flags for the arguments that a `local` command accepts in addition to --dir. `local start` has its own
+ * parser. */
 enum { TAKES_NODE = 1, TAKES_JSON = 2, TAKES_NOW = 4, TAKES_LINES = 8 };
 
 struct local_target {
     struct local_cluster cluster;
-    unsigned node; /* 0 when the command takes none */
+    unsigned node; /* The NODE argument, or 0 if the command has none. */
     bool json;
     bool now;
     bool follow;
@@ -83,7 +84,7 @@ static const char *state_name(enum local_state state)
     return state == LOCAL_RUNNING ? "running" : state == LOCAL_PAUSED ? "paused" : "down";
 }
 
-/* Resident memory in bytes, 0 when unknown. */
+/* Returns the resident memory of a process in bytes, or 0 if it is unknown. */
 static uint64_t resident_bytes(pid_t pid)
 {
     char path[64];
@@ -147,7 +148,7 @@ static void print_status(const struct local_cluster *c)
     cli_table_destroy(table);
 }
 
-/* A cluster keeps the shape it was laid out with. */
+/* Warns if the options differ from the existing cluster, whose layout cannot be changed. */
 static void warn_about_ignored(const struct cli_command *self, const struct local_cluster *c, int64_t nodes,
                                int64_t port_base, const struct cli_list *node_options)
 {
@@ -268,7 +269,8 @@ static int resume_node(const struct cli_command *self, int argc, char **argv)
     return signal_node(self, argc, argv, SIGCONT, false);
 }
 
-/* With a node missing it could take for ever until the cluster is ready. */
+/* Returns true if all nodes are running. Otherwise the cluster cannot become ready, and waiting is
+ * pointless. */
 static bool is_complete(const struct local_cluster *c)
 {
     unsigned running = 0;

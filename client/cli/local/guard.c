@@ -1,3 +1,4 @@
+/* The thread that cleans up and exits when the process is interrupted. */
 #include "client/cli/local/guard.h"
 
 #include "client/cli/cli.h"
@@ -23,7 +24,8 @@ static void *watch(void *argument)
 bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data)
 {
     static const int wanted[] = {SIGINT, SIGTERM, SIGHUP};
-    if (interrupt_count() > 0) { /* during the cleanup after an earlier guard */
+    /* A signal arrived during the cleanup that followed an earlier guard. */
+    if (interrupt_count() > 0) {
         exit(CLI_INTERRUPTED);
     }
     *g = (struct guard){.clear_away = clear_away, .data = data};

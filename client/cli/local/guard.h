@@ -1,6 +1,7 @@
-/* Ctrl-C where something has to be cleared away: SIGINT, SIGTERM and SIGHUP are taken by a thread that does
- * so and ends the process with status 130, whatever the other threads are waiting for. A second signal cuts
- * the cleanup short. */
+/* Cleanup on Ctrl-C for commands that create temporary clusters or topics.
+ *
+ * A dedicated thread waits for SIGINT, SIGTERM and SIGHUP. It runs the cleanup and exits with status 130,
+ * even if the other threads are blocked. A second signal aborts the cleanup. */
 #ifndef CLI_LOCAL_GUARD_H
 #define CLI_LOCAL_GUARD_H
 
@@ -16,11 +17,12 @@ struct guard {
     sigset_t signals;
 };
 
-/* Call before any other thread is started: they inherit the signals' being blocked. Signals that are ignored
- * (nohup) stay so. `clear_away` runs on the guard's thread, at any moment until guard_stop. */
+/* Starts the guard. Call it before starting any other thread, because threads inherit the signal mask.
+ * Ignored signals (nohup) stay ignored. `cleanup` may run on the guard's thread at any time until guard_stop.
+ * Returns false if the thread cannot be started. */
 bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data);
-/* Call before the ordinary cleanup, which a first signal then does not interrupt (interrupt.h). Has no effect
- * if guard_start did not succeed. */
+/* Stops the guard. Call it before the normal cleanup, which then takes two signals to interrupt (see
+ * interrupt.h). It has no effect if guard_start failed. */
 void guard_stop(struct guard *g);
 
 #endif

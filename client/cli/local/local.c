@@ -1,4 +1,4 @@
-/* Where a cluster's files and ports are: its directory and cluster.json. */
+/* The layout of a local cluster: its directories, its ports and cluster.json. */
 #include "client/cli/local/local_internal.h"
 
 #include <arpa/inet.h>
@@ -96,7 +96,7 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
                local_fail(c, "port %u is in use; choose another --port-base, or none for a free range",
                           taken);
     }
-    /* Start at a place of this process's own, so that clusters started together rarely try the same range. */
+    /* The search starts at a range derived from the pid, so concurrently started clusters rarely collide. */
     int64_t ranges = (PORT_LAST - PORT_FIRST) / 100;
     for (int64_t i = 0; i < ranges; i++) {
         assign_ports(c, PORT_FIRST + 100 * ((getpid() + i) % ranges));
@@ -176,7 +176,8 @@ static bool make_directories(struct local_cluster *c)
     char path[4200];
     for (unsigned i = 0; i < c->count; i++) {
         local_node_path(c, c->nodes[i].id, "", path, sizeof(path));
-        if (mkdir(path, 0755) != 0) { /* one that is there is somebody else's, and would be removed one day */
+        /* An existing directory is an error, because local_destroy would later delete its contents. */
+        if (mkdir(path, 0755) != 0) {
             return local_fail(c, "cannot create %s: %s", path, strerror(errno));
         }
     }

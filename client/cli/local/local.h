@@ -1,12 +1,15 @@
-/* A cluster of flotillad processes on loopback under one directory, for demos, benchmarks and anyone's own
- * experiments:
+/* A local cluster: flotillad processes on loopback, for demos, benchmarks, tests and experiments.
  *
- *   DIR/cluster.json       node count, ports, cluster id
+ * A struct local_cluster describes the layout. All state is in one directory, so separate commands can manage
+ * the same cluster:
+ *
+ *   DIR/cluster.json       cluster id, ports and extra node options
  *   DIR/node-N/data        the node's data directory
- *   DIR/node-N/log         what it logs
- *   DIR/node-N/pid         process id and start time (so that a recycled pid is never signalled)
+ *   DIR/node-N/log         the node's stdout and stderr
+ *   DIR/node-N/pid         process id and start time, so a recycled pid is never signalled
  *
- * The processes have sessions of their own and survive the shell that started them. */
+ * Node ids are 1 to `count`. Each node runs in its own session and outlives the shell that started it. A
+ * function that returns false describes the failure in `error`. */
 #ifndef CLI_LOCAL_LOCAL_H
 #define CLI_LOCAL_LOCAL_H
 
@@ -17,7 +20,7 @@ enum { LOCAL_NODES_MAX = 7 };
 
 struct local_node {
     unsigned id;
-    char host[16]; /* 127.0.0.1, unless whoever starts the node gives it a network of its own; not saved */
+    char host[16]; /* 127.0.0.1, unless the caller puts the node on another network. It is not saved. */
     uint16_t client_port;
     uint16_t peer_port;
     uint16_t http_port;
@@ -29,46 +32,50 @@ struct local_cluster {
     char cluster_id[64];
     unsigned count;
     struct local_node nodes[LOCAL_NODES_MAX];
-    char extra[LOCAL_NODES_MAX * 256]; /* further flotillad options, one a line */
-    bool owned;                        /* its nodes die with the thread that starts them */
-    _Atomic bool going;                /* being destroyed: nobody starts a node again */
-    char error[512];                   /* what failed, after a false return */
+    char extra[LOCAL_NODES_MAX * 256]; /* Additional flotillad options, one per line. */
+    bool owned;         /* Whether the nodes are killed when the thread that started them exits. */
+    _Atomic bool going; /* Set by local_destroy to prevent other threads from restarting nodes. */
+    char error[512];    /* Description of the last failure. */
 };
 
 enum local_state { LOCAL_DOWN, LOCAL_RUNNING, LOCAL_PAUSED };
 
-/* Lays out a new cluster; `port_base` 0 looks for a free range. False when the directory holds one already.
- */
+/* Creates the files of a new cluster without starting it. `port_base` 0 selects a free port range. Fails if
+ * the directory already contains a cluster. */
 bool local_create(struct local_cluster *c, const char *directory, unsigned count, int64_t port_base,
                   const struct cli_list *node_options);
 bool local_load(struct local_cluster *c, const char *directory);
 bool local_start_node(struct local_cluster *c, unsigned id);
-/* `wrapper`: a program that runs the node in its own process, as valgrind does, its arguments, and NULL. */
+/* Starts a node under a program such as valgrind, which must run the node in the same process. `wrapper` is
+ * that program's NULL-terminated argument list. */
 bool local_start_node_under(struct local_cluster *c, unsigned id, const char *const *wrapper);
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid);
-/* Processor time of the nodes that run. */
+/* Returns the total CPU time of the running nodes. */
 double local_cpu_seconds(const struct local_cluster *c);
-/* Their resident memory. */
+/* Returns the total resident memory of the running nodes. */
 double local_memory_bytes(const struct local_cluster *c);
 bool local_signal(struct local_cluster *c, unsigned id, int signal);
-/* Waits until the process is gone; false after `timeout_ms`. */
+/* Waits until the node's process has exited. Returns false after `timeout_ms`. */
 bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms);
-/* Every node answers, knows a controller and all partitions have leaders. */
+/* Waits until all nodes are alive, there is a controller, and every partition has a leader. Returns false if
+ * a node exits or the timeout expires. */
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
-/* Stops what runs (SIGTERM, after `timeout_ms` SIGKILL). */
+/* Stops all nodes with SIGTERM, followed by SIGKILL after `timeout_ms`. With `now`, sends SIGKILL
+ * immediately. */
 bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms);
-/* Stops at once and removes the cluster's files, and the directory if nothing else is in it. */
+/* Kills all nodes and removes the cluster's files. Also removes the directory if it is then empty. */
 bool local_destroy(struct local_cluster *c);
 /* Writes the path of one of Flotilla's programs, preferring the installation that the running program belongs
  * to. If that has none, writes only the name, for a search of the PATH. */
 void local_program(const char *name, char *out, size_t size);
-/* "127.0.0.1:9192,127.0.0.1:9202,..." */
+/* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);
 void local_node_path(const struct local_cluster *c, unsigned id, const char *file, char *out, size_t size);
-/* Where scratch clusters get their directories. */
+/* Returns the parent directory of scratch clusters: $TMPDIR, or /tmp. */
 const char *local_scratch_parent(void);
-/* A cluster of its own in a fresh temporary directory, started and ready, for `demo`, `bench` and tests. Its
- * nodes die with the calling thread, so that not even a kill -9 leaves them behind; or are kept. */
+/* These functions start a cluster in a new temporary directory and wait until it is ready. With
+ * local_scratch, the nodes are killed when the calling thread exits, even after a kill -9. With
+ * local_scratch_kept, they keep running. */
 bool local_scratch(struct local_cluster *c, unsigned count);
 bool local_scratch_kept(struct local_cluster *c, unsigned count);
 

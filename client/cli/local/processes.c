@@ -1,4 +1,4 @@
-/* The nodes' processes: started, looked at, signalled, waited for. */
+/* Starts, inspects, signals and waits for the node processes of a local cluster. */
 #include "client/cli/local/local_internal.h"
 
 #include <errno.h>
@@ -14,9 +14,10 @@
 
 enum { POLL_MS = 10 };
 
-/* ---- what /proc says ---- */
+/* ---- process state from /proc ---- */
 
-/* What /proc says of a process, from its state on: the command name before it may hold anything. */
+/* Reads /proc/PID/stat into `text`. Returns a pointer to the state field, or NULL on an error. The command
+ * name before that field is skipped, because it may contain any character. */
 static const char *process_stat(pid_t pid, char *text, size_t size)
 {
     char path[64];
@@ -44,7 +45,8 @@ static uint64_t process_start_time(pid_t pid)
                &state, &threads, &start) != 3) {
         return 0;
     }
-    /* A killed process keeps its files, and the lock on them, until its last thread is gone. */
+    /* A killed process holds its file locks until its last thread has exited, so it counts as running until
+     * then. */
     return (state == 'Z' && threads <= 1) || state == 'X' ? 0 : start;
 }
 
@@ -109,7 +111,7 @@ enum local_state local_node_state(const struct local_cluster *c, unsigned id, pi
     if (process <= 0 || started == 0) {
         return LOCAL_DOWN;
     }
-    (void)waitpid(process, NULL, WNOHANG); /* only a child of ours needs reaping */
+    (void)waitpid(process, NULL, WNOHANG); /* Reap the process if it is a child of this one. */
     if (process_start_time(process) != started) {
         return LOCAL_DOWN;
     }
@@ -127,8 +129,8 @@ void local_program(const char *name, char *out, size_t size)
     ssize_t n = readlink("/proc/self/exe", self, sizeof(self) - 1);
     self[n > 0 ? n : 0] = 0;
     char *slash = strrchr(self, '/');
-    /* An installation has bin/ and sbin/. In the self-contained archive, the running file is lib/'s loader.
-     */
+    /* An installation has bin/ and sbin/. In the self-contained archive, /proc/self/exe is the dynamic loader
+     * in lib/. */
     static const char *const directories[] = {"", "/../sbin", "/../bin"};
     for (size_t i = 0; slash != NULL && i < sizeof(directories) / sizeof(directories[0]); i++) {
         snprintf(out, size, "%.*s%s/%s", (int)(slash - self), self, directories[i], name);
@@ -195,7 +197,7 @@ static _Noreturn void become_node(char **arguments, const char *log, bool owned,
 {
     sigset_t none;
     sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL); /* the tool blocks signals that its nodes must take */
+    sigprocmask(SIG_SETMASK, &none, NULL); /* The parent may block signals that the node must receive. */
     if (owned && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != owner)) {
         _exit(127);
     }

@@ -1,4 +1,5 @@
-/* A cluster as a whole: until it is ready, one for a while, and its end. */
+/* Operations on an entire local cluster: waiting until it is ready, starting a scratch cluster, and
+ * destroying it. */
 #include "client/cli/local/local_internal.h"
 
 #include "flotilla.h"
@@ -64,7 +65,8 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
     }
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     bool running = true;
-    unsigned ready = 0; /* answers in a row: the nodes take turns */
+    /* Number of consecutive "ready" responses. Successive requests go to different nodes. */
+    unsigned ready = 0;
     while (ready < c->count && running && cli_now_ns() < deadline) {
         if (cluster_is_ready(client, c->count)) {
             ready++;
@@ -82,7 +84,7 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
     return ready == c->count;
 }
 
-/* ---- scratch ---- */
+/* ---- scratch clusters ---- */
 
 const char *local_scratch_parent(void)
 {
@@ -116,7 +118,7 @@ bool local_scratch_kept(struct local_cluster *c, unsigned count)
     return start_fresh(c, count, false);
 }
 
-/* ---- the end ---- */
+/* ---- removal ---- */
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *walk)
 {
@@ -132,7 +134,7 @@ static bool remove_tree(struct local_cluster *c, const char *path)
            local_fail(c, "cannot remove %s: %s", path, strerror(errno));
 }
 
-/* What else is in the directory is somebody's. */
+/* Only the cluster's own files are removed, because other files in the directory belong to the user. */
 bool local_destroy(struct local_cluster *c)
 {
     char path[4300];

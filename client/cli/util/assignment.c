@@ -1,10 +1,11 @@
+/* A sorted array of the partitions that a consumer reads. */
 #include "client/cli/util/assignment.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Where a partition stands in the list, or belongs. */
+/* Returns the index of the partition in the list, or the index at which to insert it. */
 static size_t place_of(const struct shares *s, const char *topic, int32_t partition)
 {
     size_t low = 0, high = s->count;
@@ -71,7 +72,7 @@ const struct share *shares_first_before_end(const struct shares *s)
     return NULL;
 }
 
-/* Whether `b` is the partition after `a`. */
+/* Returns true if `b` is the partition that directly follows `a` in the same topic. */
 static bool follows(const struct share *a, const struct share *b)
 {
     return strcmp(a->topic, b->topic) == 0 && b->partition == a->partition + 1;

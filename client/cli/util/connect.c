@@ -1,3 +1,4 @@
+/* Creates clients for commands and turns library errors into messages and exit statuses. */
 #include "client/cli/util/connect.h"
 
 #include "proto/frame.h"
@@ -9,7 +10,7 @@
 
 enum { ERROR_SIZE = 512, LEADER_TIMEOUT_MS = 1000 };
 
-static char waiting[256]; /* a signal handler cannot put it together */
+static char waiting[256]; /* Formatted in advance, because a signal handler cannot call snprintf. */
 
 const char *cli_bootstrap(const struct cli_target *target)
 {
@@ -69,7 +70,7 @@ static void on_alarm(int signal)
     (void)written;
 }
 
-/* Until wait_end: after a second a terminal is told who has not answered yet. */
+/* If stderr is a terminal, schedules a "no response" notice in one second. wait_end cancels it. */
 static void wait_begin(const struct cli_target *target)
 {
     if (cli_is_terminal(stderr)) {
@@ -86,7 +87,7 @@ static void wait_end(void)
     alarm(0);
 }
 
-/* The first partition that the same node leads stands for all of them. */
+/* Returns true if an earlier partition has the same leader, so each leader is probed only once. */
 static bool has_led_before(const struct flotilla_topic_info *info, size_t partition)
 {
     size_t first = 0;
@@ -96,7 +97,8 @@ static bool has_led_before(const struct flotilla_topic_info *info, size_t partit
     return first < partition;
 }
 
-/* A leader that cannot be reached is tried on, for minutes or for ever: whoever waits learns why. */
+/* Warns if a leader is unreachable. The library retries for minutes or indefinitely, and the user should know
+ * why the command is waiting. */
 static void warn_about_leaders(const struct cli_command *command, struct flotilla_client *client,
                                const struct flotilla_topic_info *info, int64_t partition)
 {

@@ -1,3 +1,4 @@
+/* Validates and expands the templates of `consume --format`. */
 #include "client/cli/util/format.h"
 
 #include <ctype.h>
@@ -77,7 +78,8 @@ static void write_token(FILE *out, char token, const struct flotilla_record *r)
     }
 }
 
-/* `at` stands on the character after the backslash; returns the last one used. */
+/* Writes one escape sequence. `at` points after the backslash. Returns a pointer to the last character
+ * consumed. */
 static const char *write_escape(FILE *out, const char *at)
 {
     static const char from[] = "ntr0\\", to[] = "\n\t\r\0\\";

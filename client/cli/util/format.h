@@ -1,4 +1,4 @@
-/* Output of records by a template with kcat's tokens. */
+/* Formats records with a template that uses kcat's tokens. */
 #ifndef CLI_UTIL_FORMAT_H
 #define CLI_UTIL_FORMAT_H
 
@@ -6,11 +6,13 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* NULL when the template is good, else what is wrong with it. */
+/* Returns NULL if the template is valid. Otherwise writes the problem to `reason` and returns `reason`. */
 const char *format_check(const char *format, char *reason, size_t reason_size);
-/* %s value, %k key, %o offset, %p partition, %t topic, %T timestamp (ms), %h headers (a=b,c=d), %S and %K the
- * sizes of value and key (-1: null), %% a percent sign; \n \t \r \0 \\ and \xHH escapes. The template has
- * been checked. */
+/* Writes a record according to a template that has passed format_check.
+ *
+ * The tokens are %s (value), %k (key), %o (offset), %p (partition), %t (topic), %T (timestamp in ms), %h
+ * (headers as a=b,c=d), %S and %K (size of value and key, -1 if null) and %% (percent sign). The escapes are
+ * \n, \t, \r, \0, \\ and \xHH. */
 void format_record(FILE *out, const char *format, const struct flotilla_record *record);
 
 #endif

@@ -1,3 +1,4 @@
+/* Combines a group's committed offsets with the partitions' end offsets and record timestamps. */
 #include "client/cli/util/group_lag.h"
 
 #include <stdlib.h>
@@ -38,7 +39,7 @@ static void collect(struct group_lag *lag, const struct flotilla_group_descripti
     for (size_t i = 0; i < d->offset_count; i++) {
         const struct flotilla_group_offset *o = d->offsets[i];
         if (o->topic[0] == 0) {
-            continue; /* the topic is deleted */
+            continue; /* The topic has been deleted. */
         }
         struct group_lag_row *row = row_get(lag, o->topic, o->partition);
         row->committed = o->offset;
@@ -56,7 +57,7 @@ static void collect(struct group_lag *lag, const struct flotilla_group_descripti
     }
 }
 
-/* Ends of the logs, topic by topic. */
+/* Fetches the log start offsets and high watermarks, with one request per topic. */
 static void learn_ends(struct group_lag *lag, struct flotilla_client *client, int timeout_ms)
 {
     const struct flotilla_topic_info *info = NULL;
@@ -111,7 +112,8 @@ static unsigned begin_reading(struct group_lag *lag, struct flotilla_consumer *c
     return asked;
 }
 
-/* The first record that is not finished tells how old the lag is. */
+/* Reads the first uncommitted record of each lagging partition and derives the time lag from its
+ * timestamp. */
 static void learn_times(struct group_lag *lag, struct flotilla_consumer *consumer)
 {
     unsigned left = begin_reading(lag, consumer);

@@ -1,3 +1,4 @@
+/* The signal handlers and the timer behind interrupt.h. */
 #include "client/cli/util/interrupt.h"
 
 #include "client/cli/cli.h"

@@ -1,8 +1,10 @@
+/* Prints the man page in roff format. */
 #include "client/cli/util/man.h"
 
 #include <string.h>
 
-/* A minus that can be copied into a shell, and no control lines by accident. */
+/* Writes text with roff escapes, so hyphens can be pasted into a shell and no line is taken for a roff
+ * request. */
 static void put(const char *text)
 {
     for (const char *at = text; *at != 0; at++) {
@@ -38,7 +40,7 @@ static bool has_option(const struct cli_option *options, size_t count, const cha
     return false;
 }
 
-/* Those of CLI_TARGET_OPTIONS are described once for all commands. */
+/* Returns true for the options of CLI_TARGET_OPTIONS, which the man page describes only once. */
 static bool is_common(const struct cli_option *o)
 {
     return strcmp(o->name, "bootstrap") == 0 || strcmp(o->name, "timeout") == 0 ||

@@ -1,3 +1,4 @@
+/* Parses command-line options with getopt_long, and prints the help and usage errors. */
 #include "client/cli/cli.h"
 #include "client/cli/util/man.h"
 
@@ -19,7 +20,7 @@ static bool parse_with_units(const char *text, const struct unit *units, size_t 
 {
     char *end;
     if (!isdigit((unsigned char)text[0])) {
-        return false; /* strtod would take " 1", "nan" and "inf" */
+        return false; /* strtod would also accept " 1", "nan" and "inf". */
     }
     errno = 0;
     double number = strtod(text, &end);
@@ -174,7 +175,7 @@ static size_t print_word(const char *word, size_t size, size_t column)
     return column + (size_t)printf("%s%.*s", column > HELP_COLUMN ? " " : "", (int)size, word);
 }
 
-/* Behind the option's name, and in lines of its own below when it is long. */
+/* Prints an option's description and default to the right of its name, wrapped at HELP_WIDTH. */
 static void print_explanation(const struct cli_option *o)
 {
     size_t column = HELP_COLUMN;

@@ -1,3 +1,4 @@
+/* Error messages, colours, tables, number formatting and clocks for the commands. */
 #include "client/cli/cli.h"
 
 #include <inttypes.h>
@@ -51,7 +52,7 @@ struct cli_table {
     size_t columns;
     size_t cells;
     size_t capacity;
-    char **text; /* headings first, then row by row */
+    char **text; /* The headings, followed by the cells in row order. */
     bool *right;
 };
 
@@ -97,7 +98,7 @@ void cli_table_cell(struct cli_table *t, const char *format, ...)
     table_add(t, text);
 }
 
-/* Nothing stands after a row's last word: neither padding nor separators. */
+/* Prints one row without trailing whitespace. */
 static void print_row(const struct cli_table *t, FILE *out, char *const *cells, const int *width)
 {
     const char *separator = "";
@@ -114,10 +115,10 @@ static void print_row(const struct cli_table *t, FILE *out, char *const *cells, 
     }
 }
 
-/* 0 for a column in which no row says anything. */
+/* Returns the width of a column, or 0 if all its cells are empty. */
 static int column_width(const struct cli_table *t, size_t column)
 {
-    int width = t->cells == t->columns ? 1 : 0; /* no rows: the headings alone */
+    int width = t->cells == t->columns ? 1 : 0; /* A table without rows still shows its headings. */
     for (size_t i = column + t->columns; i < t->cells; i += t->columns) {
         int length = (int)strlen(t->text[i]);
         width = length > width ? length : width;

@@ -1,3 +1,4 @@
+/* Parses offsets and times, and resolves them to offsets. */
 #include "client/cli/util/position.h"
 
 #include <ctype.h>
@@ -18,7 +19,7 @@ static bool parse_time(const char *text, int64_t *milliseconds)
         }
     }
     int64_t ago = 0;
-    /* With a unit: "-5" could be records. */
+    /* A relative time needs a unit, because "-5" could be mistaken for a number of records. */
     if (text[0] == '-' && isalpha((unsigned char)text[strlen(text) - 1]) &&
         cli_parse_duration(text + 1, &ago)) {
         *milliseconds = cli_wall_ms() - ago;
@@ -68,7 +69,7 @@ int where_resolve(struct flotilla_client *client, const char *topic, int32_t par
         return 0;
     }
     int rc = flotilla_offset_list(client, topic, partition, time, timeout_ms, offset, error, error_size);
-    if (rc == 0 && *offset < 0) { /* nothing so late */
+    if (rc == 0 && *offset < 0) { /* No record is that recent, so use the end of the partition. */
         rc = flotilla_offset_list(client, topic, partition, FLOTILLA_OFFSET_END, timeout_ms, offset, error,
                                   error_size);
     }

@@ -1,3 +1,4 @@
+/* Converts records to and from lines of JSON. */
 #include "client/cli/util/record_json.h"
 
 #include <openssl/evp.h>
@@ -25,7 +26,7 @@ static void set_bytes(json_t *object, const char *name, const void *data, size_t
         json_object_set_new(object, name, json_null());
         return;
     }
-    json_t *text = json_stringn(data, size); /* NULL when it is not UTF-8 */
+    json_t *text = json_stringn(data, size); /* NULL if the data is not valid UTF-8. */
     if (text != NULL) {
         json_object_set_new(object, name, text);
         return;
@@ -53,7 +54,8 @@ void record_json_write(FILE *out, const struct flotilla_record *r)
     json_decref(root);
 }
 
-/* The bytes that a text in base64 stands for, as a string that its object owns; NULL when it is none. */
+/* Decodes the member NAME_base64. Returns the bytes as a JSON string that `object` owns, or NULL if the
+ * member is missing or invalid. */
 static json_t *decode(json_t *object, const char *name)
 {
     char encoded[NAME_SIZE];
@@ -91,7 +93,7 @@ static bool get_bytes(json_t *object, const char *name, const void **data, size_
     if (value == NULL) {
         value = decode(object, name);
     }
-    *data = json_string_value(value); /* NULL for null */
+    *data = json_string_value(value); /* JSON null gives NULL. */
     *size = json_string_length(value);
     return json_is_string(value) || json_is_null(value);
 }
@@ -122,7 +124,8 @@ static bool get_headers(struct record_json *r)
     return json_is_array(list);
 }
 
-/* `otherwise` when there is none. */
+/* Reads an optional integer member, with `otherwise` as its default. Returns false if the member has another
+ * type. */
 static bool get_integer(const json_t *object, const char *name, int64_t otherwise, int64_t *out)
 {
     const json_t *value = json_object_get(object, name);

@@ -1,4 +1,4 @@
-/* Records as lines of JSON, which hold all of them: `consume --json`, and back with `produce --from-json`. */
+/* The lossless JSON format for records that `consume --json` writes and `produce --from-json` reads. */
 #ifndef CLI_UTIL_RECORD_JSON_H
 #define CLI_UTIL_RECORD_JSON_H
 
@@ -7,17 +7,19 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* One line; bytes that are not UTF-8 are given in base64 as "value_base64" / "key_base64". */
+/* Writes a record as one line. A key or value that is not valid UTF-8 is written as "key_base64" or
+ * "value_base64". */
 void record_json_write(FILE *out, const struct flotilla_record *record);
 
 struct record_json {
-    struct flotilla_record record; /* its bytes and headers are good until record_json_close */
+    struct flotilla_record record; /* Its key, value and headers are valid until record_json_close. */
     struct flotilla_header *headers;
     json_t *root;
 };
 
-/* False when the line is no such record. All but the value may be missing: then the partition is found by
- * key, and the time is now. Close it in any case. */
+/* Parses one line. Returns false if it is not a valid record. Only the value is required: the partition
+ * defaults to the producer's choice, and the timestamp to the current time. The caller calls
+ * record_json_close in either case. */
 bool record_json_read(struct record_json *r, const char *line, size_t size);
 void record_json_close(struct record_json *r);
 

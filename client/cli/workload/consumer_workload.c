@@ -1,3 +1,4 @@
+/* The consumer workload's producer, membership changes and bookkeeping. */
 #include "client/cli/workload/consumer_workload.h"
 
 #include "client/cli/cli.h"
@@ -11,7 +12,7 @@
 
 enum { STABLE_EVERY_MS = 2, ASK_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000 };
 
-/* ---- the book ---- */
+/* ---- bookkeeping ---- */
 
 static void grow(struct crew_partition *p, uint64_t offset)
 {
@@ -128,7 +129,7 @@ bool crew_start(struct crew *c)
     return pthread_create(&c->producer, NULL, producer_main, c) == 0;
 }
 
-/* ---- the crew ---- */
+/* ---- membership ---- */
 
 int crew_join(struct crew *c, bool as_process)
 {
@@ -238,7 +239,7 @@ double crew_wait_stable(struct crew *c, unsigned members, uint64_t since_ns, int
     return (double)(cli_now_ns() - since_ns) / 1e6;
 }
 
-/* ---- silences ---- */
+/* ---- delivery gaps ---- */
 
 void crew_watch(struct crew *c)
 {
@@ -311,7 +312,7 @@ double crew_wait_commit(struct crew *c, uint64_t since_ns, int64_t timeout_ms)
     return (double)(cli_now_ns() - since_ns) / 1e6;
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static uint64_t unprocessed(struct crew *c)
 {

@@ -1,6 +1,9 @@
-/* A group of consumers whose members come and go while one producer writes: who processed what, how often,
- * and how long each partition stood still. The benchmark of groups shows it, and the tests of groups judge by
- * it. */
+/* The consumer workload: a consumer group whose members join, leave and crash while one producer writes. The
+ * consumer group benchmark and tests use it.
+ *
+ * A struct consumer_workload records, for every offset, whether it was acknowledged and how often it was
+ * processed. It also records the gaps in each partition's delivery. The members and the producer update this
+ * state under `lock`. All functions must be called from one thread. */
 #ifndef CLI_WORKLOAD_CONSUMER_WORKLOAD_H
 #define CLI_WORKLOAD_CONSUMER_WORKLOAD_H
 
@@ -14,84 +17,93 @@ enum { CREW_MEMBERS_MAX = 32, CREW_PARTITIONS_MAX = 64, CREW_ERROR_SIZE = 512, C
 
 struct crew;
 
-/* A member is a thread with a client of its own, or a `flotilla consume` process that can be killed. */
+/* A group member: either a thread with its own client, or a `flotilla consume` process that can be killed. */
 struct crew_member {
     struct crew *crew;
     bool is_used;
-    pthread_t thread; /* reads; of a process, its standard output */
-    pid_t pid;        /* 0: a thread of this process */
-    int output;       /* of the process */
+    pthread_t thread; /* Consumes records or, for a process member, reads the process's stdout. */
+    pid_t pid;        /* The member's process id, or 0 for a thread member. */
+    int output;       /* Read end of the process's stdout pipe. */
     _Atomic bool stop;
-    _Atomic unsigned rebalances; /* times that its share changed; of a thread only, as the next */
-    _Atomic uint64_t commit_ns;  /* when the last commit that succeeded began */
+    _Atomic unsigned rebalances; /* Number of rebalance events. Only thread members count them. */
+    /* Start time of the last successful commit. Only thread members set it. */
+    _Atomic uint64_t commit_ns;
     char error[CREW_ERROR_SIZE];
 };
 
-struct crew_partition { /* under the crew's lock */
-    uint8_t *processed; /* times, by offset, up to 255 */
+struct crew_partition { /* All fields are protected by the workload's lock. */
+    uint8_t *processed; /* How often each offset was processed, saturating at 255. */
     uint8_t *acknowledged;
     size_t capacity;
-    int reader;         /* the member that processed the last record; or CREW_NOBODY */
-    int watched_reader; /* when the watch began */
+    int reader;         /* The member that processed the last record, or CONSUMER_WORKLOAD_NO_MEMBER. */
+    int watched_reader; /* The value of `reader` at the last consumer_workload_watch. */
     uint64_t watched_ns;
-    uint64_t last_ns;       /* when that was */
-    uint64_t longest_ns;    /* silence since the watch began */
-    uint64_t taken_over_ns; /* the first record by another than `watched_reader`; 0: none */
+    uint64_t last_ns;    /* Time at which the last record was processed. */
+    uint64_t longest_ns; /* Longest gap between records since the watch began. */
+    /* Time of the first record processed by a member other than `watched_reader`, or 0. */
+    uint64_t taken_over_ns;
 };
 
 struct crew {
-    const char *bootstrap; /* set before crew_start */
-    const char *topic;     /* exists; only this crew writes it */
+    /* The caller sets the fields from here to `options` before consumer_workload_start. */
+    const char *bootstrap;
+    const char *topic; /* An existing topic that no other producer writes to. */
     const char *group;
     uint32_t partitions;
-    uint64_t rate;              /* records a second over all partitions */
-    const char *const *options; /* of members: name, value, ..., NULL; or NULL */
+    uint64_t rate; /* Records per second over all partitions. */
+    /* Member options as a NULL-terminated list of names and values, or NULL. */
+    const char *const *options;
 
     pthread_mutex_t lock;
     struct crew_partition partition[CREW_PARTITIONS_MAX];
     struct crew_member member[CREW_MEMBERS_MAX];
     pthread_t producer;
-    struct flotilla_client *client; /* for questions about the group */
+    struct flotilla_client *client; /* Used to describe the group. */
     _Atomic bool stop;
     _Atomic uint64_t acknowledged;
-    _Atomic uint64_t processed;  /* distinct */
-    _Atomic uint64_t duplicates; /* processed again */
+    _Atomic uint64_t processed;  /* Number of distinct records processed. */
+    _Atomic uint64_t duplicates; /* Number of times that a record was processed again. */
     char error[CREW_ERROR_SIZE];
 };
 
-bool crew_start(struct crew *c); /* the producer begins; no members yet */
-/* The number of the new member; CREW_NOBODY after setting the crew's error. Does not wait. */
+/* Starts the producer. The group has no members yet. Returns false on an error. */
+bool crew_start(struct crew *c);
+/* Starts a member without waiting for it to join. Returns its index, or CONSUMER_WORKLOAD_NO_MEMBER after
+ * setting c->error. */
 int crew_join(struct crew *c, bool as_process);
-/* Leaves in order, and waits until it has. False when it said that something went wrong. */
+/* Makes a member leave gracefully and waits for it. Returns false if the member reported an error. */
 bool crew_leave(struct crew *c, int member);
-/* SIGKILL, SIGSTOP or SIGCONT to a process; a killed one is a member no more. */
+/* Sends SIGKILL, SIGSTOP or SIGCONT to a process member, and removes the member after SIGKILL. Returns false
+ * if the signal cannot be sent. */
 bool crew_signal(struct crew *c, int member, int signal);
 unsigned crew_size(const struct crew *c);
-/* Waits until the group has `members` members and each has what it should have. Milliseconds since
- * `since_ns`, -1 after the time-out. */
+/* Waits until the group is stable with `members` members and all partitions are assigned. Returns the
+ * milliseconds since `since_ns`, or -1 on a timeout. */
 double crew_wait_stable(struct crew *c, unsigned members, uint64_t since_ns, int64_t timeout_ms);
 
-/* Silences are measured from here on. */
+/* Starts a watch: delivery gaps and takeovers are measured from this moment. */
 void crew_watch(struct crew *c);
 struct crew_silence {
-    double moved_ms[CREW_PARTITIONS_MAX]; /* of the partitions that changed hands */
+    /* Longest delivery gap of each partition that changed owner. */
+    double moved_ms[CREW_PARTITIONS_MAX];
     unsigned moved;
     double stayed_ms[CREW_PARTITIONS_MAX];
     unsigned stayed;
 };
 void crew_silences(struct crew *c, struct crew_silence *s);
-/* Waits until every partition that this member read when the watch began is read by somebody else;
- * milliseconds since then, -1 after the time-out. */
+/* Waits until other members read all partitions that `member` read when the watch began. Returns the
+ * milliseconds from the start of the watch to the last takeover, or -1 on a timeout. */
 double crew_wait_taken_over(struct crew *c, int member, int64_t timeout_ms);
-/* Waits until a member's commit succeeds that began after `since_ns`; milliseconds since then, -1 after the
- * time-out. */
+/* Waits for a successful commit that began after `since_ns`. Returns the milliseconds since `since_ns`, or -1
+ * on a timeout. */
 double crew_wait_commit(struct crew *c, uint64_t since_ns, int64_t timeout_ms);
-/* Rebalances that the members have seen so far, together. */
+/* Returns the total number of rebalance events that the members have seen. */
 unsigned crew_rebalances(const struct crew *c);
 
-/* Stops the producer, waits until everything acknowledged is processed, and ends all members. How many
- * records never were. */
+/* Stops the producer, waits up to `timeout_ms` for all acknowledged records to be processed, and stops the
+ * members. Returns the number of acknowledged records that were never processed. */
 uint64_t crew_finish(struct crew *c, int64_t timeout_ms);
-void crew_close(struct crew *c); /* also what has not been finished */
+/* Stops the producer and members if they still run, and frees the workload's memory. */
+void crew_close(struct crew *c);
 
 #endif

@@ -1,3 +1,4 @@
+/* Runs one member of the consumer workload as a thread or as a child process. */
 #include "client/cli/workload/consumer_workload_member.h"
 
 #include "client/cli/cli.h"
@@ -19,7 +20,7 @@ static int number_of(const struct crew_member *m)
     return (int)(m - m->crew->member);
 }
 
-/* ---- as a thread ---- */
+/* ---- thread members ---- */
 
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
@@ -41,7 +42,8 @@ static void take(struct crew_member *m, struct flotilla_batch *batch)
     flotilla_batch_release(batch);
 }
 
-/* Besides what is committed by itself: so that it shows when commits succeed again. */
+/* An explicit commit, sent in addition to auto-commits, that detects when commits succeed again after a
+ * fault. */
 struct probe {
     struct crew_member *member;
     _Atomic bool is_out;
@@ -116,7 +118,7 @@ bool crew_member_run(struct crew_member *m)
     return true;
 }
 
-/* ---- as a process ---- */
+/* ---- process members ---- */
 
 static void *output_main(void *argument)
 {
@@ -167,7 +169,8 @@ static bool spawn_with(struct crew_member *m, int write_end)
     posix_spawn_file_actions_init(&actions);
     posix_spawn_file_actions_adddup2(&actions, write_end, STDOUT_FILENO);
     posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigmask(&attributes, &none); /* the parent may have blocked the one that ends it */
+    /* The parent may have blocked SIGTERM, which the member must receive. */
+    posix_spawnattr_setsigmask(&attributes, &none);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
     int rc = posix_spawnp(&m->pid, program, &actions, &attributes, arguments, environ);
     posix_spawnattr_destroy(&attributes);

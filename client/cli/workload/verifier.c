@@ -1,3 +1,4 @@
+/* Records acknowledgements and reads, and compares them. */
 #include "client/cli/workload/verifier.h"
 
 #include <stdlib.h>

@@ -1,10 +1,12 @@
-/* An independent check of what a cluster did with numbered messages: what was acknowledged, and what each
- * reader saw. It knows nothing of the client library but records; the demo, the benchmarks and the fault
- * tests judge by it.
+/* The verifier detects lost, duplicated, reordered and altered records. The demo and the fault tests use it.
  *
- * Each record carries its number in a header "n" (8 bytes, big-endian); the value of number n is known in
- * advance, so that a changed byte is noticed. One producer sends the numbers in rising order, so within a
- * partition they must be read in rising order. */
+ * A struct verifier records which messages were acknowledged, and at which offsets. A struct verifier_reader
+ * records the messages that one consumer received. verifier_check compares the two. The verifier uses only
+ * the client library's record types, none of its logic.
+ *
+ * Each record carries its message number in the header "n" (8 bytes, big-endian). The value of every number
+ * is known in advance, so any changed byte is detected. One producer sends the numbers in increasing order,
+ * so they must be read in increasing order within a partition. */
 #ifndef CLI_WORKLOAD_VERIFIER_H
 #define CLI_WORKLOAD_VERIFIER_H
 
@@ -20,11 +22,13 @@ enum { LEDGER_PARTITIONS_MAX = 64, LEDGER_HEADER_SIZE = 8 };
 
 struct ledger {
     uint64_t count;
-    /* By number; written on the thread that takes deliveries, read after it has stopped. */
-    int64_t *offset; /* acknowledged at; -1: not */
+    /* These arrays are indexed by message number. The delivery thread writes them, and other threads may read
+     * them only after it has stopped. */
+    int64_t *offset; /* The acknowledged offset, or -1 if the message was not acknowledged. */
     int16_t *partition;
     _Atomic uint64_t acknowledged;
-    _Atomic uint64_t acknowledged_in[LEDGER_PARTITIONS_MAX]; /* per partition */
+    /* Number of acknowledgements per partition. */
+    _Atomic uint64_t acknowledged_in[LEDGER_PARTITIONS_MAX];
     _Atomic uint64_t failed;
 };
 
@@ -33,30 +37,33 @@ void ledger_close(struct ledger *l);
 void ledger_header(unsigned char bytes[LEDGER_HEADER_SIZE], uint64_t number, struct flotilla_header *header);
 void ledger_acknowledge(struct ledger *l, uint64_t number, const struct flotilla_delivery *delivery);
 
-/* What one reader saw. Its own thread writes; the totals may be watched from others. */
+/* The records that one reader has received. Only the reader's thread writes; other threads may read the
+ * atomic totals. */
 struct ledger_reader {
     const char *name;
     uint64_t count;
-    uint8_t *seen;   /* times, by number, up to 255 */
-    int64_t *offset; /* where last seen, by number */
+    uint8_t *seen;   /* By message number: 0 if never read, 1 if read once, 2 if read repeatedly. */
+    int64_t *offset; /* By message number: the offset at which it was last read. */
     int64_t last_number[LEDGER_PARTITIONS_MAX];
     int64_t last_offset[LEDGER_PARTITIONS_MAX];
     _Atomic uint64_t distinct;
     _Atomic uint64_t duplicated;
     _Atomic uint64_t out_of_order;
-    _Atomic uint64_t altered; /* wrong value, or a record that was never sent */
+    _Atomic uint64_t altered; /* Number of records that had a wrong value or were never sent. */
 };
 
 void ledger_reader_init(struct ledger_reader *r, const char *name, uint64_t count);
 void ledger_reader_close(struct ledger_reader *r);
-/* `expected(data, number, size)` gives the value that was sent. */
+/* Checks and counts a received record. `expected` must return the value that was sent for a message
+ * number. */
 void ledger_read(struct ledger_reader *r, const struct flotilla_record *record,
                  const void *(*expected)(void *data, uint64_t number, size_t *size), void *data);
 
 struct ledger_verdict {
     uint64_t acknowledged;
-    uint64_t read; /* distinct */
-    uint64_t lost; /* acknowledged and never read, or read at another offset than acknowledged */
+    uint64_t read; /* Number of distinct messages read. */
+    /* Number of acknowledged messages that were never read, or were read at a different offset. */
+    uint64_t lost;
     uint64_t duplicated;
     uint64_t out_of_order;
     uint64_t altered;

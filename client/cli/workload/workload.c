@@ -1,3 +1,4 @@
+/* The producer and reader threads of the test workload. */
 #include "client/cli/workload/workload.h"
 
 #include "client/cli/cli.h"
@@ -114,7 +115,8 @@ static const void *expected_value(void *data, uint64_t number, size_t *size)
     return value;
 }
 
-/* Everything acknowledged has been seen, or nothing has come for too long since the producer was done. */
+/* Returns true if the producer has finished and the reader has read every acknowledged record, has timed out,
+ * or was asked to stop. */
 static bool reader_done(struct fleet_reader *r, uint64_t last_progress_ns)
 {
     struct fleet *f = r->fleet;
@@ -179,7 +181,7 @@ static void *reader_main(void *argument)
     return NULL;
 }
 
-/* ---- the whole ---- */
+/* ---- lifecycle ---- */
 
 bool fleet_start(struct fleet *f)
 {

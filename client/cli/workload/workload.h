@@ -1,5 +1,9 @@
-/* One producer and several readers of numbered messages, on threads of their own, with a ledger that judges
- * them: what the demo shows and the fault tests use. */
+/* The test workload of the demo and the fault tests: one producer and several readers of numbered messages,
+ * each on its own thread with its own client.
+ *
+ * The caller fills in the first fields of a struct workload, then calls workload_start, workload_join and
+ * workload_close. Every reader reads the entire topic. After workload_join, the caller checks each reader's
+ * records against the acknowledgements with verifier.h. */
 #ifndef CLI_WORKLOAD_WORKLOAD_H
 #define CLI_WORKLOAD_WORKLOAD_H
 
@@ -8,7 +12,7 @@
 
 enum { FLEET_READERS_MAX = 8, FLEET_ERROR_SIZE = 512 };
 
-/* Where the messages come from: number -> key and value, the same each time it is asked; any thread. */
+/* Maps a message number to its key and value. The function must be deterministic and thread-safe. */
 struct fleet_source {
     void (*message)(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
                     size_t *value_size, char *scratch, size_t scratch_size);
@@ -24,16 +28,19 @@ struct fleet_reader {
 };
 
 struct fleet {
-    const char *bootstrap; /* set before fleet_start */
+    /* The caller sets the fields from here to `idle_timeout_ms` before workload_start. */
+    const char *bootstrap;
     const char *topic;
-    _Atomic uint64_t count; /* less in the end after fleet_enough */
-    uint64_t rate;          /* messages a second; 0: as fast as they are taken */
+    _Atomic uint64_t count; /* Number of messages to send. workload_stop_producing lowers it. */
+    uint64_t rate;          /* Messages per second, or 0 to send as fast as possible. */
     struct fleet_source source;
-    const char *const *readers; /* group names */
+    const char *const *readers; /* The consumer group name of each reader. */
     unsigned reader_count;
-    uint64_t patience_ms; /* how long readers wait for what is missing after the last acknowledgement */
+    /* How long a reader waits for missing records after the producer has finished. */
+    uint64_t patience_ms;
 
-    struct ledger ledger; /* read-only from here */
+    /* This field and those below it belong to the workload. Callers only read them. */
+    struct ledger ledger;
     struct fleet_reader reader[FLEET_READERS_MAX];
     pthread_t producer_thread;
     _Atomic uint64_t sent;
@@ -42,8 +49,8 @@ struct fleet {
     _Atomic bool stop;
     char error[FLEET_ERROR_SIZE];
 
-    /* The kill: set by fleet_mark_fault; then the first acknowledgement of a record sent afterwards to each
-     * affected partition. */
+    /* Failover timing. workload_mark_fault sets the first three fields. `recovered_ns` is the time at which
+     * each affected partition first acknowledged a record sent after the fault. */
     _Atomic uint64_t fault_ns;
     uint64_t fault_number;
     bool affected[LEDGER_PARTITIONS_MAX];
@@ -51,17 +58,18 @@ struct fleet {
 };
 
 bool fleet_start(struct fleet *f);
-/* `affected`: partitions whose leader has just been taken away. Call right after the fault. */
+/* Starts timing a failover. Call it right after the fault; `affected` marks the partitions that lost their
+ * leader. */
 void fleet_mark_fault(struct fleet *f, const bool affected[LEDGER_PARTITIONS_MAX]);
-/* Milliseconds from the fault to the next acknowledgement: of the first affected partition, and of the last;
- * -1: not yet. */
+/* These functions return the milliseconds from the fault until the first, or the last, affected partition
+ * acknowledged a record again. They return -1 if that has not happened yet. */
 double fleet_first_recovery_ms(const struct fleet *f);
 double fleet_last_recovery_ms(const struct fleet *f);
-/* What has been sent by now is all there is: from here on `count` says so, as soon as the producer has seen
- * it. */
+/* Asks the producer to stop early. The producer then sets `count` to the number of messages that it has
+ * sent. */
 void fleet_enough(struct fleet *f);
 bool fleet_finished(const struct fleet *f);
-/* Waits for all threads. */
+/* Waits for all threads to finish. */
 void fleet_join(struct fleet *f);
 void fleet_close(struct fleet *f);
 

@@ -1,5 +1,5 @@
-/* Both sides of background work: how much a light producer slows it down, and what it does to that producer's
- * latency. Idle and busy runs alternate, and every run is reported. */
+/* Measures how much a light producer slows down background I/O, and how much background I/O raises that
+ * producer's latency. Idle and busy runs alternate, and every run is reported. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <ftw.h>
@@ -15,21 +15,21 @@ enum { ALONE_SECONDS = 5, TIMEOUT_SECONDS = 600 };
 struct background {
     struct bench_cluster *cluster;
     struct bench_report *report;
-    const struct bench_load *light; /* the light producer's load */
-    char live_topic[64];            /* written by the light producer */
-    char old_topic[64];             /* filled once, then replayed and caught up */
+    const struct bench_load *light; /* The light producer's load. */
+    char live_topic[64];            /* The topic that the light producer writes. */
+    char old_topic[64];             /* The topic that is filled once and used for replay and catch-up. */
 };
 
 /* Both functions return false after printing an error. */
 struct operation {
     const char *name;
-    bool (*prepare)(struct background *bg); /* not timed; may be NULL */
+    bool (*prepare)(struct background *bg); /* Runs before the timing starts. May be NULL. */
     bool (*run)(struct background *bg);
 };
 
 /* ---- the operations ---- */
 
-/* Uses a client of its own, so that the producer does not share connections and a thread with the replay. */
+/* Reads the old topic. It uses a separate client, so it shares no connection or thread with the producer. */
 static bool replay(struct background *bg)
 {
     struct bench_load_result result;
@@ -96,7 +96,8 @@ struct producer {
     double p99_ms;
 };
 
-/* Produces, and returns the p99 latency of the records after the first `skipped`. */
+/* Runs the load and sets `p99_ms` from the records after the first `skipped`. Returns false after printing an
+ * error. */
 static bool produce(struct background *bg, const char *topic, const struct bench_load *load, size_t skipped,
                     double *p99_ms)
 {
@@ -122,8 +123,9 @@ static void *producer_main(void *data)
     return NULL;
 }
 
-/* Times the operation, beside the light producer if `p99_ms` is not NULL. The operation runs on the calling
- * thread, because the nodes of a scratch cluster die with the thread that starts them. */
+/* Times the operation, concurrently with the light producer if `p99_ms` is not NULL. The operation runs on
+ * the calling thread, because the nodes of a scratch cluster are killed when the thread that started them
+ * exits. Returns false on an error. */
 static bool time_operation(struct background *bg, const struct operation *operation, double *seconds,
                            double *p99_ms)
 {

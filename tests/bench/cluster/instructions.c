@@ -1,6 +1,6 @@
-/* The nodes' instructions per record, counted by valgrind's callgrind: most virtual machines have no counter
- * for work.c to read. The kernel's are not among them. Commands and file format: the Valgrind manual,
- * "Callgrind Monitor Commands" and "Callgrind Format Specification". */
+/* Counts the nodes' user-space instructions per record with valgrind's callgrind, because most virtual
+ * machines lack the hardware counter that client/cli/bench/counters.c reads. See "Callgrind Monitor Commands"
+ * and "Callgrind Format Specification" in the Valgrind manual. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <fcntl.h>
@@ -15,10 +15,10 @@ static const double WARM_UP_SECONDS = 0.5;
 
 struct callgrind {
     struct bench_cluster *bench;
-    unsigned dumps; /* of each node so far; their files are numbered */
+    unsigned dumps; /* Number of dumps requested from each node, which is also the last file's suffix. */
 };
 
-/* Whether it ran and succeeded. */
+/* Runs a command and discards its output. Returns true if it succeeds. */
 static bool run_silently(const char *const *command)
 {
     posix_spawn_file_actions_t actions;
@@ -32,7 +32,8 @@ static bool run_silently(const char *const *command)
     return error == 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
-/* Valgrind's files lie with the node's, and go with them. */
+/* Formats a valgrind path option that points into the node's directory, so the files are removed with the
+ * cluster. */
 static void files_option(const struct local_cluster *c, unsigned id, const char *name, char out[OPTION_SIZE])
 {
     size_t used = (size_t)snprintf(out, OPTION_SIZE, "%s=", name);
@@ -52,7 +53,8 @@ static bool restart_under_callgrind(struct local_cluster *c)
     return ok && local_wait_ready(c, PATIENCE_MS);
 }
 
-/* Removes the dump, which thus counts once. NAN: it has no total. */
+/* Returns the total of a callgrind dump, or NAN if it has none. Deletes the file, so it is counted only
+ * once. */
 static double take_total(const char *path)
 {
     char line[256];
@@ -68,7 +70,7 @@ static double take_total(const char *path)
     return total;
 }
 
-/* Of all nodes since the last call; NAN: one of them did not tell. */
+/* Returns the instructions of all nodes since the previous call, or NAN if a node's count is missing. */
 static double take_count(struct callgrind *counter)
 {
     const struct local_cluster *c = &counter->bench->local;
@@ -84,7 +86,8 @@ static double take_count(struct callgrind *counter)
     return count;
 }
 
-/* Instructions per record, with all that the nodes have done since the last load; NAN: failed, and said. */
+/* Runs the load and returns the instructions per record, including all work since the previous load. Returns
+ * NAN after printing an error. */
 static double count_load(struct callgrind *counter, const char *topic, const struct bench_load *load)
 {
     struct bench_load_result result;

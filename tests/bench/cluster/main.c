@@ -51,8 +51,8 @@ static bool scale_only(struct bench_cluster *b, const struct bench_options *o, s
     return bench_scale(b, r, (uint32_t)o->partitions);
 }
 
-/* Everything that one cluster can serve, one after the other; latencies first: after gigabytes of load some
- * take a tenth of a second and more. */
+/* Runs all measurements that can share one cluster. Latency is measured first, because after gigabytes of
+ * load some requests take 100 ms or more. */
 static bool loads(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o), small = load, open = load;
@@ -62,13 +62,13 @@ static bool loads(struct bench_cluster *b, const struct bench_options *o, struct
            measure_read_back(b, r, &load) && measure_sustained(b, r, &small);
 }
 
-/* Of faults that take long. */
+/* Returns the number of repetitions for slow faults: a tenth of --kills, and at least one. */
 static unsigned few_of(const struct bench_options *o)
 {
     return (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
 }
 
-/* On a cluster that comes out of gigabytes of load. */
+/* Measures all kinds of failover on a cluster that has just received a gigabyte of data. */
 static bool faults(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
@@ -105,8 +105,8 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
     o.fill_bytes = START_BYTES;
     int status = bench_parse(self, &o, "psdaKkD", argc, argv);
     bool scratch = o.target.bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
-    /* The two that time the creation of many files are far apart: ext4 without a journal looks for a minute
-     * at every inode that has been deleted when it needs a new one. */
+    /* The two steps that time the creation of many files are far apart. For a minute after a deletion, ext4
+     * without a journal scans every deleted inode when it allocates a new one. */
     const struct bench_step steps[] = {
         {"latency, throughput, reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},

@@ -1,5 +1,6 @@
-/* A flash sale: for some seconds records come ten times as fast as a worker takes them. Nobody may be refused
- * or made to wait, memory must stay where it is, and in the end everything has been worked off. */
+/* The flash sale benchmark: for a few seconds, records arrive ten times faster than the consumer processes
+ * them. The producer must never fail or block, memory must stay within its limit, and the consumer must
+ * finish the backlog. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <pthread.h>
@@ -18,14 +19,14 @@ enum {
 struct worker {
     struct flotilla_consumer *consumer;
     pthread_t thread;
-    _Atomic bool hurry; /* the sale is over: takes what is left as fast as it comes */
+    _Atomic bool hurry; /* Set after the burst, to make the consumer read at full speed. */
     _Atomic bool stop;
     _Atomic uint64_t done;
     uint64_t began_ns;
     char error[512];
 };
 
-/* Waits for the time at which a worker of that rate would take its next record. */
+/* Waits until WORKER_RATE allows the next record to be processed. */
 static void keep_pace(const struct worker *w)
 {
     uint64_t due_ns = w->began_ns + w->done * (1000000000ull / WORKER_RATE);
@@ -81,7 +82,8 @@ static void worker_stop(struct worker *w)
     flotilla_consumer_destroy(w->consumer);
 }
 
-/* Until nothing of the sale is left, or for too long. */
+/* Lets the consumer read at full speed until it has processed `records` or times out. Returns the elapsed
+ * seconds. */
 static double drain(struct worker *w, uint64_t records)
 {
     uint64_t began = cli_now_ns(), deadline = began + DRAIN_TIMEOUT_S * 1000000000ull;

@@ -1,4 +1,4 @@
-/* Start-up time and memory, idle and with many partitions. */
+/* Measures start-up time and memory usage, both idle and with many partitions. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <signal.h>
@@ -9,7 +9,8 @@ static void report_memory(struct bench_report *r, double mib, const char *when, 
     bench_target_at_most(f, target);
 }
 
-/* The node as the bench's load left it, then once more after a clean stop. */
+/* Times a node's restart after kill -9, and again after a clean stop. Returns false after printing an
+ * error. */
 static bool measure_restarts(struct bench_cluster *b, struct bench_report *r)
 {
     unsigned node = b->local.nodes[0].id;

@@ -1,4 +1,4 @@
-/* How long a node needs to serve again that has much data: after kill -9, and after a clean stop. */
+/* Measures how long a node with a lot of data takes to serve again, after kill -9 and after a clean stop. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <signal.h>
@@ -6,7 +6,8 @@
 
 enum { FILL_SECONDS = 1200, AFTER_KILL_MS = 2000, AFTER_STOP_MS = 500 };
 
-/* All nodes together take no more than half of what is free: the disk is somebody's. */
+/* Returns `bytes`, reduced if necessary so that all nodes together use at most half of the free disk
+ * space. */
 static uint64_t what_fits(const struct bench_cluster *b, uint64_t bytes)
 {
     struct statvfs disk;
@@ -19,7 +20,7 @@ static uint64_t what_fits(const struct bench_cluster *b, uint64_t bytes)
     }
     fprintf(stderr, "%s has room for %.1f GiB per node only; TMPDIR names another place\n",
             bench_disk_directory(b), (double)fits / (1 << 30));
-    return fits > 0 ? fits : 1; /* 0 is no bound to a load */
+    return fits > 0 ? fits : 1; /* A byte limit of 0 would mean no limit. */
 }
 
 static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_t bytes)

@@ -1,4 +1,4 @@
-/* Templates of `consume --format`, and records as JSON. */
+/* Tests the templates of `consume --format` and the JSON format of records. */
 #include "client/cli/util/format.h"
 #include "client/cli/util/record_json.h"
 
@@ -155,7 +155,7 @@ static void json_of_bytes(void **state)
 
 static void assert_same(const void *a, size_t a_size, const void *b, size_t b_size)
 {
-    assert_int_equal(a == NULL, b == NULL); /* null differs from empty */
+    assert_int_equal(a == NULL, b == NULL); /* Null must stay distinct from empty. */
     assert_int_equal(a_size, b_size);
     if (a_size > 0) {
         assert_memory_equal(a, b, a_size);
@@ -195,7 +195,7 @@ static void json_and_back(void **state)
     }
 }
 
-/* Somebody may write them by hand. */
+/* Users may write JSON records by hand, so all fields except the value are optional. */
 static void json_of_a_value(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-/* The command line: sizes, durations, bounds, and what a mistyped one gets for an answer. */
+/* Tests option parsing, usage errors, the help text, and the formatting of numbers and tables. */
 #include "client/cli/cli.h"
 
 #include <setjmp.h>
@@ -12,7 +12,7 @@
 static const struct cli_command command = {"topic create", "NAME", "Create a topic",
                                            "  flotilla topic create x", NULL};
 
-/* What a call prints on a stream. */
+/* Redirects a stream to a temporary file, so a test can check the output. */
 struct capture {
     FILE *stream;
     FILE *file;
@@ -47,8 +47,8 @@ struct parsed {
     struct cli_list list;
     char **rest;
     int rest_count;
-    char output[4096]; /* stderr */
-    char help[4096];   /* stdout */
+    char output[4096]; /* Captured stderr. */
+    char help[4096];   /* Captured stdout. */
 };
 
 static struct parsed parse(char **arguments)
@@ -68,7 +68,7 @@ static struct parsed parse(char **arguments)
     for (; arguments[argc - 1] != NULL; argc++) {
         argv[argc] = arguments[argc - 1];
     }
-    static char *kept[16]; /* the positional arguments outlive this call */
+    static char *kept[16]; /* Static, because the positional arguments must outlive this call. */
     memcpy(kept, argv, sizeof(kept));
     struct capture out = capture_begin(stdout), err = capture_begin(stderr);
     p.status = cli_parse(&command, options, CLI_COUNT(options), argc, kept, &p.rest, 1, &p.rest_count, 2);

@@ -1,4 +1,4 @@
-/* The judge of every fault test must itself notice each kind of wrong: each test spoils one thing. */
+/* The fault tests rely on the verifier, so these tests check that it detects each kind of violation. */
 #include "client/cli/workload/verifier.h"
 
 #include <setjmp.h>
@@ -108,7 +108,7 @@ static void one_lost(void **state)
     }
 }
 
-/* Read, but not where the acknowledgement said: another record stands there. */
+/* A record that is read at a different offset than its acknowledgement named counts as lost. */
 static void at_another_offset(void **state)
 {
     (void)state;
@@ -133,7 +133,7 @@ static void one_twice(void **state)
     assert_int_equal(v.duplicated, 1);
 }
 
-/* Counted one by one, however often: the 8-bit counters do not come round to "never seen". */
+/* Every duplicate is counted, and the 8-bit counter does not wrap around to "never read". */
 static void one_very_often(void **state)
 {
     (void)state;
@@ -190,7 +190,8 @@ static void altered(void **state)
     }
 }
 
-/* Records that nobody sent: without a number, and with one that does not exist. */
+/* The test reads two records that were never sent: one has no number, and the other has a number out of
+ * range. */
 static void invented(void **state)
 {
     (void)state;
@@ -206,7 +207,7 @@ static void invented(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-/* What failed may be missing, and may be there: neither breaks a promise. */
+/* A record whose delivery failed may or may not be in the log. Neither case is a violation. */
 static void failed_is_not_acknowledged(void **state)
 {
     (void)state;
