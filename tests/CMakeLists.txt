@@ -223,14 +223,14 @@ set_tests_properties(bench/background PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABEL
 
 # ./run bench kafka; it is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
-  add_executable(kafka_meter bench/kafka_meter.c bench/kafka_meter_client.c bench/kafka_meter_read.c
-                             bench/kafka_meter_kill.c bench/kafka_meter_host.c bench/kafka_shelf.c bench/ready_batch.c)
-  target_link_libraries(kafka_meter PRIVATE PkgConfig::RDKAFKA proto Threads::Threads)
-  set_target_properties(kafka_meter PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_executable(bench_kafka bench/bench_kafka.c bench/kafka_client.c bench/kafka_consume.c
+                             bench/kafka_failover.c bench/host.c bench/kafka_stub.c bench/sample_batch.c)
+  target_link_libraries(bench_kafka PRIVATE PkgConfig::RDKAFKA proto Threads::Threads)
+  set_target_properties(bench_kafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 endif()
-add_executable(door_meter bench/door_meter.c bench/door.c bench/kafka_meter_host.c bench/ready_batch.c cluster/support/raw.c)
-target_link_libraries(door_meter PRIVATE flotilla_client proto)
-set_target_properties(door_meter PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_executable(bench_protocols bench/bench_protocols.c bench/raw_producer.c bench/host.c bench/sample_batch.c cluster/support/raw.c)
+target_link_libraries(bench_protocols PRIVATE flotilla_client proto)
+set_target_properties(bench_protocols PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 # Seeded fault runs of one Raft group, and the proof that they catch a missing guard.
 file(GLOB ONE_GROUP_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/consensus/*.c)

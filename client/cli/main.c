@@ -16,12 +16,11 @@ static void print_overview(FILE *out)
     }
     fprintf(
         out,
-        "\n`flotilla COMMAND --help` shows a command's options with examples. Commands that talk to a "
+        "\n`flotilla COMMAND --help` shows a command's options with examples. Commands that connect to a "
         "cluster take\n"
         "--bootstrap HOST:PORT,... or FLOTILLA_BOOTSTRAP from the environment (default 127.0.0.1:9192).\n\n"
-        "Exit status: 0 done; 1 refused or failed; 2 wrong command line; 3 no node answered; 4 lost, "
-        "duplicated,\n"
-        "reordered or damaged data was found; 5 the cluster is unhealthy; 130 interrupted before the end.\n");
+        "Exit status: 0 success; 1 rejected or failed; 2 invalid command line; 3 no node responded;\n4 lost, "
+        "duplicated, reordered or corrupt data found; 5 cluster unhealthy; 130 interrupted.\n");
 }
 
 /* Returns the number of words in `name` if argv starts with all of them, and 0 otherwise. */
@@ -80,7 +79,7 @@ static int unknown_command(int argc, char **argv)
     char given[128];
     size_t count = 0;
     if (argv[0][0] == '-') {
-        cli_error(NULL, "options stand behind the command: flotilla COMMAND %s ...", argv[0]);
+        cli_error(NULL, "options must follow the command: flotilla COMMAND %s ...", argv[0]);
         return CLI_USAGE;
     }
     if (suggest_by_last_word(argv[0])) {
@@ -99,7 +98,7 @@ static int unknown_command(int argc, char **argv)
     if (nearest != NULL) {
         cli_error(NULL, "unknown command \"%s\"; did you mean \"%s\"?", given, nearest);
     } else {
-        cli_error(NULL, "unknown command \"%s\"; `flotilla help` lists them", given);
+        cli_error(NULL, "unknown command \"%s\"; `flotilla help` lists the commands", given);
     }
     return CLI_USAGE;
 }
@@ -116,7 +115,7 @@ static const struct cli_command *find_command(int argc, char **argv, int *words)
 }
 
 /* Runs `flotilla help COMMAND` as `flotilla COMMAND --help`. Returns the exit status. */
-static int help_on(int argc, char **argv)
+static int run_help(int argc, char **argv)
 {
     char *arguments[] = {argv[0], (char[]){"--help"}, NULL};
     int words = 0;
@@ -130,7 +129,7 @@ static int help_on(int argc, char **argv)
 static int run(int argc, char **argv)
 {
     if (argc > 2 && strcmp(argv[1], "help") == 0) {
-        return help_on(argc - 2, argv + 2);
+        return run_help(argc - 2, argv + 2);
     }
     if (argc < 2 || strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0 ||
         strcmp(argv[1], "-h") == 0) {
@@ -160,7 +159,7 @@ static int run(int argc, char **argv)
 }
 
 /* Flushes stdout and returns the final exit status. A closed pipe is not an error, but a full disk is. */
-static int end_output(int status)
+static int flush_output(int status)
 {
     if (fflush(stdout) == 0 || errno == EPIPE || status != CLI_OK) {
         return status;
@@ -173,5 +172,5 @@ int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();
-    return end_output(run(argc, argv));
+    return flush_output(run(argc, argv));
 }

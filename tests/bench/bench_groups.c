@@ -33,7 +33,7 @@ struct member {
     uint32_t partition;
     bool joined, owns;
     uint64_t sent_ns[IN_FLIGHT]; /* Ring buffer with the send times of the in-flight commits. */
-    unsigned first, under_way;
+    unsigned first, in_flight;
     int64_t offset;
 };
 static struct member members[MEMBERS_MAX];
@@ -53,7 +53,7 @@ static void send_join(struct member *m)
     client_send(&m->client, FRAME_JOIN_GROUP, &request.base, NULL, 0);
 }
 
-static void report(struct member *m, const Flotilla__GroupAssignment *push)
+static void send_heartbeat(struct member *m, const Flotilla__GroupAssignment *push)
 {
     Flotilla__GroupHeartbeatRequest request = FLOTILLA__GROUP_HEARTBEAT_REQUEST__INIT;
     request.group = (char *)(uintptr_t)GROUP;
@@ -77,11 +77,11 @@ static void send_commit(struct member *m)
     request.member_epoch = m->epoch;
     request.offsets = &list;
     request.n_offsets = 1;
-    m->sent_ns[(m->first + m->under_way++) % IN_FLIGHT] = env_clock_ns(fleet.env);
+    m->sent_ns[(m->first + m->in_flight++) % IN_FLIGHT] = env_clock_ns(fleet.env);
     client_send(&m->client, FRAME_COMMIT_OFFSETS, &request.base, NULL, 0);
 }
 
-static void take_push(struct member *m, const struct received *r)
+static void handle_assignment(struct member *m, const struct received *r)
 {
     Flotilla__GroupAssignment *push = received_unpack(r, &flotilla__group_assignment__descriptor);
     assert_int_equal(push->status->error, 0);
@@ -89,11 +89,11 @@ static void take_push(struct member *m, const struct received *r)
     m->owns = push->stable && push->n_assigned > 0;
     if (m->owns)
         m->partition = push->assigned[0]->partitions[0];
-    report(m, push);
+    send_heartbeat(m, push);
     flotilla__group_assignment__free_unpacked(push, NULL);
 }
 
-static void take_commit(struct member *m, const struct received *r)
+static void handle_commit(struct member *m, const struct received *r)
 {
     Flotilla__CommitOffsetsResponse *response =
         received_unpack(r, &flotilla__commit_offsets_response__descriptor);
@@ -101,19 +101,19 @@ static void take_commit(struct member *m, const struct received *r)
     flotilla__commit_offsets_response__free_unpacked(response, NULL);
     histogram_record(&latency, env_clock_ns(fleet.env) - m->sent_ns[m->first]);
     m->first = (m->first + 1) % IN_FLIGHT;
-    m->under_way--;
+    m->in_flight--;
     commits++;
 }
 
-static void take_frames(struct member *m)
+static void handle_frames(struct member *m)
 {
     while (!queue_empty(&m->client.received)) {
         struct received *r = QUEUE_ENTRY(queue_first(&m->client.received), struct received, node);
         queue_remove(&r->node);
         if (r->head.type == FRAME_GROUP_ASSIGNMENT)
-            take_push(m, r);
+            handle_assignment(m, r);
         else if (r->head.type == FRAME_COMMIT_OFFSETS)
-            take_commit(m, r);
+            handle_commit(m, r);
         else
             m->joined |= r->head.type == FRAME_JOIN_GROUP;
         received_free(r);
@@ -122,12 +122,12 @@ static void take_frames(struct member *m)
 
 /* ---- the benchmark ---- */
 
-static bool all_own(void *data)
+static bool all_members_assigned(void *data)
 {
     (void)data;
     bool all = true;
     for (unsigned i = 0; i < member_count; i++) {
-        take_frames(&members[i]);
+        handle_frames(&members[i]);
         all &= members[i].owns;
     }
     return all;
@@ -142,12 +142,12 @@ static void start_members(uint16_t port)
     uint64_t from_ns = env_clock_ns(fleet.env);
     for (unsigned i = 0; i < member_count; i++)
         send_join(&members[i]);
-    run_until(fleet.env, all_own, NULL, WAIT_MS);
-    printf("%u members of %u partitions joined at once: stable after %.0f ms\n", member_count,
+    run_until(fleet.env, all_members_assigned, NULL, WAIT_MS);
+    printf("%u members of %u partitions joined concurrently: stable after %.0f ms\n", member_count,
            partition_count, (double)(env_clock_ns(fleet.env) - from_ns) / 1e6);
 }
 
-static void commit_for_a_while(void)
+static void measure_commits(void)
 {
     uint64_t from_ns = env_clock_ns(fleet.env), end_ns = from_ns + (uint64_t)(seconds * 1e9);
     bool busy = true;
@@ -156,22 +156,22 @@ static void commit_for_a_while(void)
         busy = more;
         for (unsigned i = 0; i < member_count; i++) {
             struct member *m = &members[i];
-            take_frames(m);
-            while (more && m->under_way < IN_FLIGHT)
+            handle_frames(m);
+            while (more && m->in_flight < IN_FLIGHT)
                 send_commit(m);
-            busy |= m->under_way > 0;
+            busy |= m->in_flight > 0;
         }
         env_run_once(fleet.env, busy);
     }
-    double lasted = (double)(env_clock_ns(fleet.env) - from_ns) / 1e9;
+    double elapsed = (double)(env_clock_ns(fleet.env) - from_ns) / 1e9;
     printf("%llu commits by %u members in %.1f s: %.0f/s, p50 %.1f ms, p99 %.1f ms\n",
-           (unsigned long long)commits, member_count, lasted, (double)commits / lasted,
+           (unsigned long long)commits, member_count, elapsed, (double)commits / elapsed,
            (double)histogram_quantile(&latency, 0.5) / 1e6, (double)histogram_quantile(&latency, 0.99) / 1e6);
 }
 
 /* ---- disk ---- */
 
-static uint64_t bytes_below(const char *path)
+static uint64_t disk_usage_bytes(const char *path)
 {
     uint64_t total = 0;
     DIR *directory = opendir(path);
@@ -182,14 +182,14 @@ static uint64_t bytes_below(const char *path)
         snprintf(child, sizeof(child), "%s/%s", path, entry->d_name);
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 || lstat(child, &st) != 0)
             continue;
-        total += S_ISDIR(st.st_mode) ? bytes_below(child) : (uint64_t)st.st_blocks * 512;
+        total += S_ISDIR(st.st_mode) ? disk_usage_bytes(child) : (uint64_t)st.st_blocks * 512;
     }
     if (directory != NULL)
         closedir(directory);
     return total;
 }
 
-static void test_commits(void **state)
+static void test_concurrent_commits_all_succeed(void **state)
 {
     (void)state;
     struct client c;
@@ -202,11 +202,11 @@ static void test_commits(void **state)
     start_members(node_client_port(fleet.nodes[leader - 1]));
     for (unsigned i = 0; i < 3; i++)
         printf("node %u: %.1f MiB on disk before\n", i + 1,
-               (double)bytes_below(fleet.configs[i].data_dir) / (1 << 20));
-    commit_for_a_while();
+               (double)disk_usage_bytes(fleet.configs[i].data_dir) / (1 << 20));
+    measure_commits();
     for (unsigned i = 0; i < 3; i++)
         printf("node %u: %.1f MiB on disk\n", i + 1,
-               (double)bytes_below(fleet.configs[i].data_dir) / (1 << 20));
+               (double)disk_usage_bytes(fleet.configs[i].data_dir) / (1 << 20));
     for (unsigned i = 0; i < member_count; i++)
         client_close(&members[i].client);
     fleet_close(&fleet);
@@ -222,6 +222,6 @@ int main(int argc, char **argv)
         partition_count = (unsigned)atoi(argv[3]);
     if (member_count < 1 || member_count > MEMBERS_MAX || partition_count < member_count)
         return 2;
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_commits)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_concurrent_commits_all_succeed)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -157,7 +157,7 @@ static void writers_open(struct bench *b, struct writer *writers, unsigned n)
         env_run_once(b->env, true);
 }
 
-static void stop_turn(struct env_timer *timer)
+static void wake_loop(struct env_timer *timer)
 {
     (void)timer;
 }
@@ -176,7 +176,7 @@ static double writers_run(struct bench *b, struct writer *writers, struct append
         appends[i].writer = &writers[i / in_flight];
         append_next(&appends[i]);
     }
-    env_timer_start(b->env, &timer, duration_ns, stop_turn);
+    env_timer_start(b->env, &timer, duration_ns, wake_loop);
     while (now_ns() - start_ns < duration_ns)
         env_run_once(b->env, true);
     env_timer_stop(b->env, &timer);

@@ -14,7 +14,7 @@
 #include "client/cli/util/connect.h"
 
 /* Help text of the --bootstrap option. */
-#define BENCH_TARGET_HELP "what to measure; default: FLOTILLA_BOOTSTRAP, or a cluster of its own"
+#define BENCH_TARGET_HELP "cluster to measure; default: FLOTILLA_BOOTSTRAP, or a temporary local cluster"
 
 /* One row of the report. */
 struct bench_figure {
@@ -34,11 +34,11 @@ struct bench_report {
 
 struct bench_figure *bench_add(struct bench_report *r, double figure, const char *unit, const char *name, ...)
     __attribute__((format(printf, 4, 5)));
-void bench_against(struct bench_figure *f, double ratio, const char *against);
-/* These functions set a target. It applies to the ratio if bench_against was called, and otherwise to the
+void bench_set_ratio(struct bench_figure *f, double ratio, const char *against);
+/* These functions set a target. It applies to the ratio if bench_set_ratio was called, and otherwise to the
  * value. In the second case, the ratio becomes the value divided by the target. */
-void bench_target_at_most(struct bench_figure *f, double bound);
-void bench_target_at_least(struct bench_figure *f, double bound);
+void bench_target_at_most(struct bench_figure *f, double target);
+void bench_target_at_least(struct bench_figure *f, double target);
 /* Prints the report as a table, or as one line of JSON per row. */
 void bench_print(const struct bench_report *r, bool json);
 
@@ -70,15 +70,15 @@ bool bench_connect_pair(int ends[2]);
 
 /* Measures the baseline latency of replicating one 1 KiB record to three replicas without a broker (see
  * baseline_latency.c). Returns false on an error. */
-bool bench_path(const char *directory, unsigned count, struct samples *s);
+bool bench_baseline_latency(const char *directory, unsigned count, struct samples *s);
 
 /* Measures the baseline throughput of replicating frames of `frame_size` bytes, with 64 in flight (see
  * baseline_throughput.c). Returns bytes per second, or -1 on an error. */
-double bench_limit(const char *directory, size_t frame_size, uint64_t bytes);
+double bench_baseline_throughput(const char *directory, size_t frame_size, uint64_t bytes);
 
 /* The best latencies of all baseline runs. A run on a busy machine would make the broker's ratios too
  * good. */
-struct bench_yardstick {
+struct bench_baseline {
     double p50_ms; /* Median latency, or 0 if it has not been measured. */
     double p99_ms;
 };
@@ -97,45 +97,46 @@ struct bench_cluster {
     pthread_mutex_t lock; /* Protects `topics` and `topic_count`, which the Ctrl-C cleanup reads. */
     char (*topics)[64];   /* Topics that the benchmark created on an existing cluster. */
     size_t topic_count;
-    struct bench_yardstick disk;
-    struct bench_yardstick path;
+    struct bench_baseline disk;
+    struct bench_baseline path;
 };
 bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
                         const struct cli_target *target);
 /* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. */
 void bench_cluster_close(struct bench_cluster *b);
 /* Returns true for a scratch cluster. Otherwise prints an error and returns false. */
-bool bench_may_kill(const struct bench_cluster *b);
+bool bench_require_scratch(const struct bench_cluster *b);
 /* Returns the directory for disk baselines: the scratch cluster's parent directory, or the working
  * directory. */
 const char *bench_disk_directory(const struct bench_cluster *b);
 /* Measures the disk latency and keeps the best result in b->disk. Returns false after printing an error. */
-bool bench_look_at_disk(struct bench_cluster *b);
+bool bench_measure_disk_baseline(struct bench_cluster *b);
 /* Measures the baseline replication latency and keeps the best result in b->path. Returns false after
  * printing an error. */
-bool bench_look_at_path(struct bench_cluster *b);
+bool bench_measure_path_baseline(struct bench_cluster *b);
 /* Creates a topic with a unique name, which is written to `name`. Returns false after printing an error. */
-bool bench_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name, size_t size);
+bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name,
+                               size_t size);
 /* Returns the CPU time used by the nodes of a scratch cluster, or 0 for any other cluster. */
 double bench_server_cpu_seconds(const struct bench_cluster *b);
 double bench_client_cpu_seconds(void);
 /* Returns the CPU steal time of this virtual machine since boot, or 0 if the kernel does not report it. */
-double bench_stolen_seconds(void);
+double bench_steal_seconds(void);
 
 /* Events that the kernel's performance counters count for the nodes of a scratch cluster. */
 enum bench_event { BENCH_INSTRUCTIONS, BENCH_SYSTEM_CALLS, BENCH_SWITCHES, BENCH_EVENTS };
-enum { BENCH_WORK_FILES = 512 };
-struct bench_work {
-    /* Totals, valid after bench_work_end. NAN if a counter is unavailable. */
+enum { BENCH_COUNTERS_MAX = 512 };
+struct bench_counters {
+    /* Totals, valid after bench_counters_end. NAN if a counter is unavailable. */
     double count[BENCH_EVENTS];
     unsigned files; /* Private: the open counters. */
-    int file[BENCH_WORK_FILES];
-    enum bench_event event[BENCH_WORK_FILES];
+    int file[BENCH_COUNTERS_MAX];
+    enum bench_event event[BENCH_COUNTERS_MAX];
 };
-void bench_work_begin(struct bench_work *w, const struct bench_cluster *b);
-void bench_work_end(struct bench_work *w);
-void bench_report_work(struct bench_report *r, const double count[BENCH_EVENTS], uint64_t records,
-                       const char *what);
+void bench_counters_begin(struct bench_counters *w, const struct bench_cluster *b);
+void bench_counters_end(struct bench_counters *w);
+void bench_report_counters(struct bench_report *r, const double count[BENCH_EVENTS], uint64_t records,
+                           const char *label);
 
 /* ---- measurements ---- */
 
@@ -149,8 +150,8 @@ struct bench_load {
     /* If not NULL, an open-loop load ends early when this flag becomes true. */
     const _Atomic bool *until;
     bool one_in_flight;
-    bool has_keys;   /* Whether records have keys and are partitioned by key. */
-    bool never_wait; /* Whether a record fails instead of waiting when the producer's buffer is full. */
+    bool has_keys;       /* Whether records have keys and are partitioned by key. */
+    bool fail_when_full; /* Whether a record fails instead of waiting when the producer's buffer is full. */
 };
 struct bench_load_result {
     uint64_t records; /* Number of records acknowledged or consumed. */

@@ -11,7 +11,7 @@ static const double SECONDS = 5;
  * record itself. Returns 0 or a library error. */
 static int send_at_rate(struct flotilla_producer *producer, const char *topic)
 {
-    const char value[RECORD_SIZE] = "something that a service tells the others";
+    const char value[RECORD_SIZE] = "an example event from a service";
     uint64_t began = cli_now_ns(), due = began;
     int status = 0;
     while (status == 0 && due < began + (uint64_t)(SECONDS * 1e9)) {
@@ -32,11 +32,11 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r)
 {
     struct flotilla_producer *producer = NULL;
     char topic[64], error[512] = "";
-    if (!bench_topic(b, "client", PARTITIONS, topic, sizeof(topic)) ||
+    if (!bench_create_unique_topic(b, "client", PARTITIONS, topic, sizeof(topic)) ||
         flotilla_producer_create(&producer, b->client, NULL, NULL, NULL, error, sizeof(error)) != 0) {
         return false;
     }
-    fprintf(stderr, "the client's own cost at %d records/s\n", RATE);
+    fprintf(stderr, "client: measuring CPU time at %d records/s\n", RATE);
     double cpu = bench_client_cpu_seconds();
     uint64_t began = cli_now_ns();
     int status = send_at_rate(producer, topic);
@@ -44,11 +44,10 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r)
     double seconds = (double)(cli_now_ns() - began) / 1e9;
     if (status != 0) {
         flotilla_producer_last_error(producer, error, sizeof(error));
-        cli_error(b->command, "the client's cost: %s", error);
+        cli_error(b->command, "cannot measure the client's CPU time: %s", error);
     }
     flotilla_producer_destroy(producer);
     bench_add(r, RATE * SECONDS / seconds, "records/s", "client: produced, %d B each, acks=all", RECORD_SIZE);
-    bench_target_at_most(bench_add(r, cpu / seconds, "cores", "client: processor time at %d records/s", RATE),
-                         0.5);
+    bench_target_at_most(bench_add(r, cpu / seconds, "cores", "client: CPU time at %d records/s", RATE), 0.5);
     return status == 0;
 }

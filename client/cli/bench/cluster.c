@@ -13,7 +13,7 @@ const char *bench_disk_directory(const struct bench_cluster *b)
     return b->scratch ? local_scratch_parent() : ".";
 }
 
-static void keep_best(struct bench_yardstick *y, struct samples *s)
+static void keep_best(struct bench_baseline *y, struct samples *s)
 {
     double p50_ms = samples_ms(s, 0.5), p99_ms = samples_ms(s, 0.99);
     bool first = y->p50_ms <= 0;
@@ -23,7 +23,7 @@ static void keep_best(struct bench_yardstick *y, struct samples *s)
 
 /* The disk is measured before the cluster starts and again after the load, and the better result is kept.
  * Right after a start or a load, the file system may still be busy with writeback. */
-bool bench_look_at_disk(struct bench_cluster *b)
+bool bench_measure_disk_baseline(struct bench_cluster *b)
 {
     struct samples s = {NULL, 0, 0, false};
     bool ok = bench_disk_latency(bench_disk_directory(b), 1024, DISK_SAMPLES, &s);
@@ -36,14 +36,14 @@ bool bench_look_at_disk(struct bench_cluster *b)
     return ok;
 }
 
-bool bench_look_at_path(struct bench_cluster *b)
+bool bench_measure_path_baseline(struct bench_cluster *b)
 {
     struct samples s = {NULL, 0, 0, false};
-    bool ok = bench_path(bench_disk_directory(b), PATH_SAMPLES, &s);
+    bool ok = bench_baseline_latency(bench_disk_directory(b), PATH_SAMPLES, &s);
     if (ok) {
         keep_best(&b->path, &s);
     } else {
-        cli_error(b->command, "cannot measure one record in flight without a broker");
+        cli_error(b->command, "cannot measure the baseline replication latency");
     }
     samples_close(&s);
     return ok;
@@ -75,13 +75,13 @@ static void delete_topics(struct bench_cluster *b)
             delete_groups(b, groups, b->topics[i]);
         }
         if (flotilla_topic_delete(b->client, b->topics[i], timeout_ms, error, sizeof(error)) != 0) {
-            cli_error(b->command, "%s is left, with its data: %s", b->topics[i], error);
+            cli_error(b->command, "cannot delete the benchmark topic %s: %s", b->topics[i], error);
         }
     }
     flotilla_result_free(groups);
 }
 
-static void take_down(struct bench_cluster *b)
+static void destroy_cluster(struct bench_cluster *b)
 {
     if (b->local.directory[0] != 0) {
         local_destroy(&b->local);
@@ -95,7 +95,7 @@ static void on_interrupt(void *data)
     struct bench_cluster *b = data;
     pthread_mutex_lock(&b->lock);
     delete_topics(b);
-    take_down(b);
+    destroy_cluster(b);
 }
 
 bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
@@ -106,7 +106,7 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
     b->command = command;
     b->target = *target;
     b->scratch = target->bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
-    if (!bench_look_at_disk(b)) {
+    if (!bench_measure_disk_baseline(b)) {
         return false;
     }
     if (!guard_start(&b->guard, on_interrupt, b)) {
@@ -114,7 +114,7 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
         return false;
     }
     if (b->scratch) {
-        fprintf(stderr, "starting a scratch cluster of %d nodes\n", NODES);
+        fprintf(stderr, "starting a temporary cluster of %d nodes\n", NODES);
         uint64_t began = cli_now_ns();
         if (!local_scratch(&b->local, NODES)) {
             cli_error(command, "%s", b->local.error);
@@ -134,21 +134,20 @@ void bench_cluster_close(struct bench_cluster *b)
     guard_stop(&b->guard);
     delete_topics(b);
     flotilla_client_destroy(b->client);
-    take_down(b);
+    destroy_cluster(b);
     free(b->topics);
 }
 
-bool bench_may_kill(const struct bench_cluster *b)
+bool bench_require_scratch(const struct bench_cluster *b)
 {
     if (!b->scratch) {
-        cli_error(
-            b->command,
-            "this measurement kills nodes, so it runs on a scratch cluster only: leave out --bootstrap");
+        cli_error(b->command, "this benchmark kills nodes, so it runs only on a temporary cluster; omit "
+                              "--bootstrap and unset FLOTILLA_BOOTSTRAP");
     }
     return b->scratch;
 }
 
-static void note_topic(struct bench_cluster *b, const char *name)
+static void remember_topic(struct bench_cluster *b, const char *name)
 {
     b->topics = realloc(b->topics, (b->topic_count + 1) * sizeof(b->topics[0]));
     if (b->topics == NULL) {
@@ -157,7 +156,8 @@ static void note_topic(struct bench_cluster *b, const char *name)
     snprintf(b->topics[b->topic_count++], sizeof(b->topics[0]), "%s", name);
 }
 
-bool bench_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name, size_t size)
+bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uint32_t partitions, char *name,
+                               size_t size)
 {
     char error[512] = "";
     snprintf(name, size, "bench-%s-%llx", purpose, (unsigned long long)cli_now_ns());
@@ -167,7 +167,7 @@ bool bench_topic(struct bench_cluster *b, const char *purpose, uint32_t partitio
     if (!ok) {
         cli_error(b->command, "cannot create %s: %s", name, error);
     } else if (!b->scratch) {
-        note_topic(b, name);
+        remember_topic(b, name);
     }
     pthread_mutex_unlock(&b->lock);
     return ok;

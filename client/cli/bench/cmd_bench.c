@@ -3,63 +3,63 @@
 #include "client/cli/bench/runner.h"
 #include "client/cli/commands/commands.h"
 
-static bool produce_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_produce(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return load.one_in_flight ? measure_one_in_flight(b, r, &load) : measure_sustained(b, r, &load);
 }
 
-static bool consume_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_consume(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return o->topic != NULL ? measure_consume(b, r, o->topic) : measure_read_back(b, r, &load);
 }
 
-static bool e2e_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_e2e(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return measure_e2e(b, r, &load);
 }
 
-static bool failover_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_failover(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
-    return bench_may_kill(b) && measure_fill(b, &load, (uint64_t)o->fill_bytes) &&
+    return bench_require_scratch(b) && measure_fill(b, &load, (uint64_t)o->fill_bytes) &&
            (o->leads > 0 ? bench_mass_failover(b, r, (uint32_t)o->leads, (unsigned)o->kills)
                          : measure_failover(b, r, o->fault, (unsigned)o->kills));
 }
 
 static int run_produce(const struct cli_command *self, int argc, char **argv)
 {
-    return bench_run(self, bench_default_options(), "psdaK1", produce_only, argc, argv);
+    return bench_run(self, bench_default_options(), "psdaK1", step_produce, argc, argv);
 }
 
 static int run_consume(const struct cli_command *self, int argc, char **argv)
 {
-    return bench_run(self, bench_default_options(), "psaKt", consume_only, argc, argv);
+    return bench_run(self, bench_default_options(), "psaKt", step_consume, argc, argv);
 }
 
 static int run_e2e(const struct cli_command *self, int argc, char **argv)
 {
     struct bench_options o = bench_default_options();
     o.rate = 10000;
-    return bench_run(self, o, "psdraK", e2e_only, argc, argv);
+    return bench_run(self, o, "psdraK", step_e2e, argc, argv);
 }
 
 static int run_failover(const struct cli_command *self, int argc, char **argv)
 {
-    return bench_run(self, bench_default_options(), "pskflF", failover_only, argc, argv);
+    return bench_run(self, bench_default_options(), "pskflF", step_failover, argc, argv);
 }
 
 const struct cli_command cmd_bench_produce = {
-    "bench produce", "", "Sustained throughput, or latency with one record in flight",
+    "bench produce", "", "Measure sustained throughput, or latency with one record in flight",
     "  flotilla bench produce --record-size 100\n  flotilla bench produce --one-in-flight", run_produce};
 const struct cli_command cmd_bench_consume = {"bench consume", "",
-                                              "Fill a topic and read it from the beginning",
+                                              "Measure how fast a topic can be read from the beginning",
                                               "  flotilla bench consume", run_consume};
-const struct cli_command cmd_bench_e2e = {
-    "bench e2e", "", "Latency at a given rate, from the intended send time to ack and consumer",
-    "  flotilla bench e2e --rate 10000", run_e2e};
+const struct cli_command cmd_bench_e2e = {"bench e2e", "",
+                                          "Measure acknowledgement and end-to-end latency at a fixed rate",
+                                          "  flotilla bench e2e --rate 10000", run_e2e};
 const struct cli_command cmd_bench_failover = {
     "bench failover", "", "Kill, freeze or stop the leader and time the next acknowledgement",
     "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5\n"

@@ -40,8 +40,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
     int64_t rounds = 1;
     const char *part = NULL;
     struct cli_option options[] = {
-        {"rounds", 'n', CLI_NUMBER, &rounds, "N", "how often the members come and go", 1, 1000},
-        {"part", 'p', CLI_TEXT, &part, "NAME", "only churn, commits, crowd, idle or client", 0, 0},
+        {"rounds", 'n', CLI_NUMBER, &rounds, "N", "number of times to grow and shrink the group", 1, 1000},
+        {"part", 'p', CLI_TEXT, &part, "NAME", "run only one part: churn, commits, crowd, idle or client", 0,
+         0},
         CLI_TARGET_OPTIONS(target),
     };
     options[2].help = BENCH_TARGET_HELP;
@@ -64,5 +65,5 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_bench_groups = {
-    "bench groups", "", "Consumer groups: members come, go, hang and die; crowds; commits",
+    "bench groups", "", "Measure consumer group rebalances, failover and commits",
     "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5", run};

@@ -18,7 +18,7 @@ double bench_client_cpu_seconds(void)
     return (double)used.tv_sec + (double)used.tv_nsec / 1e9;
 }
 
-double bench_stolen_seconds(void)
+double bench_steal_seconds(void)
 {
     unsigned long long user, nice, system, idle, iowait, irq, softirq, stolen = 0;
     FILE *file = fopen("/proc/stat", "re");
@@ -53,16 +53,16 @@ static double status_mib(pid_t pid, const char *name)
 
 static double largest_mib(const struct bench_cluster *b, const char *name)
 {
-    double most = 0;
+    double largest = 0;
     for (unsigned i = 0; i < b->local.count; i++) {
         pid_t pid = 0;
         if (local_node_state(&b->local, b->local.nodes[i].id, &pid) == LOCAL_DOWN) {
             continue;
         }
         double mib = status_mib(pid, name);
-        most = mib > most ? mib : most;
+        largest = mib > largest ? mib : largest;
     }
-    return most;
+    return largest;
 }
 
 double bench_resident_mib(const struct bench_cluster *b)

@@ -111,7 +111,7 @@ static bool drain(struct bench_cluster *b, unsigned node, bool on)
                                   sizeof(b->local.error)) == 0;
 }
 
-static bool strike(struct bench_cluster *b, struct probe *p, enum bench_fault fault, unsigned leader)
+static bool inject_fault(struct bench_cluster *b, struct probe *p, enum bench_fault fault, unsigned leader)
 {
     static const int signals[] = {[BENCH_KILL] = SIGKILL, [BENCH_PAUSE] = SIGSTOP, [BENCH_PLANNED] = SIGTERM};
     p->recovered_ns = 0;
@@ -131,7 +131,7 @@ static bool wait_recovered(struct probe *p)
 }
 
 /* Undoes the fault. Returns false on an error. */
-static bool repair(struct bench_cluster *b, enum bench_fault fault, unsigned node)
+static bool undo_fault(struct bench_cluster *b, enum bench_fault fault, unsigned node)
 {
     if (fault == BENCH_PAUSE) {
         return local_signal(&b->local, node, SIGCONT);
@@ -143,15 +143,15 @@ static bool repair(struct bench_cluster *b, enum bench_fault fault, unsigned nod
            local_wait_ready(&b->local, RECOVER_TIMEOUT_MS);
 }
 
-static bool one_fault(struct bench_cluster *b, struct probe *p, enum bench_fault fault, struct samples *s,
-                      char *error, size_t error_size)
+static bool measure_fault(struct bench_cluster *b, struct probe *p, enum bench_fault fault, struct samples *s,
+                          char *error, size_t error_size)
 {
     unsigned leader = settled_leader(b, p->topic);
     if (leader == 0 || !wait_for_acks(p, SETTLE_ACKS)) {
-        snprintf(error, error_size, "the partition did not settle");
+        snprintf(error, error_size, "the partition did not become healthy before the fault");
         return false;
     }
-    if (!strike(b, p, fault, leader)) {
+    if (!inject_fault(b, p, fault, leader)) {
         snprintf(error, error_size, "%s", b->local.error);
         return false;
     }
@@ -172,7 +172,7 @@ static bool one_fault(struct bench_cluster *b, struct probe *p, enum bench_fault
         samples_add(s, p->recovered_ns - p->fault_ns);
     }
     p->fault_ns = 0;
-    if (!repair(b, fault, leader)) {
+    if (!undo_fault(b, fault, leader)) {
         snprintf(error, error_size, "%s", b->local.error);
         return false;
     }
@@ -184,13 +184,13 @@ bool bench_failover(struct bench_cluster *b, enum bench_fault fault, unsigned ti
 {
     char topic[64];
     struct probe p;
-    if (!bench_topic(b, "failover", 1, topic, sizeof(topic)) ||
+    if (!bench_create_unique_topic(b, "failover", 1, topic, sizeof(topic)) ||
         !probe_start(&p, b, topic, error, error_size)) {
         return false;
     }
     bool ok = true;
     for (unsigned i = 0; ok && i < times; i++) {
-        ok = one_fault(b, &p, fault, s, error, error_size);
+        ok = measure_fault(b, &p, fault, s, error, error_size);
     }
     probe_stop(&p);
     *failed = p.failed;

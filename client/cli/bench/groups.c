@@ -12,7 +12,7 @@ enum {
     RATE = 5000,
     STEADY_MS = 1000, /* Pause between group sizes, which lets every new owner start reading. */
     STABLE_TIMEOUT_MS = 20000,
-    TAKEN_TIMEOUT_MS = 60000,
+    TAKEOVER_TIMEOUT_MS = 60000,
     FINISH_TIMEOUT_MS = 60000,
 };
 
@@ -26,9 +26,9 @@ struct churn {
     struct samples stayed;
 };
 
-static bool failed(struct churn *c, const char *what)
+static bool failed(struct churn *c, const char *label)
 {
-    cli_error(c->b->command, "groups: %s%s%s", what, c->crew.error[0] != 0 ? ": " : "", c->crew.error);
+    cli_error(c->b->command, "groups: %s%s%s", label, c->crew.error[0] != 0 ? ": " : "", c->crew.error);
     return false;
 }
 
@@ -52,14 +52,14 @@ static bool last_member(const struct crew *crew, int *member)
 
 /* Adds or removes one member and times the rebalance, so changes never overlap. Returns false after printing
  * an error. */
-static bool one_change(struct churn *c, bool join)
+static bool join_or_leave(struct churn *c, bool join)
 {
     int member = 0;
     crew_watch(&c->crew);
     uint64_t since = cli_now_ns();
     if (join ? crew_join(&c->crew, false) == CREW_NOBODY
              : !last_member(&c->crew, &member) || !crew_leave(&c->crew, member)) {
-        return failed(c, join ? "a member could not be started" : "a member did not leave in order");
+        return failed(c, join ? "a member could not be started" : "a member did not leave gracefully");
     }
     double ms = crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS);
     if (ms < 0) {
@@ -78,10 +78,10 @@ static bool one_change(struct churn *c, bool join)
     return true;
 }
 
-static bool go_to(struct churn *c, unsigned members)
+static bool resize_group(struct churn *c, unsigned members)
 {
     while (crew_size(&c->crew) != members) {
-        if (!one_change(c, crew_size(&c->crew) < members)) {
+        if (!join_or_leave(c, crew_size(&c->crew) < members)) {
             return false;
         }
     }
@@ -89,12 +89,12 @@ static bool go_to(struct churn *c, unsigned members)
     return true;
 }
 
-static bool in_order(struct churn *c, unsigned rounds)
+static bool measure_graceful(struct churn *c, unsigned rounds)
 {
     static const unsigned sizes[] = {1, 2, 3, 6, 12, 3, 1};
     for (unsigned round = 0; round < rounds; round++) {
         for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
-            if (!go_to(c, sizes[i])) {
+            if (!resize_group(c, sizes[i])) {
                 return false;
             }
         }
@@ -109,14 +109,15 @@ static bool in_order(struct churn *c, unsigned rounds)
                                    c->stable.count),
                          500);
     bench_target_at_most(bench_add(r, samples_ms(&c->moved, 0.5), "ms",
-                                   "silence of a partition that moves, p50 of %zu", c->moved.count),
+                                   "delivery gap of a reassigned partition, p50 of %zu", c->moved.count),
                          100);
-    bench_add(r, samples_ms(&c->moved, 0.99), "ms", "silence of a partition that moves, p99");
+    bench_add(r, samples_ms(&c->moved, 0.99), "ms", "delivery gap of a reassigned partition, p99");
     bench_add(r, samples_ms(&c->stayed, 0.5), "ms",
-              "longest silence of one that stays (a record each %.1f ms), p50", 1000.0 * PARTITIONS / RATE);
-    bench_add(r, samples_ms(&c->stayed, 0.99), "ms", "longest silence of one that stays, p99");
-    bench_target_at_most(
-        bench_add(r, (double)c->crew.duplicates, "records", "processed twice while all go in order"), 0);
+              "delivery gap of other partitions (one record per %.1f ms), p50", 1000.0 * PARTITIONS / RATE);
+    bench_add(r, samples_ms(&c->stayed, 0.99), "ms", "delivery gap of other partitions, p99");
+    bench_target_at_most(bench_add(r, (double)c->crew.duplicates, "records",
+                                   "processed twice during graceful joins and leaves"),
+                         0);
     return true;
 }
 
@@ -124,7 +125,7 @@ static bool in_order(struct churn *c, unsigned rounds)
 
 /* Adds a member process, sends it `signal` once it owns partitions, and times the takeover. Returns false
  * after printing an error. */
-static bool strike_member(struct churn *c, int signal, const char *name, double target_ms)
+static bool signal_member(struct churn *c, int signal, const char *name, double target_ms)
 {
     uint64_t since = cli_now_ns();
     int member = crew_join(&c->crew, true);
@@ -135,9 +136,9 @@ static bool strike_member(struct churn *c, int signal, const char *name, double 
     cli_sleep_ms(2 * STEADY_MS);
     crew_watch(&c->crew);
     crew_signal(&c->crew, member, signal);
-    double ms = crew_wait_taken_over(&c->crew, member, TAKEN_TIMEOUT_MS);
+    double ms = crew_wait_taken_over(&c->crew, member, TAKEOVER_TIMEOUT_MS);
     if (ms < 0) {
-        return failed(c, "the partitions of the struck member were not taken over");
+        return failed(c, "the partitions of the failed member were not taken over");
     }
     struct bench_figure *f =
         bench_add(c->r, ms, "ms", "%s of a member until its partitions are read again", name);
@@ -147,7 +148,7 @@ static bool strike_member(struct churn *c, int signal, const char *name, double 
     if (signal == SIGSTOP) {
         crew_signal(&c->crew, member, SIGCONT); /* The process rejoins as a new member. */
         return crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS) >= 0 ||
-               failed(c, "the frozen member did not come back");
+               failed(c, "the frozen member did not rejoin");
     }
     return true;
 }
@@ -164,7 +165,7 @@ static unsigned coordinator_of(struct churn *c)
     return leader;
 }
 
-static bool strike_coordinator(struct churn *c)
+static bool kill_coordinator(struct churn *c)
 {
     unsigned node = coordinator_of(c), before = crew_rebalances(&c->crew);
     if (node == 0 || !local_signal(&c->b->local, node, SIGKILL)) {
@@ -173,7 +174,7 @@ static bool strike_coordinator(struct churn *c)
     uint64_t killed = cli_now_ns();
     double first_ms = crew_wait_commit(&c->crew, killed, STABLE_TIMEOUT_MS);
     if (first_ms < 0) {
-        return failed(c, "no commit succeeded after the coordinator's death");
+        return failed(c, "no commit succeeded after the coordinator was killed");
     }
     cli_sleep_ms(5 * STEADY_MS);
     bench_target_at_most(bench_add(c->r, (double)(crew_rebalances(&c->crew) - before), "rebalances",
@@ -185,30 +186,30 @@ static bool strike_coordinator(struct churn *c)
            local_wait_ready(&c->b->local, 30000);
 }
 
-static bool with_faults(struct churn *c)
+static bool measure_faults(struct churn *c)
 {
     if (!c->b->scratch) {
         return true; /* Faults are injected only into a scratch cluster. */
     }
-    return go_to(c, 3) && strike_member(c, SIGKILL, "kill -9", 1500) && go_to(c, 3) &&
-           strike_member(c, SIGSTOP, "SIGSTOP", 0) && strike_coordinator(c);
+    return resize_group(c, 3) && signal_member(c, SIGKILL, "kill -9", 1500) && resize_group(c, 3) &&
+           signal_member(c, SIGSTOP, "SIGSTOP", 0) && kill_coordinator(c);
 }
 
 bool bench_groups_churn(struct bench_cluster *b, struct bench_report *r, unsigned rounds)
 {
     struct churn c = {.b = b, .r = r};
-    if (!bench_topic(b, "groups", PARTITIONS, c.topic, sizeof(c.topic))) {
+    if (!bench_create_unique_topic(b, "groups", PARTITIONS, c.topic, sizeof(c.topic))) {
         return false;
     }
     c.crew.bootstrap = b->target.bootstrap != NULL ? b->target.bootstrap : cli_bootstrap(&b->target);
     c.crew.topic = c.crew.group = c.topic;
     c.crew.partitions = PARTITIONS;
     c.crew.rate = RATE;
-    fprintf(stderr, "groups: %d partitions, %d records a second, members come and go\n", PARTITIONS, RATE);
-    bool ok = crew_start(&c.crew) && in_order(&c, rounds) && with_faults(&c);
+    fprintf(stderr, "groups: %d partitions, %d records/s, members joining and leaving\n", PARTITIONS, RATE);
+    bool ok = crew_start(&c.crew) && measure_graceful(&c, rounds) && measure_faults(&c);
     uint64_t lost = crew_finish(&c.crew, FINISH_TIMEOUT_MS);
     if (ok) {
-        bench_add(r, (double)c.crew.acknowledged, "records", "acknowledged in all");
+        bench_add(r, (double)c.crew.acknowledged, "records", "acknowledged in total");
         bench_target_at_most(bench_add(r, (double)lost, "records", "acknowledged and never processed"), 0);
         bench_add(r, (double)c.crew.duplicates, "records", "processed twice, faults included");
     }

@@ -85,9 +85,9 @@ static double wait_stable(struct crowd *c, unsigned first, unsigned count, size_
     return (double)(cli_now_ns() - since) / 1e6;
 }
 
-static bool failed(const struct crowd *c, const char *what)
+static bool failed(const struct crowd *c, const char *label)
 {
-    cli_error(c->b->command, "groups: %s%s%s", what, c->error[0] != 0 ? ": " : "", c->error);
+    cli_error(c->b->command, "groups: %s%s%s", label, c->error[0] != 0 ? ": " : "", c->error);
     return false;
 }
 
@@ -107,8 +107,9 @@ static bool measure_crowd(struct crowd *c, struct bench_report *r, const char *t
     if (more_ms < 0) {
         return failed(c, "the assignment did not become stable");
     }
-    bench_target_at_most(bench_add(r, all_ms, "ms", "%u partitions, %u members joining at once, until stable",
-                                   partitions, members),
+    bench_target_at_most(bench_add(r, all_ms, "ms",
+                                   "%u partitions, %u members joining concurrently, until stable", partitions,
+                                   members),
                          2000);
     bench_target_at_most(
         bench_add(r, more_ms, "ms", "%u partitions, one more member, until stable", partitions), 500);
@@ -123,8 +124,8 @@ bool bench_groups_crowd(struct bench_cluster *b, struct bench_report *r, unsigne
     if (c == NULL) {
         abort();
     }
-    fprintf(stderr, "groups: %u members at once\n", members);
-    bool ok = bench_topic(b, "crowd", partitions, topic, sizeof(topic)) && crowd_open(c, b) &&
+    fprintf(stderr, "groups: %u members joining concurrently\n", members);
+    bool ok = bench_create_unique_topic(b, "crowd", partitions, topic, sizeof(topic)) && crowd_open(c, b) &&
               measure_crowd(c, r, topic, members, partitions);
     crowd_close(c);
     free(c);
@@ -134,7 +135,7 @@ bool bench_groups_crowd(struct bench_cluster *b, struct bench_report *r, unsigne
 /* ---- idle groups ---- */
 
 /* Returns the average number of cores that the nodes use during the next IDLE_SECONDS. */
-static double cpu_of_nodes(const struct bench_cluster *b)
+static double measure_node_cores(const struct bench_cluster *b)
 {
     double before = bench_server_cpu_seconds(b);
     cli_sleep_ms(IDLE_SECONDS * 1000);
@@ -157,10 +158,10 @@ static bool measure_idle(struct crowd *c, struct bench_report *r, const char *to
         return failed(c, "the assignments did not become stable");
     }
     /* The nodes' idle CPU usage is not subtracted, because it varies by more than the groups cost. */
-    double cpu = cpu_of_nodes(c->b);
+    double cpu = measure_node_cores(c->b);
     if (c->b->scratch) {
         bench_target_at_most(bench_add(r, 100 * cpu, "% of a core",
-                                       "%u idle groups of %u members: processor time of all nodes", groups,
+                                       "%u idle groups of %u members: CPU time of all nodes", groups,
                                        members),
                              10);
         bench_target_at_most(bench_add(r, (local_memory_bytes(&c->b->local) - memory) / (1 << 20), "MiB",
@@ -178,7 +179,7 @@ bool bench_groups_idle(struct bench_cluster *b, struct bench_report *r, unsigned
         abort();
     }
     fprintf(stderr, "groups: %u idle groups of %u members\n", groups, members);
-    bool ok = bench_topic(b, "idle", members, topic, sizeof(topic)) && crowd_open(c, b) &&
+    bool ok = bench_create_unique_topic(b, "idle", members, topic, sizeof(topic)) && crowd_open(c, b) &&
               measure_idle(c, r, topic, groups, members);
     crowd_close(c);
     free(c);
@@ -197,7 +198,7 @@ struct committer {
     uint64_t failed;
 };
 
-static void *commit_on(void *argument)
+static void *committer_main(void *argument)
 {
     struct committer *w = argument;
     for (int64_t offset = 0; !*w->stop; offset++) {
@@ -232,7 +233,7 @@ static bool run_committers(struct crowd *c, struct bench_report *r, const char *
         workers[started] =
             (struct committer){.consumer = c->consumers[started], .topic = topic, .stop = &stop};
         if (!find_partition(&workers[started]) ||
-            pthread_create(&workers[started].thread, NULL, commit_on, &workers[started]) != 0) {
+            pthread_create(&workers[started].thread, NULL, committer_main, &workers[started]) != 0) {
             break;
         }
     }
@@ -263,7 +264,7 @@ bool bench_groups_commits(struct bench_cluster *b, struct bench_report *r, unsig
         abort();
     }
     fprintf(stderr, "groups: commits of %u members\n", members);
-    bool ok = bench_topic(b, "commits", members, topic, sizeof(topic)) && crowd_open(c, b);
+    bool ok = bench_create_unique_topic(b, "commits", members, topic, sizeof(topic)) && crowd_open(c, b);
     for (unsigned i = 0; ok && i < members; i++) {
         ok = crowd_join(c, topic, topic);
     }

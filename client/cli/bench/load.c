@@ -14,7 +14,7 @@ struct load_run {
     const struct bench_load *load;
     struct bench_load_result *result;
     _Atomic uint64_t delivered;
-    uint64_t refused; /* Records rejected because the buffer was full and `never_wait` is set. */
+    uint64_t rejected; /* Records rejected because the buffer was full and `fail_when_full` is set. */
     uint64_t first_ns;
     uint64_t last_ns;
 };
@@ -48,7 +48,7 @@ static struct flotilla_options *load_options(const struct bench_load *load)
     if (load->one_in_flight) {
         flotilla_options_set(options, "linger.ms", "0", NULL, 0);
     }
-    if (load->never_wait) {
+    if (load->fail_when_full) {
         flotilla_options_set(options, "block.ms", "0", NULL, 0);
     }
     return options;
@@ -86,18 +86,18 @@ static void wait_until(uint64_t due_ns)
     }
 }
 
-/* Sends a record, or counts it as rejected if `never_wait` is set and the producer would block. Only the
+/* Sends a record, or counts it as rejected if `fail_when_full` is set and the producer would block. Only the
  * first record is retried, because it has to wait for the topic's metadata. Returns 0 or a library error. */
 static int send_or_count(struct load_run *run, struct flotilla_producer *producer, const char *topic,
                          char *value, uint64_t when_ns, bool is_first)
 {
     int status = send_record(producer, topic, run->load, value, when_ns);
-    while (is_first && status == FLOTILLA_ERR_OVERLOADED && run->load->never_wait) {
+    while (is_first && status == FLOTILLA_ERR_OVERLOADED && run->load->fail_when_full) {
         cli_sleep_ms(1);
         status = send_record(producer, topic, run->load, value, when_ns);
     }
-    if (status == FLOTILLA_ERR_OVERLOADED && run->load->never_wait) {
-        run->refused++;
+    if (status == FLOTILLA_ERR_OVERLOADED && run->load->fail_when_full) {
+        run->rejected++;
         return 0;
     }
     return status;
@@ -122,9 +122,9 @@ static int send_sustained(struct load_run *run, struct flotilla_producer *produc
                           char *value)
 {
     uint64_t end = cli_now_ns() + (uint64_t)(run->load->seconds * 1e9);
-    uint64_t most = run->load->bytes > 0 ? run->load->bytes / run->load->record_size + 1 : UINT64_MAX;
+    uint64_t max_records = run->load->bytes > 0 ? run->load->bytes / run->load->record_size + 1 : UINT64_MAX;
     int status = 0;
-    for (uint64_t i = 0; status == 0 && i < most && (i % 64 != 0 || cli_now_ns() < end); i++) {
+    for (uint64_t i = 0; status == 0 && i < max_records && (i % 64 != 0 || cli_now_ns() < end); i++) {
         status = send_record(producer, topic, run->load, value, 0);
     }
     return status;
@@ -150,7 +150,7 @@ static bool finish_load(struct load_run *run, struct flotilla_producer *producer
         flotilla_producer_last_error(producer, r->error, sizeof(r->error));
     }
     r->records = run->delivered - r->failed;
-    r->failed += run->refused;
+    r->failed += run->rejected;
     r->seconds = (double)(run->last_ns - run->first_ns) / 1e9;
     r->records_per_s = r->seconds > 0 ? (double)r->records / r->seconds : 0;
     r->bytes_per_s = r->records_per_s * (double)run->load->record_size;
@@ -172,14 +172,14 @@ bool bench_produce(struct bench_cluster *b, const char *topic, const struct benc
     }
     char *value = record_value(load->record_size);
     double server_cpu = bench_server_cpu_seconds(b), client_cpu = bench_client_cpu_seconds();
-    struct bench_work work;
-    bench_work_begin(&work, b);
+    struct bench_counters work;
+    bench_counters_begin(&work, b);
     run.first_ns = cli_now_ns();
     status = load->one_in_flight ? send_one_in_flight(&run, producer, topic, value)
              : load->rate != 0   ? send_open_loop(&run, producer, topic, value)
                                  : send_sustained(&run, producer, topic, value);
     bool ok = finish_load(&run, producer, status);
-    bench_work_end(&work);
+    bench_counters_end(&work);
     memcpy(result->work, work.count, sizeof(result->work));
     result->server_cpu_seconds = bench_server_cpu_seconds(b) - server_cpu;
     result->client_cpu_seconds = bench_client_cpu_seconds() - client_cpu;
@@ -302,7 +302,7 @@ bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
     while (ok && ended < partitions && (seconds == 0 || (double)(cli_now_ns() - begin) / 1e9 < seconds)) {
         struct flotilla_batch *batch = flotilla_consumer_poll(c, CONSUME_IDLE_MS);
         if (batch == NULL) {
-            snprintf(result->error, sizeof(result->error), "nothing came for %d ms", CONSUME_IDLE_MS);
+            snprintf(result->error, sizeof(result->error), "no records arrived for %d ms", CONSUME_IDLE_MS);
             ok = false;
             break;
         }

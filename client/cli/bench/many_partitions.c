@@ -37,7 +37,7 @@ static bool send_to(struct flotilla_producer *producer, const char *topic, size_
                             NULL, 0, NULL) == 0;
 }
 
-static bool all_accept(struct flotilla_producer *producer, const char *topic, uint32_t partitions)
+static bool produce_to_all(struct flotilla_producer *producer, const char *topic, uint32_t partitions)
 {
     bool ok = true;
     for (uint32_t i = 0; ok && i < partitions; i++) {
@@ -87,7 +87,8 @@ static const struct flotilla_topic_info *wait_for_leaders(struct bench_cluster *
         }
         cli_sleep_ms(POLL_MS);
     }
-    cli_error(b->command, "the partitions of %s do not have their leaders after %d ms", topic, TIMEOUT_MS);
+    cli_error(b->command, "the partitions of %s do not have the expected leaders after %d ms", topic,
+              TIMEOUT_MS);
     return NULL;
 }
 
@@ -99,10 +100,10 @@ bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *le
     _Atomic unsigned failed = 0;
     struct flotilla_producer *producer = open_producer(b, &failed);
     uint64_t began = cli_now_ns();
-    bool ok = producer != NULL && bench_topic(b, "scale", partitions, topic, sizeof(topic));
+    bool ok = producer != NULL && bench_create_unique_topic(b, "scale", partitions, topic, sizeof(topic));
     const struct flotilla_topic_info *info = ok ? wait_for_leaders(b, topic, 0, 0) : NULL;
     *led_ms = ms_since(began);
-    ok = info != NULL && all_accept(producer, topic, partitions);
+    ok = info != NULL && produce_to_all(producer, topic, partitions);
     *written_ms = ms_since(began);
     flotilla_result_free(info);
     return close_producer(b, producer, &failed) && ok;
@@ -110,8 +111,8 @@ bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *le
 
 /* Kills the node and measures the time until every partition that it led has acknowledged a record. Returns
  * false on an error. */
-static bool time_death(struct bench_cluster *b, struct flotilla_producer *producer, const char *topic,
-                       unsigned node, uint32_t led, struct samples *s)
+static bool time_failover(struct bench_cluster *b, struct flotilla_producer *producer, const char *topic,
+                          unsigned node, uint32_t led, struct samples *s)
 {
     const struct flotilla_topic_info *info = wait_for_leaders(b, topic, node, led);
     uint64_t began = cli_now_ns();
@@ -132,18 +133,17 @@ bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32
     struct samples s = {NULL, 0, 0, false};
     uint32_t partitions = led * b->local.count;
     struct flotilla_producer *producer = open_producer(b, &failed);
-    bool ok = producer != NULL && bench_topic(b, "failover", partitions, topic, sizeof(topic));
+    bool ok = producer != NULL && bench_create_unique_topic(b, "failover", partitions, topic, sizeof(topic));
     for (unsigned i = 0; ok && i < times; i++) {
         unsigned node = b->local.nodes[0].id;
         double start_ms;
-        ok = all_accept(producer, topic, partitions) && time_death(b, producer, topic, node, led, &s) &&
-             bench_stop_and_start(b, node, 0, &start_ms);
+        ok = produce_to_all(producer, topic, partitions) &&
+             time_failover(b, producer, topic, node, led, &s) && bench_stop_and_start(b, node, 0, &start_ms);
     }
     if (ok) {
         bench_add(r, samples_ms(&s, 0.5), "ms",
-                  "kill -9 of a node that leads %u partitions until all of them accept, p50", led);
-        bench_target_at_most(bench_add(r, samples_ms(&s, 1), "ms", "the same, the slowest of %u", times),
-                             1000);
+                  "kill -9 of the leader of %u partitions, until all accept records, p50", led);
+        bench_target_at_most(bench_add(r, samples_ms(&s, 1), "ms", "  slowest of %u", times), 1000);
     }
     samples_close(&s);
     return close_producer(b, producer, &failed) && ok;

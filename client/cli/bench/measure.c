@@ -3,8 +3,8 @@
 
 enum { LOOPBACK_SAMPLES = 5000, READ_FILL_SECONDS = 60, FILL_SECONDS = 600 };
 static const uint64_t DISK_BYTES = 256ull << 20;
-static const uint64_t LIMIT_BYTES = 512ull << 20;
-enum { LIMIT_FRAME = 256 * 1024 }; /* The client's default batch.bytes. */
+static const uint64_t BASELINE_BYTES = 512ull << 20;
+enum { BASELINE_FRAME_BYTES = 256 * 1024 }; /* The client's default batch.bytes. */
 /* The best results of other brokers on a comparable machine. They were measured once, alongside an earlier
  * version of Flotilla. */
 static const double KAFKA_BYTES_PER_S = 48e6;
@@ -20,15 +20,15 @@ void measure_loopback(struct bench_report *r)
 {
     struct samples s = {NULL, 0, 0, false};
     if (bench_loopback(LOOPBACK_SAMPLES, &s)) {
-        bench_add(r, samples_ms(&s, 0.5), "ms", "loopback: 1 KiB there and back, p50");
-        bench_add(r, samples_ms(&s, 0.99), "ms", "loopback: 1 KiB there and back, p99");
+        bench_add(r, samples_ms(&s, 0.5), "ms", "loopback: 1 KiB round trip, p50");
+        bench_add(r, samples_ms(&s, 0.99), "ms", "loopback: 1 KiB round trip, p99");
     }
     samples_close(&s);
 }
 
-static bool load_failed(struct bench_cluster *b, const char *what, const struct bench_load_result *result)
+static bool load_failed(struct bench_cluster *b, const char *label, const struct bench_load_result *result)
 {
-    cli_error(b->command, "%s: %s", what, result->error[0] != 0 ? result->error : "failed");
+    cli_error(b->command, "%s: %s", label, result->error[0] != 0 ? result->error : "failed");
     return false;
 }
 
@@ -39,63 +39,63 @@ bool measure_one_in_flight(struct bench_cluster *b, struct bench_report *r, cons
     char topic[64];
     one.one_in_flight = true;
     one.partitions = 1;
-    if (!bench_look_at_path(b)) {
+    if (!bench_measure_path_baseline(b)) {
         return false;
     }
-    if (!bench_topic(b, "one", 1, topic, sizeof(topic)) || !bench_produce(b, topic, &one, &result)) {
+    if (!bench_create_unique_topic(b, "one", 1, topic, sizeof(topic)) ||
+        !bench_produce(b, topic, &one, &result)) {
         return load_failed(b, "one in flight", &result);
     }
     double p50 = samples_ms(&result.acknowledged, 0.5), p99 = samples_ms(&result.acknowledged, 0.99);
     uint64_t records = result.records;
     bench_load_close(&result);
-    if (!bench_look_at_disk(b) || !bench_look_at_path(b)) {
+    if (!bench_measure_disk_baseline(b) || !bench_measure_path_baseline(b)) {
         return false;
     }
-    bench_add(r, b->path.p50_ms, "ms", "limit: one in flight to three replicas, no broker, p50");
-    bench_add(r, b->path.p99_ms, "ms", "limit: one in flight to three replicas, no broker, p99");
+    bench_add(r, b->path.p50_ms, "ms", "baseline: one in flight to three replicas, no broker, p50");
+    bench_add(r, b->path.p99_ms, "ms", "baseline: one in flight to three replicas, no broker, p99");
     struct bench_figure *f =
         bench_add(r, p50, "ms", "one in flight, %zu B, acks=%s, p50", one.record_size, one.acks);
-    bench_against(f, p50 / b->disk.p50_ms, "the disk's p50");
+    bench_set_ratio(f, p50 / b->disk.p50_ms, "the disk's p50");
     f = bench_add(r, p99, "ms", "one in flight, %zu B, acks=%s, p99", one.record_size, one.acks);
-    bench_against(f, p99 / b->disk.p99_ms, "the disk's p99");
+    bench_set_ratio(f, p99 / b->disk.p99_ms, "the disk's p99");
     bench_target_at_most(f, 4);
-    bench_against(bench_add(r, p50, "ms", "the same, p50"), p50 / b->path.p50_ms,
-                  "the limit without a broker");
-    bench_against(bench_add(r, p99, "ms", "the same, p99"), p99 / b->path.p99_ms,
-                  "the limit without a broker");
-    bench_report_work(r, result.work, records, "one in flight");
+    bench_set_ratio(bench_add(r, p50, "ms", "  compared with the baseline, p50"), p50 / b->path.p50_ms,
+                    "the baseline");
+    bench_set_ratio(bench_add(r, p99, "ms", "  compared with the baseline, p99"), p99 / b->path.p99_ms,
+                    "the baseline");
+    bench_report_counters(r, result.work, records, "one in flight");
     return true;
 }
 
 /* Reports CPU time per gigabyte. Unlike throughput, it hardly depends on other load on the machine. */
-static void report_cpu(struct bench_report *r, const char *what, const struct bench_load_result *result,
+static void report_cpu(struct bench_report *r, const char *label, const struct bench_load_result *result,
                        double target)
 {
     double gigabytes = result->bytes_per_s * result->seconds / 1e9;
     if (result->server_cpu_seconds > 0 && gigabytes > 0) {
-        struct bench_figure *f = bench_add(r, result->server_cpu_seconds / gigabytes, "s/GB",
-                                           "%s: processor time of all nodes", what);
+        struct bench_figure *f =
+            bench_add(r, result->server_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of all nodes", label);
         if (target > 0) {
             bench_target_at_most(f, target);
         }
     }
     if (gigabytes > 0) {
-        bench_add(r, result->client_cpu_seconds / gigabytes, "s/GB", "%s: processor time of the client",
-                  what);
+        bench_add(r, result->client_cpu_seconds / gigabytes, "s/GB", "%s: CPU time of the client", label);
     }
 }
 
 static void report_sustained(struct bench_report *r, const struct bench_load *load,
-                             const struct bench_load_result *result, double limit)
+                             const struct bench_load_result *result, double baseline)
 {
     struct bench_figure *f =
         bench_add(r, result->bytes_per_s / 1e6, "MB/s", "sustained, %zu B, %u partitions, acks=%s",
                   load->record_size, load->partitions, load->acks);
-    if (load->record_size >= 1024 && limit > 0) {
-        bench_against(f, result->bytes_per_s / limit, "the machine's limit, 256 KiB");
+    if (load->record_size >= 1024 && baseline > 0) {
+        bench_set_ratio(f, result->bytes_per_s / baseline, "the baseline");
         bench_target_at_least(f, 0.6);
-        f = bench_add(r, result->bytes_per_s / 1e6, "MB/s", "the same, against Kafka without a sync");
-        bench_against(f, result->bytes_per_s / KAFKA_BYTES_PER_S, "48 MB/s, as recorded");
+        f = bench_add(r, result->bytes_per_s / 1e6, "MB/s", "  compared with Kafka without fsync");
+        bench_set_ratio(f, result->bytes_per_s / KAFKA_BYTES_PER_S, "48 MB/s, as recorded");
         bench_target_at_least(f, 6);
     }
     f = bench_add(r, result->records_per_s, "records/s", "sustained, %zu B, %u partitions, acks=%s",
@@ -104,9 +104,9 @@ static void report_sustained(struct bench_report *r, const struct bench_load *lo
         bench_target_at_least(f, 1e6);
     }
     report_cpu(r, "produce", result, load->record_size >= 1024 ? 6 : 0);
-    char what[32];
-    snprintf(what, sizeof(what), "sustained, %zu B", load->record_size);
-    bench_report_work(r, result->work, result->records, what);
+    char label[32];
+    snprintf(label, sizeof(label), "sustained, %zu B", load->record_size);
+    bench_report_counters(r, result->work, result->records, label);
 }
 
 static void report_loaded_memory(const struct bench_cluster *b, struct bench_report *r)
@@ -117,9 +117,9 @@ static void report_loaded_memory(const struct bench_cluster *b, struct bench_rep
     }
 }
 
-static double look_at_limit(const struct bench_cluster *b)
+static double measure_throughput_baseline(const struct bench_cluster *b)
 {
-    return bench_limit(bench_disk_directory(b), LIMIT_FRAME, LIMIT_BYTES);
+    return bench_baseline_throughput(bench_disk_directory(b), BASELINE_FRAME_BYTES, BASELINE_BYTES);
 }
 
 /* The baseline is measured before and after the load, and the higher result is used. */
@@ -127,16 +127,16 @@ bool measure_sustained(struct bench_cluster *b, struct bench_report *r, const st
 {
     struct bench_load_result result;
     char topic[64];
-    double before = look_at_limit(b);
-    if (!bench_topic(b, "produce", load->partitions, topic, sizeof(topic)) ||
+    double before = measure_throughput_baseline(b);
+    if (!bench_create_unique_topic(b, "produce", load->partitions, topic, sizeof(topic)) ||
         !bench_produce(b, topic, load, &result)) {
         return load_failed(b, "sustained", &result);
     }
-    double after = look_at_limit(b), limit = before > after ? before : after;
+    double after = measure_throughput_baseline(b), baseline = before > after ? before : after;
     bench_add(r, bench_disk_throughput(bench_disk_directory(b), 12, DISK_BYTES) / 1e6, "MB/s",
               "disk: 12 files in parallel, fdatasync every 256 KiB");
-    bench_add(r, limit / 1e6, "MB/s", "limit: 256 KiB frames to three replicas, no broker");
-    report_sustained(r, load, &result, limit);
+    bench_add(r, baseline / 1e6, "MB/s", "baseline: 256 KiB frames to three replicas, no broker");
+    report_sustained(r, load, &result, baseline);
     report_loaded_memory(b, r);
     bench_load_close(&result);
     return true;
@@ -163,7 +163,7 @@ bool measure_read_back(struct bench_cluster *b, struct bench_report *r, const st
     char topic[64];
     fill.bytes = MEASURE_READ_BYTES;
     fill.seconds = READ_FILL_SECONDS;
-    if (!bench_topic(b, "read", fill.partitions, topic, sizeof(topic)) ||
+    if (!bench_create_unique_topic(b, "read", fill.partitions, topic, sizeof(topic)) ||
         !bench_produce(b, topic, &fill, &result)) {
         return load_failed(b, "filling a topic", &result);
     }
@@ -175,12 +175,12 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
 {
     struct bench_load_result result = {0};
     char topic[64];
-    double stolen = bench_stolen_seconds();
-    if (!bench_topic(b, "e2e", load->partitions, topic, sizeof(topic)) ||
+    double steal_seconds = bench_steal_seconds();
+    if (!bench_create_unique_topic(b, "e2e", load->partitions, topic, sizeof(topic)) ||
         !bench_e2e(b, topic, load, &result)) {
         return load_failed(b, "e2e", &result);
     }
-    stolen = bench_stolen_seconds() - stolen;
+    steal_seconds = bench_steal_seconds() - steal_seconds;
     static const struct {
         double quantile;
         const char *name;
@@ -192,8 +192,8 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
                       load->record_size, quantiles[i].name);
         if (quantiles[i].quantile == 0.99) {
             bench_target_at_most(f, 5);
-            f = bench_add(r, f->figure, "ms", "the same, against the best of the others (NATS)");
-            bench_against(f, f->figure / OPEN_LOOP_BEST_MS, "37 ms, as recorded");
+            f = bench_add(r, f->figure, "ms", "  compared with the best other broker (NATS)");
+            bench_set_ratio(f, f->figure / OPEN_LOOP_BEST_MS, "37 ms, as recorded");
             bench_target_at_most(f, 0.125);
         }
     }
@@ -202,7 +202,7 @@ bool measure_e2e(struct bench_cluster *b, struct bench_report *r, const struct b
                   "open loop, %llu/s of %zu B, to the consumer, %s", (unsigned long long)load->rate,
                   load->record_size, quantiles[i].name);
     }
-    bench_add(r, stolen * 1e3, "ms", "open loop, %llu/s: taken from the processors by the host meanwhile",
+    bench_add(r, steal_seconds * 1e3, "ms", "open loop, %llu/s: CPU steal time during the run",
               (unsigned long long)load->rate);
     bench_load_close(&result);
     return true;
@@ -216,10 +216,10 @@ static const char *const fault_names[] = {[BENCH_KILL] = "kill -9 of the leader 
 
 bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum bench_fault fault, unsigned times)
 {
-    static const double bounds[][2] = {[BENCH_KILL] = {50, 300},
-                                       [BENCH_PAUSE] = {2000, 2000},
-                                       [BENCH_PLANNED] = {50, 50},
-                                       [BENCH_DRAIN] = {50, 50}};
+    static const double targets[][2] = {[BENCH_KILL] = {50, 300},
+                                        [BENCH_PAUSE] = {2000, 2000},
+                                        [BENCH_PLANNED] = {50, 50},
+                                        [BENCH_DRAIN] = {50, 50}};
     const char *name = fault_names[fault];
     struct samples s = {NULL, 0, 0, false};
     uint64_t failed = 0;
@@ -230,9 +230,9 @@ bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum benc
         cli_error(b->command, "%s: %s", name, error);
     } else {
         bench_target_at_most(bench_add(r, samples_ms(&s, 0.5), "ms", "%s, p50 of %u", name, times),
-                             bounds[fault][0]);
+                             targets[fault][0]);
         bench_target_at_most(bench_add(r, samples_ms(&s, 0.99), "ms", "%s, p99 of %u", name, times),
-                             bounds[fault][1]);
+                             targets[fault][1]);
         bench_target_at_most(bench_add(r, (double)failed, "records", "%s, errors at the producer", name), 0);
     }
     samples_close(&s);
@@ -241,17 +241,17 @@ bool measure_failover(struct bench_cluster *b, struct bench_report *r, enum benc
 
 bool measure_fill(struct bench_cluster *b, const struct bench_load *load, uint64_t bytes)
 {
-    struct bench_load most = *load;
+    struct bench_load fill_load = *load;
     struct bench_load_result result;
     char topic[64];
     if (bytes == 0) {
         return true;
     }
     fprintf(stderr, "producing %.1f GB first\n", (double)bytes / 1e9);
-    most.bytes = bytes;
-    most.seconds = FILL_SECONDS;
-    if (!bench_topic(b, "fill", most.partitions, topic, sizeof(topic)) ||
-        !bench_produce(b, topic, &most, &result)) {
+    fill_load.bytes = bytes;
+    fill_load.seconds = FILL_SECONDS;
+    if (!bench_create_unique_topic(b, "fill", fill_load.partitions, topic, sizeof(topic)) ||
+        !bench_produce(b, topic, &fill_load, &result)) {
         return load_failed(b, "filling", &result);
     }
     bench_load_close(&result);

@@ -21,7 +21,7 @@ struct bench_figure *bench_add(struct bench_report *r, double figure, const char
     return f;
 }
 
-void bench_against(struct bench_figure *f, double ratio, const char *against)
+void bench_set_ratio(struct bench_figure *f, double ratio, const char *against)
 {
     f->ratio = ratio;
     snprintf(f->against, sizeof(f->against), "%s", against);
@@ -33,25 +33,25 @@ static double compared(const struct bench_figure *f)
 }
 
 /* Uses the target as the reference of the ratio if the row has no other reference. */
-static void compare_with_target(struct bench_figure *f, double bound)
+static void compare_with_target(struct bench_figure *f, double target)
 {
-    if (f->against[0] == 0 && bound > 0) {
-        bench_against(f, f->figure / bound, "the target");
+    if (f->against[0] == 0 && target > 0) {
+        bench_set_ratio(f, f->figure / target, "the target");
     }
 }
 
-void bench_target_at_most(struct bench_figure *f, double bound)
+void bench_target_at_most(struct bench_figure *f, double target)
 {
-    snprintf(f->target, sizeof(f->target), "<= %g", bound);
-    f->met = compared(f) >= 0 && compared(f) <= bound;
-    compare_with_target(f, bound);
+    snprintf(f->target, sizeof(f->target), "<= %g", target);
+    f->met = compared(f) >= 0 && compared(f) <= target;
+    compare_with_target(f, target);
 }
 
-void bench_target_at_least(struct bench_figure *f, double bound)
+void bench_target_at_least(struct bench_figure *f, double target)
 {
-    snprintf(f->target, sizeof(f->target), ">= %g", bound);
-    f->met = compared(f) >= bound;
-    compare_with_target(f, bound);
+    snprintf(f->target, sizeof(f->target), ">= %g", target);
+    f->met = compared(f) >= target;
+    compare_with_target(f, target);
 }
 
 /* Prints one row as JSON. Every key is always present, and missing values are null. */
@@ -80,7 +80,7 @@ static void figure_cell(struct cli_table *t, double figure)
 
 static void print_table(const struct bench_report *r)
 {
-    static const char *const headings[] = {"MEASUREMENT", "FIGURE", "UNIT", "RATIO",
+    static const char *const headings[] = {"MEASUREMENT", "VALUE",  "UNIT", "RATIO",
                                            "AGAINST",     "TARGET", "MET"};
     static const bool right[] = {false, true, false, true, false, false, false};
     struct cli_table *t = cli_table_create(headings, right, 7);

@@ -9,7 +9,7 @@ struct bench_options bench_default_options(void)
     return (struct bench_options){.target = CLI_TARGET_DEFAULT,
                                   .partitions = 12,
                                   .record_size = 1024,
-                                  .seconds_ms = 5000,
+                                  .duration_ms = 5000,
                                   .kills = 30,
                                   .acks = "all",
                                   .fault_name = "kill"};
@@ -35,7 +35,7 @@ static int check(const struct cli_command *self, struct bench_options *o)
         return CLI_USAGE;
     }
     if (o->leads > 0 && o->fault != BENCH_KILL) {
-        cli_error(self, "--leads goes with --fault kill only");
+        cli_error(self, "--leads requires --fault kill");
         return CLI_USAGE;
     }
     struct flotilla_options *library = flotilla_options_create();
@@ -44,33 +44,35 @@ static int check(const struct cli_command *self, struct bench_options *o)
     return ok ? -1 : CLI_USAGE;
 }
 
-int bench_parse(const struct cli_command *self, struct bench_options *o, const char *takes, int argc,
+int bench_parse(const struct cli_command *self, struct bench_options *o, const char *letters, int argc,
                 char **argv)
 {
     const struct cli_option known[] = {
-        {"partitions", 'p', CLI_NUMBER, &o->partitions, "N", "of the topic", 1, 10000},
-        {"record-size", 's', CLI_SIZE, &o->record_size, "SIZE", "of each record's value", 8, 1 << 20},
-        {"duration", 'd', CLI_DURATION, &o->seconds_ms, "TIME", "how long to load", 100, 3600000},
-        {"rate", 'r', CLI_NUMBER, &o->rate, "N", "records per second, however long the answers take", 1,
+        {"partitions", 'p', CLI_NUMBER, &o->partitions, "N", "number of partitions", 1, 10000},
+        {"record-size", 's', CLI_SIZE, &o->record_size, "SIZE", "size of each record's value", 8, 1 << 20},
+        {"duration", 'd', CLI_DURATION, &o->duration_ms, "TIME", "duration of the load", 100, 3600000},
+        {"rate", 'r', CLI_NUMBER, &o->rate, "N", "records per second, regardless of response times", 1,
          10000000},
-        {"acks", 'a', CLI_TEXT, &o->acks, "all|1|0", "what an acknowledgement stands for", 0, 0},
+        {"acks", 'a', CLI_TEXT, &o->acks, "all|1|0",
+         "wait for a majority of replicas, only the leader, or no acknowledgement", 0, 0},
         {"one-in-flight", '1', CLI_FLAG, &o->one_in_flight, NULL, "wait for each acknowledgement", 0, 0},
-        {"keys", 'K', CLI_FLAG, &o->has_keys, NULL,
-         "each record has a key of its own, which says where it goes", 0, 0},
-        {"kills", 'k', CLI_NUMBER, &o->kills, "N", "how many faults", 1, 10000},
+        {"keys", 'K', CLI_FLAG, &o->has_keys, NULL, "give each record a unique key and partition by key", 0,
+         0},
+        {"kills", 'k', CLI_NUMBER, &o->kills, "N", "number of faults to inject", 1, 10000},
         {"fault", 'f', CLI_TEXT, &o->fault_name, "KIND", "kill, pause, planned or drain", 0, 0},
-        {"leads", 'l', CLI_NUMBER, &o->leads, "N", "kill a node that leads so many partitions, not one", 1,
+        {"leads", 'l', CLI_NUMBER, &o->leads, "N", "kill a node that leads N partitions instead of one", 1,
          3333},
-        {"fill", 'F', CLI_SIZE, &o->fill_bytes, "SIZE", "how much is produced first", 1, INT64_MAX},
-        {"data", 'D', CLI_SIZE, &o->fill_bytes, "SIZE", "how much a node has whose start is timed", 1,
+        {"fill", 'F', CLI_SIZE, &o->fill_bytes, "SIZE", "amount of data to produce before measuring", 1,
          INT64_MAX},
+        {"data", 'D', CLI_SIZE, &o->fill_bytes, "SIZE", "amount of data per node for the start-up benchmark",
+         1, INT64_MAX},
         {"topic", 't', CLI_TEXT, &o->topic, "NAME", "read this topic instead of a new one", 0, 0},
     };
     const struct cli_option target[] = {CLI_TARGET_OPTIONS(o->target)};
     struct cli_option options[(sizeof(known) + sizeof(target)) / sizeof(known[0])];
     size_t used = 0;
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-        if (strchr(takes, known[i].letter) != NULL) {
+        if (strchr(letters, known[i].letter) != NULL) {
             options[used++] = known[i];
         }
     }
@@ -87,7 +89,7 @@ struct bench_load bench_load_of(const struct bench_options *o)
 {
     return (struct bench_load){.partitions = (uint32_t)o->partitions,
                                .record_size = (size_t)o->record_size,
-                               .seconds = (double)o->seconds_ms / 1000,
+                               .seconds = (double)o->duration_ms / 1000,
                                .acks = o->acks,
                                .rate = (uint64_t)o->rate,
                                .one_in_flight = o->one_in_flight,
@@ -117,10 +119,10 @@ int bench_run_steps(const struct cli_command *self, const struct bench_options *
     return ok ? CLI_OK : CLI_FAILED;
 }
 
-int bench_run(const struct cli_command *self, struct bench_options defaults, const char *takes,
+int bench_run(const struct cli_command *self, struct bench_options defaults, const char *letters,
               bench_measure_fn measure, int argc, char **argv)
 {
     const struct bench_step step = {"", measure};
-    int status = bench_parse(self, &defaults, takes, argc, argv);
+    int status = bench_parse(self, &defaults, letters, argc, argv);
     return status >= 0 ? status : bench_run_steps(self, &defaults, &step, 1);
 }

@@ -7,7 +7,7 @@
 
 struct bench_options {
     struct cli_target target;
-    int64_t partitions, record_size, seconds_ms, rate, kills, fill_bytes, leads;
+    int64_t partitions, record_size, duration_ms, rate, kills, fill_bytes, leads;
     const char *acks;
     const char *topic;
     const char *fault_name;
@@ -27,14 +27,14 @@ struct bench_step {
 struct bench_options bench_default_options(void);
 /* Parses the options whose letters are in `takes` into `o`, which holds the defaults. Returns -1 to continue,
  * or an exit status. */
-int bench_parse(const struct cli_command *self, struct bench_options *o, const char *takes, int argc,
+int bench_parse(const struct cli_command *self, struct bench_options *o, const char *letters, int argc,
                 char **argv);
 struct bench_load bench_load_of(const struct bench_options *o);
 /* Runs each step on a freshly opened cluster and prints the report. Returns the exit status. */
 int bench_run_steps(const struct cli_command *self, const struct bench_options *o,
                     const struct bench_step *steps, size_t count);
 /* Parses the options and runs a single step. Returns the exit status. */
-int bench_run(const struct cli_command *self, struct bench_options defaults, const char *takes,
+int bench_run(const struct cli_command *self, struct bench_options defaults, const char *letters,
               bench_measure_fn measure, int argc, char **argv);
 
 #endif

@@ -223,8 +223,7 @@ static uint32_t parse_node(const struct cli_command *self, const char *text)
     char *end;
     unsigned long id = strtoul(text, &end, 10);
     if (end == text || *end != 0 || id == 0 || id > UINT32_MAX) {
-        cli_error(self, "a node is named by its number, not \"%s\"; `flotilla cluster status` lists them",
-                  text);
+        cli_error(self, "\"%s\" is not a node id; `flotilla cluster status` lists the nodes", text);
         return 0;
     }
     return (uint32_t)id;
@@ -235,7 +234,7 @@ static int drain(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool undo = false;
     struct cli_option options[] = {
-        {"undo", 'u', CLI_FLAG, &undo, NULL, "let the node lead again", 0, 0},
+        {"undo", 'u', CLI_FLAG, &undo, NULL, "allow the node to lead partitions again", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     uint32_t left = 0;
@@ -405,5 +404,5 @@ const struct cli_command cmd_cluster_upgrade = {
     "  flotilla cluster upgrade --dry-run\n  flotilla cluster upgrade", upgrade};
 const struct cli_command cmd_cluster_log_level = {
     "cluster log-level", "NODE LEVEL",
-    "Set how much a node logs, until it is restarted; from that node's machine",
+    "Set a node's log level until it restarts; run this on the node's host",
     "  flotilla cluster log-level 2 debug\n  flotilla cluster log-level 2 info", log_level};

@@ -87,7 +87,7 @@ static void print_table(bool quoted)
             continue;
         }
         if (i == 0 || strncmp(cli_commands[i - 1]->name, c->name, first + 1) != 0) {
-            print_line("", c->name, first, "has commands of its own", quoted);
+            print_line("", c->name, first, "has sub-commands", quoted);
         }
         print_line(group, c->name + first + 1, strlen(c->name) - first - 1, c->summary, quoted);
     }
@@ -194,7 +194,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
             return CLI_OK;
         }
     }
-    cli_error(self, "there is completion for bash, zsh and fish, not for \"%s\"", shell);
+    cli_error(self, "unsupported shell \"%s\"; use bash, zsh or fish", shell);
     return CLI_USAGE;
 }
 

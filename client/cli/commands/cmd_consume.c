@@ -36,7 +36,7 @@ struct consume {
     int output_errno; /* The error that occurred on stdout, or 0. */
     bool joins;       /* Whether the consumer joins the group as a member. */
     bool is_leaving;
-    struct shares shares;
+    struct assignment assignment;
 };
 
 /* Sets the start position from --from. The default is the committed offset with a group, the beginning with
@@ -49,18 +49,17 @@ static bool parse_from(struct consume *c, const char *from)
                                     : FLOTILLA_START_END;
         return true;
     }
-    if (!where_parse(c->command, "--from", from, &c->start, &c->start_value)) {
+    if (!position_parse(c->command, "--from", from, &c->start, &c->start_value)) {
         return false;
     }
     if (!c->joins) {
         return true;
     }
     if (c->start != FLOTILLA_START_BEGINNING && c->start != FLOTILLA_START_END) {
-        cli_error(
-            c->command,
-            "a group goes on where it has committed, and --from only says where it begins: beginning or "
-            "end. `flotilla group reset %s` moves it",
-            c->group);
+        cli_error(c->command,
+                  "a group resumes from its committed offsets, so --from accepts only beginning or end; use "
+                  "`flotilla group reset %s` to move the offsets",
+                  c->group);
         return false;
     }
     c->group_begins_at_end = c->start == FLOTILLA_START_END;
@@ -68,19 +67,19 @@ static bool parse_from(struct consume *c, const char *from)
     return true;
 }
 
-static int learn_partitions(struct consume *c, const char *topic)
+static int find_partitions(struct consume *c, const char *topic)
 {
     size_t count = 0;
     int status = cli_find_topic(c->command, c->target, c->client, topic, c->partition, &count);
     for (size_t i = 0; status == CLI_OK && !c->joins && i < count; i++) {
         if (c->partition < 0 || c->partition == (int64_t)i) {
-            shares_add(&c->shares, topic, (int32_t)i);
+            assignment_add(&c->assignment, topic, (int32_t)i);
         }
     }
     return status;
 }
 
-static bool enough(const struct consume *c)
+static bool reached_count(const struct consume *c)
 {
     return c->count > 0 && c->printed >= c->count;
 }
@@ -89,7 +88,7 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
     errno = 0;
-    while (!enough(c) && (record = flotilla_batch_next(batch)) != NULL) {
+    while (!reached_count(c) && (record = flotilla_batch_next(batch)) != NULL) {
         if (c->target->json) {
             record_json_write(stdout, record);
         } else {
@@ -116,7 +115,7 @@ static int partition_failed(const struct consume *c, const struct flotilla_batch
         flotilla_offset_list(c->client, topic, partition, FLOTILLA_OFFSET_END, timeout_ms, &end, NULL, 0) ==
             0) {
         cli_error(c->command,
-                  "%s/%" PRId32 ": offset %" PRId64 " is out of range: it holds %" PRId64
+                  "%s/%" PRId32 ": offset %" PRId64 " is out of range: the partition has offsets %" PRId64
                   " up to, not including, %" PRId64,
                   topic, partition, c->start_value, first, end);
         return CLI_FAILED;
@@ -124,17 +123,17 @@ static int partition_failed(const struct consume *c, const struct flotilla_batch
     return cli_failed(c->command, c->target, status, flotilla_batch_message(batch));
 }
 
-static int take_batch(struct consume *c, struct flotilla_batch *batch)
+static int handle_batch(struct consume *c, struct flotilla_batch *batch)
 {
     const char *topic = flotilla_batch_topic(batch);
     int32_t partition = flotilla_batch_partition(batch);
     switch (flotilla_batch_kind(batch)) {
     case FLOTILLA_BATCH_RECORDS:
         print_batch(c, batch);
-        shares_set_at_end(&c->shares, topic, partition, false);
+        assignment_set_at_end(&c->assignment, topic, partition, false);
         return flotilla_batch_status(batch) == 0 ? CLI_OK : partition_failed(c, batch);
     case FLOTILLA_BATCH_END:
-        shares_set_at_end(&c->shares, topic, partition, true);
+        assignment_set_at_end(&c->assignment, topic, partition, true);
         return CLI_OK;
     default:
         return partition_failed(c, batch);
@@ -143,7 +142,7 @@ static int take_batch(struct consume *c, struct flotilla_batch *batch)
 
 /* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
  * never reached the pipe is read again. */
-static void commit_now_and_then(struct consume *c, struct flotilla_consumer *consumer)
+static void commit_periodically(struct consume *c, struct flotilla_consumer *consumer)
 {
     uint64_t now = cli_now_ns();
     if (c->group != NULL && now - c->committed_ns >= COMMIT_EVERY_NS) {
@@ -170,7 +169,7 @@ static int output_failed(const struct consume *c)
     return CLI_FAILED;
 }
 
-static int last_commit(struct consume *c, struct flotilla_consumer *consumer, int status)
+static int final_commit(struct consume *c, struct flotilla_consumer *consumer, int status)
 {
     char error[ERROR_SIZE] = "";
     if (c->group == NULL) {
@@ -179,7 +178,7 @@ static int last_commit(struct consume *c, struct flotilla_consumer *consumer, in
     int rc = flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, error, sizeof(error));
     if (rc != 0) {
         cli_error(c->command,
-                  "the offsets of group %s are not committed, so it will read the last records again: %s",
+                  "cannot commit the offsets of group %s, so it will read the last records again: %s",
                   c->group, error[0] != 0 ? error : flotilla_error_text(rc));
         return status == CLI_OK ? CLI_FAILED : status;
     }
@@ -191,14 +190,14 @@ static int last_commit(struct consume *c, struct flotilla_consumer *consumer, in
 static bool all_read(struct consume *c, struct flotilla_consumer *consumer)
 {
     const struct flotilla_membership *membership = NULL;
-    if (!c->exit_at_end || shares_first_before_end(&c->shares) != NULL) {
+    if (!c->exit_at_end || assignment_first_unfinished(&c->assignment) != NULL) {
         return false;
     }
     if (!c->joins) {
         return true;
     }
     bool is_stable = flotilla_consumer_membership(consumer, &membership) == 0 && membership->is_stable &&
-                     membership->partition_count == c->shares.count;
+                     membership->partition_count == c->assignment.count;
     flotilla_result_free(membership);
     return is_stable;
 }
@@ -214,25 +213,27 @@ static bool waits_for_group(const struct consume *c, struct flotilla_consumer *c
 
 /* With --exit-at-end, fails if nothing arrives within --timeout. Otherwise a script would wait forever for a
  * partition without a leader or a group without a coordinator. Returns CLI_OK or an exit status. */
-static int check_silence(const struct consume *c, struct flotilla_consumer *consumer, uint64_t heard_ns)
+static int check_idle_timeout(const struct consume *c, struct flotilla_consumer *consumer,
+                              uint64_t last_batch_ns)
 {
-    const struct share *share = shares_first_before_end(&c->shares);
-    uint64_t silence_ms = (cli_now_ns() - heard_ns) / 1000000;
-    if (!c->exit_at_end || silence_ms < (uint64_t)c->target->timeout_ms) {
+    const struct assigned_partition *assigned_partition = assignment_first_unfinished(&c->assignment);
+    uint64_t idle_ms = (cli_now_ns() - last_batch_ns) / 1000000;
+    if (!c->exit_at_end || idle_ms < (uint64_t)c->target->timeout_ms) {
         return CLI_OK;
     }
-    if (share != NULL) {
+    if (assigned_partition != NULL) {
         cli_error(c->command,
-                  "%s/%" PRId32 " has not come to its end, and there was nothing to read for %" PRIu64
+                  "%s/%" PRId32 " was not read to its end: no records arrived for %" PRIu64
                   " ms (--timeout). `flotilla topic describe %s` shows whether it has a leader",
-                  share->topic, share->partition, silence_ms, share->topic);
+                  assigned_partition->topic, assigned_partition->partition, idle_ms,
+                  assigned_partition->topic);
         return CLI_UNREACHABLE;
     }
     if (waits_for_group(c, consumer)) {
         cli_error(c->command,
-                  "group %s has let nobody in for %" PRIu64
-                  " ms (--timeout). `flotilla group describe %s` says why",
-                  c->group, silence_ms, c->group);
+                  "could not join group %s within %" PRIu64
+                  " ms (--timeout). `flotilla group describe %s` shows its state",
+                  c->group, idle_ms, c->group);
         return CLI_UNREACHABLE;
     }
     return CLI_OK;
@@ -254,25 +255,26 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
 {
     bool is_done = false;
     int status = CLI_OK;
-    uint64_t heard_ns = cli_now_ns();
-    c->committed_ns = heard_ns;
-    while (status == CLI_OK && interrupt_count() == 0 && !(is_done = enough(c) || all_read(c, consumer))) {
+    uint64_t last_batch_ns = cli_now_ns();
+    c->committed_ns = last_batch_ns;
+    while (status == CLI_OK && interrupt_count() == 0 &&
+           !(is_done = reached_count(c) || all_read(c, consumer))) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
         if (batch != NULL) {
-            status = take_batch(c, batch);
+            status = handle_batch(c, batch);
             flotilla_batch_release(batch);
-            heard_ns = cli_now_ns();
+            last_batch_ns = cli_now_ns();
         } else if (reader_is_gone()) {
             c->output_errno = EPIPE;
         } else {
-            status = check_silence(c, consumer, heard_ns);
+            status = check_idle_timeout(c, consumer, last_batch_ns);
         }
         if (c->output_errno != 0) {
             return output_failed(c);
         }
-        commit_now_and_then(c, consumer);
+        commit_periodically(c, consumer);
     }
-    status = last_commit(c, consumer, status);
+    status = final_commit(c, consumer, status);
     return is_done ? status : check_interrupted(c, status);
 }
 
@@ -286,19 +288,19 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     }
     for (size_t i = 0; i < count; i++) {
         if (event == FLOTILLA_ASSIGNED) {
-            shares_add(&c->shares, partitions[i]->topic, partitions[i]->partition);
+            assignment_add(&c->assignment, partitions[i]->topic, partitions[i]->partition);
         } else {
-            shares_remove(&c->shares, partitions[i]->topic, partitions[i]->partition);
+            assignment_remove(&c->assignment, partitions[i]->topic, partitions[i]->partition);
         }
     }
     if (!c->is_leaving && cli_is_terminal(stderr)) {
         fprintf(stderr, "%s", cli_colour(stderr, CLI_DIM));
-        shares_print(&c->shares, c->group, stderr);
+        assignment_print(&c->assignment, c->group, stderr);
         fprintf(stderr, "%s", cli_colour(stderr, CLI_PLAIN));
     }
 }
 
-static int begin(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+static int subscribe(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
 {
     int rc = 0;
     if (c->joins) {
@@ -322,7 +324,7 @@ static int consume(struct consume *c, const struct flotilla_options *options)
         return CLI_USAGE;
     }
     for (size_t i = 0; status == CLI_OK && i < c->topic_count; i++) {
-        status = learn_partitions(c, c->topics[i]);
+        status = find_partitions(c, c->topics[i]);
     }
     if (status == CLI_OK) {
         interrupt_catch(c->group != NULL
@@ -331,23 +333,23 @@ static int consume(struct consume *c, const struct flotilla_options *options)
                         INTERRUPT_RESTARTS_IO);
         int rc = flotilla_consumer_create(&consumer, c->client, options, error, sizeof(error));
         if (rc == 0) {
-            rc = begin(c, consumer, error, sizeof(error));
+            rc = subscribe(c, consumer, error, sizeof(error));
         }
         if (rc == 0 && c->start == FLOTILLA_START_END) {
-            cli_hint("only what comes from now on; --from beginning prints all there is");
+            cli_hint("waiting for new records; use --from beginning to read existing ones");
         }
         status = rc == 0 ? read_all(c, consumer) : cli_failed(c->command, c->target, rc, error);
         c->is_leaving = true;
         flotilla_consumer_destroy(consumer);
     }
-    shares_close(&c->shares);
+    assignment_close(&c->assignment);
     flotilla_client_destroy(c->client);
     return status;
 }
 
 /* Moves a topic name that contains * or ? from the topic list to `pattern`. Only a group member may have a
  * pattern, and only one. Returns false after printing an error. */
-static bool take_pattern(struct consume *c)
+static bool extract_pattern(struct consume *c)
 {
     size_t kept = 0;
     for (size_t i = 0; i < c->topic_count; i++) {
@@ -357,7 +359,7 @@ static bool take_pattern(struct consume *c)
         } else if (!c->joins || c->pattern != NULL) {
             cli_error(
                 c->command,
-                "a pattern of topics, one at most, is for a group to read: --group without --partition");
+                "a topic pattern requires --group without --partition, and only one pattern is allowed");
             return false;
         } else {
             c->pattern = name;
@@ -379,7 +381,7 @@ static bool set_settings(const struct cli_command *command, struct flotilla_opti
         }
         snprintf(name, sizeof(name), "%.*s", (int)(equals - settings->items[i]), settings->items[i]);
         if (strcmp(name, "group") == 0) {
-            cli_error(command, "--group NAME makes this a member of a group, not --set");
+            cli_error(command, "use --group NAME instead of --set to join a group");
             return false;
         }
         if (!cli_set(command, library, name, equals + 1)) {
@@ -411,18 +413,17 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {
         {"from", 'o', CLI_TEXT, &from, "WHERE",
          "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with --exit-at-end; a group "
-         "goes on where it has committed, and begins at the beginning (default) or end",
+         "resumes from its committed offsets, and without them starts at the beginning (default) or end",
          0, 0},
-        {"group", 'G', CLI_TEXT, &c.group, "NAME",
-         "share the topics with the other members of this group, and commit", 0, 0},
-        {"partition", 'p', CLI_NUMBER, &c.partition, "N", "only this one", 0, INT32_MAX},
-        {"count", 'c', CLI_NUMBER, &c.count, "N", "stop after so many records", 1, INT64_MAX},
+        {"group", 'G', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
+        {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
+        {"count", 'c', CLI_NUMBER, &c.count, "N", "exit after N records", 1, INT64_MAX},
         {"exit-at-end", 'e', CLI_FLAG, &c.exit_at_end, NULL,
-         "stop when everything committed has been read, or nothing comes within --timeout before that", 0, 0},
+         "exit at the end of all partitions; fail if no record arrives within --timeout", 0, 0},
         {"format", 'f', CLI_TEXT, &c.format, "TEMPLATE",
          "%s value %k key %o offset %p partition %t topic %T time %h headers", 0, 0},
         {"set", 'X', CLI_LIST, &settings, "NAME=VALUE",
-         "an option of the library, such as group.instance.id=till-7; repeatable", 0, 0},
+         "set a client library option, such as group.instance.id=till-7; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };
     char **rest = NULL, reason[128];
@@ -439,7 +440,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     c.topics = rest;
     c.topic_count = (size_t)count;
     c.joins = c.group != NULL && c.partition < 0;
-    if (!parse_from(&c, from) || !take_pattern(&c)) {
+    if (!parse_from(&c, from) || !extract_pattern(&c)) {
         cli_list_free(&settings);
         return CLI_USAGE;
     }
@@ -452,9 +453,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_consume = {
-    "consume", "TOPIC...", "Print records, as they are committed",
+    "consume", "TOPIC...", "Read records from topics and print them",
     "  flotilla consume order.created --from beginning --exit-at-end\n"
-    "  flotilla consume order.created --group email      # again in other terminals: they share the "
+    "  flotilla consume order.created --group email      # run it in several terminals to share the "
     "partitions\n"
     "  flotilla consume 'order.*' --group audit\n"
     "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T %k=%s\\n'",

@@ -119,7 +119,7 @@ static void number_cell(struct cli_table *table, int64_t number)
 }
 
 /* Formats a duration as "0.4 s", "12 s", "3 min", "5 h" or "9 d". Returns `out`. */
-static const char *span_text(char *out, size_t size, int64_t milliseconds)
+static const char *duration_text(char *out, size_t size, int64_t milliseconds)
 {
     double seconds = (double)milliseconds / 1000;
     if (milliseconds < 0) {
@@ -166,10 +166,11 @@ static void lag_row(struct cli_table *table, const struct group_lag_row *r, int6
     cli_table_cell(table, "%" PRIu32, r->partition);
     number_cell(table, r->committed);
     cli_table_cell(table, "%s",
-                   r->commit_time_ms > 0 ? span_text(text, sizeof(text), now_ms - r->commit_time_ms) : "-");
+                   r->commit_time_ms > 0 ? duration_text(text, sizeof(text), now_ms - r->commit_time_ms)
+                                         : "-");
     number_cell(table, r->end);
     number_cell(table, group_lag_records(r));
-    cli_table_cell(table, "%s", span_text(text, sizeof(text), r->lag_ms));
+    cli_table_cell(table, "%s", duration_text(text, sizeof(text), r->lag_ms));
     owner_cell(table, r->owner);
     cli_table_cell(table, "%s", r->owner != NULL ? or_dash(r->owner->host) : "-");
     cli_table_cell(table, "%s", r->metadata);
@@ -177,8 +178,8 @@ static void lag_row(struct cli_table *table, const struct group_lag_row *r, int6
 
 static void print_lag(const struct flotilla_group_description *d, const struct group_lag *lag)
 {
-    static const char *const headings[] = {"TOPIC", "PARTITION", "COMMITTED", "AGO",  "END",
-                                           "LAG",   "LAG TIME",  "OWNER",     "HOST", "METADATA"};
+    static const char *const headings[] = {"TOPIC", "PARTITION", "COMMITTED", "COMMIT AGE", "END",
+                                           "LAG",   "LAG TIME",  "OWNER",     "HOST",       "METADATA"};
     static const bool right[] = {false, true, true, true, true, true, true, false, false, false};
     char total[32];
     printf("group %s: %s, %" PRIu32 " member%s", d->info->group, or_dash(d->info->state), d->info->members,
@@ -187,7 +188,7 @@ static void print_lag(const struct flotilla_group_description *d, const struct g
     printf(", epoch %" PRId64 ", lag %s records\n\n", d->info->epoch,
            cli_count(total, sizeof(total), (uint64_t)group_lag_total(lag)));
     if (lag->count == 0) {
-        printf("It has committed no offsets and reads nothing.\n");
+        printf("The group has no committed offsets and no assigned partitions.\n");
         return;
     }
     struct cli_table *table = cli_table_create(headings, right, 10);
@@ -248,8 +249,8 @@ static void partitions_text(char *out, size_t size, const struct flotilla_partit
 
 static void print_members(const struct flotilla_group_description *d)
 {
-    static const char *const headings[] = {"MEMBER", "INSTANCE",  "CLIENT", "HOST",     "RACK",
-                                           "EPOCH",  "HEARD AGO", "READS",  "WILL READ"};
+    static const char *const headings[] = {"MEMBER", "INSTANCE",       "CLIENT",   "HOST",  "RACK",
+                                           "EPOCH",  "LAST HEARTBEAT", "ASSIGNED", "TARGET"};
     static const bool right[] = {false, false, false, false, false, true, true, false, false};
     if (d->member_count == 0) {
         printf("group %s has no members\n", d->info->group);
@@ -258,9 +259,9 @@ static void print_members(const struct flotilla_group_description *d)
     struct cli_table *table = cli_table_create(headings, right, 9);
     for (size_t i = 0; i < d->member_count; i++) {
         const struct flotilla_group_member *m = d->members[i];
-        char reads[512], will_read[512];
-        partitions_text(reads, sizeof(reads), m->assigned, m->assigned_count);
-        partitions_text(will_read, sizeof(will_read), m->target, m->target_count);
+        char assigned[512], target[512];
+        partitions_text(assigned, sizeof(assigned), m->assigned, m->assigned_count);
+        partitions_text(target, sizeof(target), m->target, m->target_count);
         cli_table_cell(table, "%s", m->member_id);
         cli_table_cell(table, "%s", m->instance_id);
         cli_table_cell(table, "%s", or_dash(m->client_id));
@@ -268,8 +269,8 @@ static void print_members(const struct flotilla_group_description *d)
         cli_table_cell(table, "%s", m->rack);
         cli_table_cell(table, "%" PRId64, m->epoch);
         cli_table_cell(table, "%" PRIu64 " ms", m->heartbeat_age_ms);
-        cli_table_cell(table, "%s", or_dash(reads));
-        cli_table_cell(table, "%s", strcmp(reads, will_read) == 0 ? "" : will_read);
+        cli_table_cell(table, "%s", or_dash(assigned));
+        cli_table_cell(table, "%s", strcmp(assigned, target) == 0 ? "" : target);
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
@@ -356,7 +357,7 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     const char *topic = NULL;
     struct cli_option options[] = {
-        {"topic", 't', CLI_TEXT, &topic, "NAME", "only the offsets of this topic", 0, 0},
+        {"topic", 't', CLI_TEXT, &topic, "NAME", "delete only the offsets for this topic", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -380,15 +381,15 @@ const struct cli_command cmd_group_list = {"group list", "", "List the consumer 
                                            "  flotilla group list\n  flotilla group list --json",
                                            list_groups};
 const struct cli_command cmd_group_describe = {
-    "group describe", "GROUP", "Where a group stands in each partition, how far behind, and who reads it",
+    "group describe", "GROUP", "Show a group's committed offset, lag and owner for each partition",
     "  flotilla group describe billing\n  watch flotilla group describe billing", describe};
-const struct cli_command cmd_group_members = {"group members", "GROUP", "Who is in a group and reads what",
+const struct cli_command cmd_group_members = {"group members", "GROUP",
+                                              "List a group's members and their partitions",
                                               "  flotilla group members billing", members};
 const struct cli_command cmd_group_remove = {
-    "group remove", "GROUP INSTANCE",
-    "Give a static member's partitions to the others now, not after its session timeout",
-    "  flotilla group members billing      # has the instance ids\n  flotilla group remove billing till-7",
+    "group remove", "GROUP INSTANCE", "Remove a static member without waiting for its session timeout",
+    "  flotilla group members billing      # shows the instance ids\n  flotilla group remove billing till-7",
     remove_member};
 const struct cli_command cmd_group_delete = {
-    "group delete", "GROUP", "Delete a group without members, and its offsets",
+    "group delete", "GROUP", "Delete an empty group and its offsets",
     "  flotilla group delete billing\n  flotilla group delete billing --topic order.created", delete_group};

@@ -29,7 +29,7 @@ struct plan {
     size_t count;
 };
 
-static int64_t within(int64_t offset, int64_t low, int64_t high)
+static int64_t clamp(int64_t offset, int64_t low, int64_t high)
 {
     return offset < low ? low : offset > high ? high : offset;
 }
@@ -53,11 +53,11 @@ static int target(struct reset *r, const struct flotilla_topic_info *topic, uint
     if (r->to == NULL) {
         *offset = before + r->shift_by;
     } else {
-        rc = where_resolve(r->session.client, topic->name, (int32_t)index, r->start, r->value,
-                           (int)r->session.target.timeout_ms, offset, CLI_ERROR(r->session));
+        rc = position_resolve(r->session.client, topic->name, (int32_t)index, r->start, r->value,
+                              (int)r->session.target.timeout_ms, offset, CLI_ERROR(r->session));
     }
     if (rc == 0 && p->high_watermark >= 0) {
-        *offset = within(*offset, p->log_start_offset, p->high_watermark);
+        *offset = clamp(*offset, p->log_start_offset, p->high_watermark);
     }
     return rc;
 }
@@ -110,7 +110,7 @@ static int plan_all(struct reset *r, struct plan *plan, const struct flotilla_of
     return rc;
 }
 
-static int carry_out(struct reset *r, const struct plan *plan)
+static int commit_plan(struct reset *r, const struct plan *plan)
 {
     const struct flotilla_group_offset **offsets = calloc(plan->count + 1, sizeof(*offsets));
     if (offsets == NULL) {
@@ -156,13 +156,14 @@ static void print_plan(const struct reset *r, const struct plan *plan)
     printf(r->dry_run ? "\nnothing was changed (--dry-run)\n" : "\ngroup %s was reset\n", r->session.rest[0]);
 }
 
-static int explain(const struct reset *r, int rc)
+static int report_failure(const struct reset *r, int rc)
 {
     if (rc == FLOTILLA_ERR_GROUP_NOT_EMPTY) {
-        cli_error(r->command,
-                  "group %s has members, which would go on where they are: stop them first (`flotilla group "
-                  "members %s`)",
-                  r->session.rest[0], r->session.rest[0]);
+        cli_error(
+            r->command,
+            "group %s has members, which would overwrite the new offsets; stop them first (`flotilla group "
+            "members %s`)",
+            r->session.rest[0], r->session.rest[0]);
         return CLI_FAILED;
     }
     return cli_failed(r->command, &r->session.target, rc, r->session.error);
@@ -170,7 +171,7 @@ static int explain(const struct reset *r, int rc)
 
 /* Returns FLOTILLA_ERR_GROUP_NOT_EMPTY if the group has members. This check runs first; otherwise a group
  * whose members have not committed yet would get the misleading "no offsets" error. */
-static int refuse_members(struct reset *r)
+static int check_no_members(struct reset *r)
 {
     const struct flotilla_group_description *group = NULL;
     int rc = flotilla_group_describe(r->session.client, r->session.rest[0], (int)r->session.target.timeout_ms,
@@ -186,7 +187,7 @@ static int reset_offsets(struct reset *r)
 {
     const struct flotilla_offsets *offsets = NULL;
     struct plan plan = {NULL, 0};
-    int rc = r->dry_run ? 0 : refuse_members(r);
+    int rc = r->dry_run ? 0 : check_no_members(r);
     if (rc == 0) {
         rc = flotilla_group_offsets(r->session.client, r->session.rest[0], NULL,
                                     (int)r->session.target.timeout_ms, &offsets, CLI_ERROR(r->session));
@@ -196,19 +197,19 @@ static int reset_offsets(struct reset *r)
     }
     if (rc == 0 && plan.count == 0) {
         snprintf(r->session.error, sizeof(r->session.error),
-                 "group %s has no offsets to move here; --topic names a topic to begin with",
+                 "group %s has no matching offsets to move; use --topic with --to to set initial offsets",
                  r->session.rest[0]);
         rc = FLOTILLA_ERR_UNKNOWN_GROUP;
     }
     if (rc == 0 && !r->dry_run) {
-        rc = carry_out(r, &plan);
+        rc = commit_plan(r, &plan);
     }
     if (rc == 0) {
         r->session.target.json ? print_plan_json(r, &plan) : print_plan(r, &plan);
     }
     free(plan.moves);
     flotilla_result_free(offsets);
-    return rc == 0 ? CLI_OK : explain(r, rc);
+    return rc == 0 ? CLI_OK : report_failure(r, rc);
 }
 
 static bool check(struct reset *r)
@@ -217,7 +218,7 @@ static bool check(struct reset *r)
         cli_error(r->command, "give either --to WHERE or --shift-by N");
         return false;
     }
-    return r->to == NULL || where_parse(r->command, "--to", r->to, &r->start, &r->value);
+    return r->to == NULL || position_parse(r->command, "--to", r->to, &r->start, &r->value);
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
@@ -225,11 +226,12 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct reset r = {.command = self, .session = CLI_SESSION, .partition = -1};
     struct cli_option options[] = {
         {"to", 0, CLI_TEXT, &r.to, "WHERE", "beginning, end, OFFSET, UTC TIME, or -5m", 0, 0},
-        {"shift-by", 0, CLI_NUMBER, &r.shift_by, "N", "by so many records; negative: back", 0, 0},
-        {"topic", 't', CLI_LIST, &r.topics, "NAME", "only this one; repeatable (default: all it has read)", 0,
-         0},
-        {"partition", 'p', CLI_NUMBER, &r.partition, "N", "only this one", 0, INT32_MAX},
-        {"dry-run", 'n', CLI_FLAG, &r.dry_run, NULL, "only show what would change", 0, 0},
+        {"shift-by", 0, CLI_NUMBER, &r.shift_by, "N",
+         "move the offsets by N records; a negative N moves them back", 0, 0},
+        {"topic", 't', CLI_LIST, &r.topics, "NAME",
+         "reset only this topic; repeatable (default: all topics with committed offsets)", 0, 0},
+        {"partition", 'p', CLI_NUMBER, &r.partition, "N", "reset only this partition", 0, INT32_MAX},
+        {"dry-run", 'n', CLI_FLAG, &r.dry_run, NULL, "show the changes without applying them", 0, 0},
         CLI_TARGET_OPTIONS(r.session.target),
     };
     int status = cli_begin(self, &r.session, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -242,7 +244,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_group_reset = {
-    "group reset", "GROUP", "Move a group's offsets, while it has no members",
+    "group reset", "GROUP", "Move the committed offsets of a group that has no members",
     "  flotilla group reset billing --to beginning --dry-run\n"
     "  flotilla group reset billing --topic order.created --to 2026-03-01T10:00:00\n"
     "  flotilla group reset billing --shift-by -100",

@@ -12,7 +12,7 @@ enum { MESSAGE_SIZE = 512 };
 struct printer {
     bool json;
     bool records;
-    bool quiet; /* Set by `log verify`, which prints only problems, and prints them to stdout. */
+    bool problems_only; /* Set by `log verify`, which prints only problems, and prints them to stdout. */
 };
 
 /* Prints the object as one line of JSON and frees it. */
@@ -109,7 +109,7 @@ static void print_batch(void *data, const struct inspect_batch *b)
                    h->base_sequence);
         }
     }
-    printf(" size %" PRIu32 "%s\n", h->size, b->crc_ok ? "" : " CRC WRONG");
+    printf(" size %" PRIu32 "%s\n", h->size, b->crc_ok ? "" : " CRC MISMATCH");
 }
 
 static void print_text(const unsigned char *data, size_t size)
@@ -235,15 +235,15 @@ static void print_journal_record(void *data, const struct inspect_journal_record
 static void print_problem(void *data, const struct inspect_problem *p)
 {
     const struct printer *printer = data;
-    bool damage = p->severity == INSPECT_DAMAGE;
-    FILE *out = printer->quiet ? stdout : stderr;
+    bool is_corrupt = p->severity == INSPECT_DAMAGE;
+    FILE *out = printer->problems_only ? stdout : stderr;
     if (printer->json) {
-        print_json(json_pack("{s:s, s:s, s:I, s:s}", "kind", damage ? "damage" : "note", "path", p->path,
+        print_json(json_pack("{s:s, s:s, s:I, s:s}", "kind", is_corrupt ? "damage" : "note", "path", p->path,
                              "position", (json_int_t)p->position, "message", p->message));
         return;
     }
-    fprintf(out, "%s%s%s %s at %" PRIu64 ": %s\n", cli_colour(out, damage ? CLI_RED : CLI_YELLOW),
-            damage ? "damage" : "note", cli_colour(out, CLI_PLAIN), p->path, p->position, p->message);
+    fprintf(out, "%s%s%s %s at %" PRIu64 ": %s\n", cli_colour(out, is_corrupt ? CLI_RED : CLI_YELLOW),
+            is_corrupt ? "corruption" : "note", cli_colour(out, CLI_PLAIN), p->path, p->position, p->message);
 }
 
 static void print_summary(const struct printer *p, const struct inspect_summary *s)
@@ -258,7 +258,7 @@ static void print_summary(const struct printer *p, const struct inspect_summary 
         return;
     }
     printf("%" PRIu64 " segments, %" PRIu64 " batches (%" PRIu64 " of them control), %" PRIu64
-           " records, %" PRIu64 " journal records, %s; %s%" PRIu64 " damaged places%s, %" PRIu64 " notes\n",
+           " records, %" PRIu64 " journal records, %s; %s%" PRIu64 " corrupt regions%s, %" PRIu64 " notes\n",
            s->segments, s->batches, s->control_batches, s->records, s->journal_records,
            cli_bytes(bytes, sizeof(bytes), s->bytes),
            cli_colour(stdout, s->damages > 0 ? CLI_RED : CLI_GREEN), s->damages,
@@ -285,8 +285,8 @@ static int dump(const struct cli_command *self, int argc, char **argv)
 {
     struct printer printer = {false, false, false};
     struct cli_option options[] = {
-        {"records", 'r', CLI_FLAG, &printer.records, NULL, "every record's key and value too", 0, 0},
-        {"json", 0, CLI_FLAG, &printer.json, NULL, "a line of JSON for each thing found", 0, 0},
+        {"records", 'r', CLI_FLAG, &printer.records, NULL, "also print each record's key and value", 0, 0},
+        {"json", 0, CLI_FLAG, &printer.json, NULL, "print one line of JSON per item", 0, 0},
     };
     char **rest = NULL;
     int count = 0;
@@ -308,7 +308,7 @@ static int verify(const struct cli_command *self, int argc, char **argv)
 {
     struct printer printer = {false, false, true};
     struct cli_option options[] = {
-        {"json", 0, CLI_FLAG, &printer.json, NULL, "one line of JSON for each problem, and a summary", 0, 0},
+        {"json", 0, CLI_FLAG, &printer.json, NULL, "print one line of JSON per problem, and a summary", 0, 0},
     };
     char **rest = NULL;
     int count = 0;
@@ -321,10 +321,10 @@ static int verify(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_log_dump = {
-    "log dump", "PATH", "Print what a node's files hold: segments, batches, journal",
+    "log dump", "PATH", "Print the segments, batches and journal records in a node's files",
     "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
     "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005",
     dump};
 const struct cli_command cmd_log_verify = {
-    "log verify", "PATH", "Check every checksum and every link of a node's files; exit 4 on damage",
+    "log verify", "PATH", "Check a node's files for corruption; exit status 4 if any is found",
     "  flotilla log verify .flotilla/node-1/data", verify};

@@ -50,10 +50,10 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     }
 }
 
-static bool take_headers(struct produce *p, const struct cli_list *list)
+static bool parse_headers(struct produce *p, const struct cli_list *list)
 {
     if (list->count > HEADERS_MAX) {
-        cli_error(p->command, "at most %d --header", HEADERS_MAX);
+        cli_error(p->command, "too many --header options; the limit is %d", HEADERS_MAX);
         return false;
     }
     for (size_t i = 0; i < list->count; i++) {
@@ -84,7 +84,7 @@ static void show_progress(struct produce *p, bool last)
 }
 
 /* Waits until --rate allows the next record to be sent. */
-static void keep_rate(struct produce *p, struct flotilla_producer *producer)
+static void limit_rate(struct produce *p, struct flotilla_producer *producer)
 {
     if (p->rate == 0) {
         return;
@@ -101,7 +101,7 @@ static void keep_rate(struct produce *p, struct flotilla_producer *producer)
 
 static int send_record(struct produce *p, struct flotilla_producer *producer, const struct flotilla_record *r)
 {
-    keep_rate(p, producer);
+    limit_rate(p, producer);
     int status = flotilla_produce(producer, p->topic, r->partition, r->timestamp_ms, r->key, r->key_size,
                                   r->value, r->value_size, r->headers, r->header_count, NULL);
     if (status == 0) {
@@ -140,10 +140,11 @@ static int send_json(struct produce *p, struct flotilla_producer *producer, cons
         }
         status = send_record(p, producer, &json.record);
     } else {
-        snprintf(p->bad_input, sizeof(p->bad_input),
-                 "line %" PRIu64
-                 " is no record: {\"value\": \"text\"}, and what else `flotilla consume --json` prints",
-                 p->lines);
+        snprintf(
+            p->bad_input, sizeof(p->bad_input),
+            "line %" PRIu64
+            " is not a record; expected {\"value\": \"text\"} or the output of `flotilla consume --json`",
+            p->lines);
     }
     record_json_close(&json);
     return status;
@@ -237,7 +238,7 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
         return cli_failed(p->command, target, status, error);
     }
     if (cli_is_terminal(in)) {
-        cli_hint("one record a line; Ctrl-D ends");
+        cli_hint("enter one record per line; press Ctrl-D to finish");
     }
     interrupt_catch("acknowledgements of the records already sent, at most until --delivery-timeout",
                     INTERRUPT_BREAKS_IO);
@@ -273,20 +274,23 @@ static int run(const struct cli_command *self, int argc, char **argv)
     char delivery_timeout[32];
     struct cli_list headers = {NULL, 0};
     struct cli_option options[] = {
-        {"file", 'f', CLI_TEXT, &file, "PATH", "read lines from here instead of standard input", 0, 0},
-        {"key-separator", 'K', CLI_TEXT, &p.separator, "TEXT", "what stands before this in a line is the key",
-         0, 0},
-        {"header", 'H', CLI_LIST, &headers, "NAME=VALUE", "a header for every record; repeatable", 0, 0},
+        {"file", 'f', CLI_TEXT, &file, "PATH", "read lines from this file instead of standard input", 0, 0},
+        {"key-separator", 'K', CLI_TEXT, &p.separator, "TEXT",
+         "split each line into key and value at this text", 0, 0},
+        {"header", 'H', CLI_LIST, &headers, "NAME=VALUE", "add this header to every record; repeatable", 0,
+         0},
         {"from-json", 'J', CLI_FLAG, &p.from_json, NULL,
-         "lines are records as `consume --json` prints them: keys, headers, times and partitions too. "
-         "All but \"value\" may be left out",
+         "read records in the format of `consume --json`, including keys, headers, timestamps and "
+         "partitions; only \"value\" is required",
          0, 0},
-        {"partition", 'p', CLI_NUMBER, &p.partition, "N", "default: by key, else spread", 0, INT32_MAX},
-        {"acks", 'a', CLI_TEXT, &acks, "all|1|0", "what an acknowledgement stands for", 0, 0},
-        {"rate", 'r', CLI_NUMBER, &p.rate, "N", "records per second, at most", 1, 100000000},
+        {"partition", 'p', CLI_NUMBER, &p.partition, "N",
+         "send to this partition (default: by key; records without a key are spread)", 0, INT32_MAX},
+        {"acks", 'a', CLI_TEXT, &acks, "all|1|0",
+         "wait for a majority of replicas, only the leader, or no acknowledgement", 0, 0},
+        {"rate", 'r', CLI_NUMBER, &p.rate, "N", "maximum records per second", 1, 100000000},
         {"compression", 'z', CLI_TEXT, &compression, "CODEC", "none, gzip, snappy, lz4 or zstd", 0, 0},
-        {"delivery-timeout", 0, CLI_DURATION, &delivery_timeout_ms, "TIME", "give a record up after so long",
-         100, 3600000},
+        {"delivery-timeout", 0, CLI_DURATION, &delivery_timeout_ms, "TIME",
+         "fail a record that is not acknowledged within this time", 100, 3600000},
         {"create", 0, CLI_FLAG, &p.create, NULL,
          "create the topic with the default settings if it is missing", 0, 0},
         CLI_TARGET_OPTIONS(target),
@@ -298,7 +302,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         return status;
     }
     if (p.from_json && (p.separator != NULL || headers.count > 0)) {
-        cli_error(self, "--from-json takes keys and headers from the records: leave out --key-separator and "
+        cli_error(self, "--from-json takes keys and headers from the records: omit --key-separator and "
                         "--header");
         cli_list_free(&headers);
         return CLI_USAGE;
@@ -312,7 +316,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     snprintf(delivery_timeout, sizeof(delivery_timeout), "%" PRId64, delivery_timeout_ms);
     struct flotilla_options *library = flotilla_options_create();
     status = CLI_USAGE;
-    if (take_headers(&p, &headers) && cli_set(self, library, "acks", acks) &&
+    if (parse_headers(&p, &headers) && cli_set(self, library, "acks", acks) &&
         cli_set(self, library, "compression", compression) &&
         cli_set(self, library, "auto.create.topics", p.create ? "true" : "false") &&
         cli_set(self, library, "delivery.timeout.ms", delivery_timeout)) {
@@ -327,7 +331,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_produce = {
-    "produce", "TOPIC", "Send lines as records; returns once all are acknowledged",
+    "produce", "TOPIC", "Send lines as records and wait until all are acknowledged",
     "  seq 1000 | flotilla produce order.created\n"
     "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
     "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"

@@ -84,9 +84,11 @@ static int create(const struct cli_command *self, int argc, char **argv)
     int64_t partitions = 0, replicas = 0;
     struct cli_list config = {NULL, 0};
     struct cli_option options[] = {
-        {"partitions", 'p', CLI_NUMBER, &partitions, "N", "how many (default: the cluster's)", 1, 10000},
-        {"replicas", 'r', CLI_NUMBER, &replicas, "N", "copies of each (default: the cluster's)", 1, 7},
-        {"config", 'c', CLI_LIST, &config, "NAME=VALUE", "a setting of the topic; repeatable", 0, 0},
+        {"partitions", 'p', CLI_NUMBER, &partitions, "N",
+         "number of partitions (default: the cluster's setting)", 1, 10000},
+        {"replicas", 'r', CLI_NUMBER, &replicas, "N",
+         "replicas per partition (default: the cluster's setting)", 1, 7},
+        {"config", 'c', CLI_LIST, &config, "NAME=VALUE", "set a topic setting; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -195,7 +197,7 @@ static int list_topics(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool all = false;
     struct cli_option options[] = {
-        {"all", 'a', CLI_FLAG, &all, NULL, "internal topics too", 0, 0},
+        {"all", 'a', CLI_FLAG, &all, NULL, "include internal topics", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     const struct flotilla_topics *list = NULL;
@@ -314,10 +316,10 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct alteration a = {0};
     struct cli_option options[] = {
-        {"partitions", 'p', CLI_NUMBER, &a.partitions, "N", "grow to so many; a topic never shrinks", 1,
-         10000},
-        {"config", 'c', CLI_LIST, &a.config, "NAME=VALUE", "set; repeatable", 0, 0},
-        {"reset", 'r', CLI_LIST, &a.reset, "NAME", "put back to the default; repeatable", 0, 0},
+        {"partitions", 'p', CLI_NUMBER, &a.partitions, "N",
+         "increase the number of partitions to N; it cannot be reduced", 1, 10000},
+        {"config", 'c', CLI_LIST, &a.config, "NAME=VALUE", "change a topic setting; repeatable", 0, 0},
+        {"reset", 'r', CLI_LIST, &a.reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -350,17 +352,17 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_topic_create = {
-    "topic create", "NAME", "Create a topic; returns once every partition accepts records",
+    "topic create", "NAME", "Create a topic and wait until every partition accepts records",
     "  flotilla topic create order.created --partitions 6 --replicas 3\n"
     "  flotilla topic create clicks --config retention.ms=3600000",
     create};
 const struct cli_command cmd_topic_list = {
     "topic list", "", "List the topics", "  flotilla topic list\n  flotilla topic list --json", list_topics};
 const struct cli_command cmd_topic_describe = {"topic describe", "TOPIC",
-                                               "Partitions, leaders, offsets and settings",
+                                               "Show a topic's partitions, leaders, offsets and settings",
                                                "  flotilla topic describe order.created", describe};
 const struct cli_command cmd_topic_alter = {
-    "topic alter", "TOPIC", "Add partitions, change settings",
+    "topic alter", "TOPIC", "Add partitions to a topic or change its settings",
     "  flotilla topic alter order.created --partitions 12\n"
     "  flotilla topic alter order.created --config retention.bytes=1073741824 --reset retention.ms",
     alter};

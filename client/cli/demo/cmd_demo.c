@@ -39,7 +39,7 @@ struct demo {
     bool keep;
     unsigned victim; /* The killed node, or 0 before the kill. */
     uint64_t killed_ns;
-    bool recovery_told;
+    bool recovery_reported;
     bool restarted;
     /* Number of partitions that each node leads. Index 0 counts those without a leader. */
     uint32_t leads[NODES + 1];
@@ -55,7 +55,7 @@ static void count_leaders(const struct flotilla_topic_info *info, uint32_t *lead
     }
 }
 
-static void observe(struct demo *d)
+static void refresh_leaders(struct demo *d)
 {
     const struct flotilla_topics *list = NULL;
     if (flotilla_topic_list(d->client, STATUS_TIMEOUT_MS, &list, NULL, 0) != 0) {
@@ -86,7 +86,7 @@ static bool kill_busiest(struct demo *d)
     bool affected[LEDGER_PARTITIONS_MAX] = {false};
     char error[256] = "";
     if (flotilla_topic_describe(d->client, topic_name, 5000, &info, error, sizeof(error)) != 0) {
-        cli_error(d->command, "cannot learn who leads: %s", error);
+        cli_error(d->command, "cannot find the partition leaders: %s", error);
         return false;
     }
     count_leaders(info, d->leads);
@@ -105,8 +105,8 @@ static bool kill_busiest(struct demo *d)
     }
     fleet_mark_fault(&d->fleet, affected);
     d->killed_ns = cli_now_ns();
-    demo_view_say(&d->view, "kill -9 of node %u, which led %" PRIu32 " of %d partitions", d->victim,
-                  d->leads[d->victim], PARTITIONS);
+    demo_view_event(&d->view, "kill -9 of node %u, which led %" PRIu32 " of %d partitions", d->victim,
+                    d->leads[d->victim], PARTITIONS);
     return true;
 }
 
@@ -117,16 +117,16 @@ static bool restart_victim(struct demo *d)
         cli_error(d->command, "%s", d->cluster.error);
         return false;
     }
-    demo_view_say(&d->view, "node %u started again", d->victim);
+    demo_view_event(&d->view, "node %u restarted", d->victim);
     return true;
 }
 
-static void tell_recovery(struct demo *d)
+static void report_recovery(struct demo *d)
 {
     double recovery_ms = fleet_first_recovery_ms(&d->fleet);
-    if (!d->recovery_told && recovery_ms >= 0) {
-        d->recovery_told = true;
-        demo_view_say(&d->view, "its records are acknowledged again, %.1f ms after the kill", recovery_ms);
+    if (!d->recovery_reported && recovery_ms >= 0) {
+        d->recovery_reported = true;
+        demo_view_event(&d->view, "its partitions accept records again, %.1f ms after the kill", recovery_ms);
     }
 }
 
@@ -135,7 +135,7 @@ static bool restart_is_due(const struct demo *d)
     return d->killed_ns != 0 && !d->restarted && cli_now_ns() - d->killed_ns > RESTART_AFTER_MS * 1000000ull;
 }
 
-static bool steer(struct demo *d)
+static bool run_scenario(struct demo *d)
 {
     bool ok = true;
     while (ok && !fleet_finished(&d->fleet)) {
@@ -145,8 +145,8 @@ static bool steer(struct demo *d)
         } else if (restart_is_due(d)) {
             ok = restart_victim(d);
         }
-        tell_recovery(d);
-        observe(d);
+        report_recovery(d);
+        refresh_leaders(d);
         show(d, false);
     }
     return ok && (d->killed_ns == 0 || d->restarted || restart_victim(d));
@@ -161,7 +161,7 @@ struct result {
     bool complete; /* Every record was acknowledged. */
 };
 
-static struct result judge(const struct demo *d)
+static struct result verify(const struct demo *d)
 {
     struct result r = {.clean = true};
     r.total.acknowledged = d->fleet.ledger.acknowledged;
@@ -220,7 +220,7 @@ static void print_conclusion(const struct result *r, uint64_t count)
     bool good = r->clean && r->complete;
     printf("\n%s", cli_colour(stdout, good ? CLI_GREEN : CLI_RED));
     if (!r->clean) {
-        fputs("ACKNOWLEDGED DATA WAS LOST OR DAMAGED.", stdout);
+        fputs("ACKNOWLEDGED DATA WAS LOST OR CORRUPTED.", stdout);
     } else if (!r->complete) {
         printf("Nothing acknowledged was lost, but %" PRIu64 " messages were not acknowledged.",
                count - r->total.acknowledged);
@@ -248,7 +248,7 @@ static void print_table(const struct demo *d, const struct result *r)
     if (d->victim != 0) {
         snprintf(name, sizeof(name), "kill -9 of node %u to the next acknowledgement", d->victim);
         milliseconds_row(t, name, fleet_first_recovery_ms(&d->fleet));
-        milliseconds_row(t, "the same for the slowest of its partitions", fleet_last_recovery_ms(&d->fleet));
+        milliseconds_row(t, "kill -9 until all its partitions recovered", fleet_last_recovery_ms(&d->fleet));
     }
     putchar('\n');
     cli_table_print(t, stdout);
@@ -261,7 +261,7 @@ static void print_table(const struct demo *d, const struct result *r)
 static bool prepare(struct demo *d)
 {
     char error[512] = "", count[32];
-    demo_view_say(&d->view, "starting %d nodes", NODES);
+    demo_view_event(&d->view, "starting %d nodes", NODES);
     if (!(d->keep ? local_scratch_kept : local_scratch)(&d->cluster, NODES)) {
         cli_error(d->command, "%s", d->cluster.error);
         return false;
@@ -276,14 +276,14 @@ static bool prepare(struct demo *d)
         cli_error(d->command, "%s", error);
         return false;
     }
-    demo_view_say(&d->view, "%s: %d partitions, %d replicas; %s messages to %d groups", topic_name,
-                  PARTITIONS, NODES, cli_count(count, sizeof(count), d->fleet.count), GROUPS);
+    demo_view_event(&d->view, "%s: %d partitions, %d replicas; %s messages to %d groups", topic_name,
+                    PARTITIONS, NODES, cli_count(count, sizeof(count), d->fleet.count), GROUPS);
     return true;
 }
 
 static int report(struct demo *d, bool ok)
 {
-    struct result r = judge(d);
+    struct result r = verify(d);
     d->json ? print_json(d, &r) : print_table(d, &r);
     const char *error = d->fleet.error;
     for (unsigned i = 0; error[0] == 0 && i < GROUPS; i++) {
@@ -309,7 +309,7 @@ static int run_demo(struct demo *d)
         cli_error(d->command, "cannot start threads");
         return CLI_FAILED;
     }
-    bool ok = steer(d);
+    bool ok = run_scenario(d);
     d->fleet.stop = d->fleet.stop || !ok;
     fleet_join(&d->fleet);
     show(d, true);
@@ -331,12 +331,12 @@ static bool choose_source(struct demo *d, const char *path, uint64_t rate)
         d->fleet.source = demo_file_source(&d->file);
         d->fleet.count = d->file.lines;
     }
-    uint64_t slowest = 1 + d->fleet.count / SECONDS_MIN;
-    d->fleet.rate = rate < slowest ? rate : slowest;
+    uint64_t max_rate = 1 + d->fleet.count / SECONDS_MIN;
+    d->fleet.rate = rate < max_rate ? rate : max_rate;
     return true;
 }
 
-static void take_down(struct demo *d)
+static void destroy_cluster(struct demo *d)
 {
     if (!d->keep && d->cluster.directory[0] != 0) {
         local_destroy(&d->cluster);
@@ -346,7 +346,7 @@ static void take_down(struct demo *d)
 static void on_interrupt(void *data)
 {
     demo_view_restore_terminal();
-    take_down(data);
+    destroy_cluster(data);
 }
 
 static int run_guarded(struct demo *d)
@@ -360,9 +360,10 @@ static int run_guarded(struct demo *d)
     flotilla_client_destroy(d->client);
     guard_stop(&d->guard);
     if (d->keep) {
-        fprintf(stderr, "the cluster runs on: flotilla local status --dir %s\n", d->cluster.directory);
+        fprintf(stderr, "the cluster is still running: flotilla local status --dir %s\n",
+                d->cluster.directory);
     }
-    take_down(d);
+    destroy_cluster(d);
     return status;
 }
 
@@ -376,10 +377,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     }
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &path, "PATH", "send this file line by line instead of orders", 0, 0},
-        {"messages", 'n', CLI_NUMBER, &messages, "N", "how many orders", 100, 100000000},
-        {"rate", 'r', CLI_NUMBER, &rate, "N", "messages per second, at most", 1, 10000000},
-        {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running and say where it is", 0, 0},
-        {"json", 0, CLI_FLAG, &d->json, NULL, "one line of JSON at the end instead of the view", 0, 0},
+        {"messages", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
+        {"rate", 'r', CLI_NUMBER, &rate, "N", "maximum messages per second", 1, 10000000},
+        {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running and print its directory", 0, 0},
+        {"json", 0, CLI_FLAG, &d->json, NULL, "print only the result, as one line of JSON", 0, 0},
     };
     char **rest = NULL;
     int count = 0;
@@ -395,6 +396,6 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_demo = {
-    "demo", "", "Three nodes, 200,000 orders, four groups, one kill -9: see what is lost (nothing)",
+    "demo", "", "Send 200,000 orders to three nodes, kill one, and verify that nothing is lost",
     "  flotilla demo\n  flotilla demo --file /var/log/syslog --rate 5000\n  flotilla demo --json | tail -n 1",
     run};

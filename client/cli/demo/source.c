@@ -50,7 +50,7 @@ struct fleet_source demo_file_source(struct demo_file *file)
     return (struct fleet_source){line, file};
 }
 
-static bool read_whole(struct demo_file *file, const char *path)
+static bool read_file(struct demo_file *file, const char *path)
 {
     FILE *in = fopen(path, "re");
     struct stat status;
@@ -97,7 +97,7 @@ static bool split_lines(struct demo_file *file, const char *path, char *reason, 
         file->starts[file->lines] = at;
         file->starts[file->lines + 1] = next;
         if (next - at > LINE_MAX_BYTES) {
-            snprintf(reason, reason_size, "line %" PRIu64 " of %s has over %d bytes, which no record takes",
+            snprintf(reason, reason_size, "line %" PRIu64 " of %s exceeds the record size limit of %d bytes",
                      file->lines + 1, path, LINE_MAX_BYTES);
             return false;
         }
@@ -109,7 +109,7 @@ static bool split_lines(struct demo_file *file, const char *path, char *reason, 
 bool demo_file_load(struct demo_file *file, const char *path, char *reason, size_t reason_size)
 {
     memset(file, 0, sizeof(*file));
-    if (!read_whole(file, path)) {
+    if (!read_file(file, path)) {
         snprintf(reason, reason_size, "cannot read %s: %s", path, strerror(errno));
         return false;
     }

@@ -41,7 +41,7 @@ static double seconds(const struct demo_view *v)
     return (double)(cli_now_ns() - v->started_ns) / 1e9;
 }
 
-void demo_view_say(struct demo_view *v, const char *format, ...)
+void demo_view_event(struct demo_view *v, const char *format, ...)
 {
     va_list arguments;
     if (v->quiet) {
@@ -99,7 +99,7 @@ static void print_plain(const struct demo_view *v, const struct fleet *f, const 
         printf("%s %s %s", i > 0 ? "," : "", f->readers[i],
                cli_count(count, sizeof(count), v->last_count[i + 1]));
     }
-    fputs("; node leads", stdout);
+    fputs("; partitions led by node", stdout);
     for (unsigned i = 0; i < node_count; i++) {
         printf(nodes[i].down ? " %u: killed" : " %u: %" PRIu32, i + 1, nodes[i].leads);
     }
@@ -147,9 +147,9 @@ static void put_row(struct demo_view *v, FILE *out, const struct fleet *f, unsig
 static void draw(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
                  unsigned node_count)
 {
-    char *picture = NULL;
+    char *frame = NULL;
     size_t size = 0;
-    FILE *out = open_memstream(&picture, &size);
+    FILE *out = open_memstream(&frame, &size);
     if (out == NULL) {
         abort();
     }
@@ -170,9 +170,9 @@ static void draw(struct demo_view *v, const struct fleet *f, const struct demo_n
     }
     fputs(wrap_on, out);
     fclose(out);
-    fwrite(picture, 1, size, stdout); /* A single write avoids flicker. */
+    fwrite(frame, 1, size, stdout); /* A single write avoids flicker. */
     fflush(stdout);
-    free(picture);
+    free(frame);
 }
 
 void demo_view_show(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,

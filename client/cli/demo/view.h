@@ -31,7 +31,7 @@ struct demo_view {
 
 void demo_view_init(struct demo_view *v, bool quiet);
 /* Prints an event line, prefixed with the time since the start. */
-void demo_view_say(struct demo_view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void demo_view_event(struct demo_view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Updates the display; call it on every tick. If stdout is not a terminal, it prints only on some ticks and
  * when `last` is true. */
 void demo_view_show(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,

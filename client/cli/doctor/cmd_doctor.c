@@ -38,8 +38,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
          .kind = CLI_TEXT,
          .value = &file,
          .argument = "FILE",
-         .help = "the node's settings"},
-        {.name = "json", .kind = CLI_FLAG, .value = &json, .help = "a line of JSON for each finding"},
+         .help = "the node's configuration file"},
+        {.name = "json", .kind = CLI_FLAG, .value = &json, .help = "print one line of JSON per finding"},
     };
     char **rest = NULL;
     int count = 0;
@@ -68,7 +68,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_doctor = {
-    "doctor", "[-- NODE OPTIONS]", "Look at this host and a node's settings: what to change, and why",
+    "doctor", "[-- NODE OPTIONS]", "Check this host and a node's settings, and recommend changes",
     "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
     "  flotilla doctor -- --node-id 1 --peers 1@ten:9292,2@eleven:9292,3@twelve:9292",
     run};

@@ -17,7 +17,7 @@
 enum { APPENDS = 200, APPEND_SIZE = 4096, XFS_MAGIC = 0x58465342 };
 
 /* Writes `directory` to `out` if it exists, and otherwise its nearest existing ancestor. */
-static void existing(const char *directory, char *out, size_t size)
+static void nearest_existing(const char *directory, char *out, size_t size)
 {
     snprintf(out, size, "%s", directory);
     while (access(out, F_OK) != 0 && strcmp(out, "/") != 0 && strcmp(out, ".") != 0) {
@@ -27,7 +27,7 @@ static void existing(const char *directory, char *out, size_t size)
     }
 }
 
-static void check_system(struct doctor_report *r, const char *directory)
+static void check_file_system(struct doctor_report *r, const char *directory)
 {
     static const struct {
         unsigned long magic;
@@ -37,11 +37,11 @@ static void check_system(struct doctor_report *r, const char *directory)
         {EXT4_SUPER_MAGIC, DOCTOR_FINE, "ext4", ""},
         {XFS_MAGIC, DOCTOR_FINE, "xfs", ""},
         {BTRFS_SUPER_MAGIC, DOCTOR_CONSIDER, "btrfs",
-         "ext4 or xfs: copy-on-write makes appends with sync slow"},
+         "use ext4 or xfs: copy-on-write makes synced appends slow"},
         {OVERLAYFS_SUPER_MAGIC, DOCTOR_CONSIDER, "overlay",
-         "mount a volume: a container's own layer goes with it"},
+         "mount a volume: data in a container's writable layer is deleted with the container"},
         {TMPFS_MAGIC, DOCTOR_CHANGE, "tmpfs",
-         "use a disk: memory is gone at the next power loss, on all nodes at once"},
+         "use a disk: a power loss erases tmpfs, possibly on all nodes at the same time"},
         {NFS_SUPER_MAGIC, DOCTOR_CHANGE, "nfs",
          "use a local disk: syncs and locks over a network are slow or not honoured"},
     };
@@ -57,25 +57,24 @@ static void check_system(struct doctor_report *r, const char *directory)
     }
 }
 
-static void check_room(struct doctor_report *r, const char *directory)
+static void check_free_space(struct doctor_report *r, const char *directory)
 {
     struct statvfs fs;
-    char room[32], size[32];
+    char free_space[32], size[32];
     if (statvfs(directory, &fs) != 0) {
         return;
     }
     uint64_t available = (uint64_t)fs.f_bavail * fs.f_frsize, total = (uint64_t)fs.f_blocks * fs.f_frsize;
-    cli_bytes(room, sizeof(room), available);
+    cli_bytes(free_space, sizeof(free_space), available);
     cli_bytes(size, sizeof(size), total);
     bool out_of_inodes = fs.f_files != 0 && fs.f_favail == 0; /* btrfs reports zero inodes. */
     enum doctor_state state = available < (1u << 30) || out_of_inodes ? DOCTOR_CHANGE
                               : available < total / 10                ? DOCTOR_CONSIDER
                                                                       : DOCTOR_FINE;
-    struct doctor_finding *f = doctor_add(r, state, "room", "%s of %s are free", room, size);
+    struct doctor_finding *f = doctor_add(r, state, "space", "%s of %s are free", free_space, size);
     if (state != DOCTOR_FINE) {
-        doctor_advise(
-            f,
-            "make room, or shorten the topics' retention: partitions turn read-only when the disk is full");
+        doctor_advise(f, "free some space, or shorten the topics' retention: partitions become read-only "
+                         "when the disk is full");
     }
 }
 
@@ -95,12 +94,11 @@ static void check_sync(struct doctor_report *r, const char *directory)
     struct doctor_finding *f = doctor_add(r, slow || fast ? DOCTOR_CONSIDER : DOCTOR_FINE, "sync",
                                           "4 KiB append and fdatasync: %.3f ms p50, %.3f ms p99", p50, p99);
     if (slow) {
-        doctor_advise(f, "a faster disk, or one of its own: each acknowledgement waits for the second "
-                         "fastest of three such syncs");
+        doctor_advise(f, "use a faster or dedicated disk: each acknowledgement waits for this sync on a "
+                         "majority of replicas");
     } else if (fast) {
-        doctor_advise(
-            f, "faster than disks are: make sure that a power loss keeps what was synced (memory, or a "
-               "write cache without battery, does not)");
+        doctor_advise(f, "this is faster than a disk can sync: check that synced data survives a power loss "
+                         "(it does not in memory, or in a write cache without a battery)");
     }
 }
 
@@ -132,17 +130,17 @@ static bool check_owner(struct doctor_report *r, const struct node_config *confi
 void doctor_disk(struct doctor_report *r, const struct node_config *config)
 {
     char directory[1100];
-    existing(config->data_dir, directory, sizeof(directory));
+    nearest_existing(config->data_dir, directory, sizeof(directory));
     bool is_ours = check_owner(r, config);
     if (access(directory, W_OK | X_OK) != 0) {
         if (!is_ours) {
             return;
         }
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "disk", "%s: %s", directory, strerror(errno)),
-                      "let the user that the node runs as write there (this looks as user %u)", geteuid());
+                      "give the node's user write access to the directory (checked as user %u)", geteuid());
         return;
     }
-    check_system(r, directory);
-    check_room(r, directory);
+    check_file_system(r, directory);
+    check_free_space(r, directory);
     check_sync(r, directory);
 }

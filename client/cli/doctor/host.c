@@ -73,19 +73,19 @@ static uint64_t memory_bytes(void)
 
 static void check_size(struct doctor_report *r, const struct node_config *config)
 {
-    char have[32], may[32];
-    uint64_t memory = memory_bytes(), bounds = config->clients_bytes + config->produce_bytes + 256 * mib;
-    cli_bytes(have, sizeof(have), memory);
-    cli_bytes(may, sizeof(may), bounds);
-    enum doctor_state state = bounds > memory           ? DOCTOR_CHANGE
-                              : bounds > memory / 4 * 3 ? DOCTOR_CONSIDER
+    char memory_text[32], needed_text[32];
+    uint64_t memory = memory_bytes(), needed = config->clients_bytes + config->produce_bytes + 256 * mib;
+    cli_bytes(memory_text, sizeof(memory_text), memory);
+    cli_bytes(needed_text, sizeof(needed_text), needed);
+    enum doctor_state state = needed > memory           ? DOCTOR_CHANGE
+                              : needed > memory / 4 * 3 ? DOCTOR_CONSIDER
                                                         : DOCTOR_FINE;
-    struct doctor_finding *f = doctor_add(
-        r, state, "memory", "%s; the node may use %s, and cache-bytes for each partition", have, may);
+    struct doctor_finding *f =
+        doctor_add(r, state, "memory", "%s; the node may use %s, plus cache-bytes per partition", memory_text,
+                   needed_text);
     if (state != DOCTOR_FINE) {
-        doctor_advise(
-            f, "lower clients-bytes and produce-bytes: under full load the kernel would kill the node; "
-               "what is left over serves readers as page cache");
+        doctor_advise(f, "lower clients-bytes and produce-bytes: at full load the kernel may kill the node, "
+                         "and consumers need free memory for the page cache");
     }
 }
 
@@ -100,14 +100,14 @@ static void check_kernel(struct doctor_report *r)
     }
     if (strcmp(read_line("/proc/sys/vm/overcommit_memory", line, sizeof(line)), "2") == 0) {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "memory", "vm.overcommit_memory is 2"),
-                      "sysctl vm.overcommit_memory=0: else allocations fail while there is memory left");
+                      "sysctl vm.overcommit_memory=0: otherwise allocations fail although memory is free");
     }
     long swappiness = strtol(read_line("/proc/sys/vm/swappiness", line, sizeof(line)), NULL, 10);
     struct sysinfo info;
     if (sysinfo(&info) == 0 && info.totalswap > 0 && swappiness > 10) {
         doctor_advise(
             doctor_add(r, DOCTOR_CONSIDER, "memory", "swap is on, vm.swappiness is %ld", swappiness),
-            "sysctl vm.swappiness=1, or swap off: a node that is swapped out looks dead to the others");
+            "sysctl vm.swappiness=1, or disable swap: other nodes treat a swapped-out node as failed");
     }
 }
 
@@ -126,9 +126,9 @@ void doctor_clock(struct doctor_report *r)
     }
     if (state == TIME_ERROR || (t.status & STA_UNSYNC) != 0) {
         doctor_advise(
-            doctor_add(r, DOCTOR_CONSIDER, "clock", "not kept in step by NTP"),
-            "run chrony or systemd-timesyncd: records carry this clock's time, and retention goes by it");
+            doctor_add(r, DOCTOR_CONSIDER, "clock", "not synchronized by NTP"),
+            "run chrony or systemd-timesyncd: record timestamps and retention depend on this clock");
         return;
     }
-    doctor_add(r, DOCTOR_FINE, "clock", "kept in step, within %.1f ms", (double)t.maxerror / 1000);
+    doctor_add(r, DOCTOR_FINE, "clock", "synchronized to within %.1f ms", (double)t.maxerror / 1000);
 }

@@ -33,7 +33,7 @@ static bool is_loopback(const struct sockaddr *a)
 
 /* Returns true for 127.0.1.1, to which Debian's /etc/hosts maps the local host name. Other hosts resolve that
  * name to the real address. */
-static bool is_own_name(const struct sockaddr *a)
+static bool is_debian_host_alias(const struct sockaddr *a)
 {
     return a->sa_family == AF_INET &&
            ntohl(((const struct sockaddr_in *)(const void *)a)->sin_addr.s_addr) == 0x7f000101;
@@ -87,13 +87,13 @@ static void check_port(struct doctor_report *r, const char *host, uint16_t port,
     if (list == NULL) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "ports", "%s on %s: %s", setting, host, gai_strerror(error)),
-            "an address of this machine, or 0.0.0.0");
+            "use an address of this machine, or 0.0.0.0");
         return;
     }
     error = try_bind(list);
     if (error == EADDRINUSE) {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "ports", "%s %u is in use", setting, port),
-                      "fine if that is this node, running; otherwise stop the other program or change %s",
+                      "fine if this node is already running; otherwise stop the other program or change %s",
                       setting);
     } else if (error != 0) {
         doctor_advise(
@@ -136,17 +136,17 @@ static void check_advertised(struct doctor_report *r, const struct node_config *
     if (list == NULL) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "addresses", "advertise-host %s: %s", host, gai_strerror(error)),
-            "a name or address that clients can resolve: they are told to connect to it");
+            "use a name or address that clients can resolve: the node advertises it to them");
         return;
     }
-    bool is_local = is_loopback(list->ai_addr) && !is_own_name(list->ai_addr);
+    bool is_local = is_loopback(list->ai_addr) && !is_debian_host_alias(list->ai_addr);
     if (is_any(list->ai_addr) || (is_local && spans_hosts(config))) {
-        doctor_advise(
-            doctor_add(r, DOCTOR_CHANGE, "addresses", "clients are told to connect to %s", host),
-            "set advertise-host to this host's name: from other machines that address leads elsewhere");
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "addresses", "the node advertises %s", host),
+                      "set advertise-host to this host's name: clients on other machines cannot reach the "
+                      "node at that address");
     } else {
-        doctor_add(r, DOCTOR_FINE, "addresses", "clients are told to connect to %s:%u%s", host,
-                   config->client_port, is_local ? ", which only works on this machine" : "");
+        doctor_add(r, DOCTOR_FINE, "addresses", "the node advertises %s:%u%s", host, config->client_port,
+                   is_local ? ", which only works on this machine" : "");
     }
     freeaddrinfo(list);
 }
@@ -170,7 +170,7 @@ static void check_listener(struct doctor_report *r, const struct node_config *co
             "fine if the listener's clients can resolve that name; otherwise correct it in listeners");
         return;
     }
-    if (is_loopback(list->ai_addr) && !is_own_name(list->ai_addr) && spans_hosts(config)) {
+    if (is_loopback(list->ai_addr) && !is_debian_host_alias(list->ai_addr) && spans_hosts(config)) {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "%s advertises the loopback address %s",
                                  label, address),
                       "fine if the ports of all nodes are mapped to the clients' machine; otherwise "
@@ -207,13 +207,13 @@ static void check_own_peer(struct doctor_report *r, const struct config_peer *pe
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "addresses",
                                  "%s has no IPv4 address, and the node listens on %s", peer->host,
                                  listen_host),
-                      "set listen-host to \"::\", which takes IPv6 and IPv4");
+                      "set listen-host to \"::\", which accepts IPv6 and IPv4");
     }
     if (list != NULL && try_bind(list) == EADDRNOTAVAIL) {
-        doctor_advise(
-            doctor_add(r, DOCTOR_CHANGE, "addresses",
-                       "%s is this node in peers, and no address of this machine", peer->host),
-            "the right node-id for this host, or the right host in peers (behind address translation: fine)");
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "addresses",
+                                 "peers lists this node as %s, which is not an address of this machine",
+                                 peer->host),
+                      "correct node-id or this node's host in peers; ignore this if the node is behind NAT");
     }
     if (list != NULL) {
         freeaddrinfo(list);
@@ -227,7 +227,7 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
     if (list == NULL) {
         doctor_advise(doctor_add(r, DOCTOR_CHANGE, "addresses", "node %u, %s: %s", peer->id, peer->host,
                                  gai_strerror(error)),
-                      "a name that this machine can resolve (DNS or /etc/hosts), or an address");
+                      "use a name that this machine can resolve (DNS or /etc/hosts), or an address");
         return;
     }
     const struct addrinfo *address = list;
@@ -235,9 +235,10 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
         address = address->ai_next;
     }
     if (address != NULL) {
-        doctor_add(r, DOCTOR_FINE, "addresses", "node %u answers at %s:%u", peer->id, peer->host, peer->port);
+        doctor_add(r, DOCTOR_FINE, "addresses", "node %u is reachable at %s:%u", peer->id, peer->host,
+                   peer->port);
     } else {
-        doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "node %u does not answer at %s:%u",
+        doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "node %u is not reachable at %s:%u",
                                  peer->id, peer->host, peer->port),
                       "fine if it has not been started yet; otherwise open port %u between the hosts",
                       peer->port);

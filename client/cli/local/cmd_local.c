@@ -36,17 +36,17 @@ static int parse_options(const struct cli_command *self, int argc, char **argv, 
     options[n++] = (struct cli_option){"dir", 'd', CLI_TEXT, directory, "DIR", DIRECTORY_HELP, 0, 0};
     if (takes & TAKES_JSON) {
         options[n++] = (struct cli_option){
-            "json", 0, CLI_FLAG, &t->json, NULL, "one line of JSON instead of a table", 0, 0};
+            "json", 0, CLI_FLAG, &t->json, NULL, "print one line of JSON instead of a table", 0, 0};
     }
     if (takes & TAKES_NOW) {
-        options[n++] =
-            (struct cli_option){"now", 0, CLI_FLAG, &t->now, NULL, "kill -9 instead of a planned stop", 0, 0};
+        options[n++] = (struct cli_option){
+            "now", 0, CLI_FLAG, &t->now, NULL, "use kill -9 instead of a graceful stop", 0, 0};
     }
     if (takes & TAKES_LINES) {
         options[n++] = (struct cli_option){
-            "lines", 'n', CLI_NUMBER, &t->lines, "N", "how many of the last lines", 1, 1000000};
-        options[n++] = (struct cli_option){
-            "follow", 'f', CLI_FLAG, &t->follow, NULL, "go on with what is logged from now on", 0, 0};
+            "lines", 'n', CLI_NUMBER, &t->lines, "N", "number of lines to print", 1, 1000000};
+        options[n++] =
+            (struct cli_option){"follow", 'f', CLI_FLAG, &t->follow, NULL, "keep printing new lines", 0, 0};
     }
     return cli_parse(self, options, n, argc, argv, rest, positional, &count, positional);
 }
@@ -155,9 +155,8 @@ static void warn_about_ignored(const struct cli_command *self, const struct loca
     if ((nodes != 0 && nodes != c->count) || (port_base != 0 && port_base != c->nodes[0].client_port) ||
         node_options->count > 0) {
         cli_error(self,
-                  "%s holds a cluster of %u nodes from port %u already; it is started as it is, and "
-                  "--nodes, --port-base and --node-option do not change it. `flotilla local destroy "
-                  "--dir %s` makes room for another",
+                  "%s already contains a cluster of %u nodes from port %u, so --nodes, --port-base and "
+                  "--node-option are ignored. To replace it, run `flotilla local destroy --dir %s` first",
                   c->directory, c->count, c->nodes[0].client_port, c->directory);
     }
 }
@@ -169,15 +168,15 @@ static int start(const struct cli_command *self, int argc, char **argv)
     bool json = false;
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
-        {"nodes", 'n', CLI_NUMBER, &nodes, "N", "how many nodes (default: 3)", 1, LOCAL_NODES_MAX},
+        {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_NODES_MAX},
         {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
-         "first port; ten are set aside per node (default: a free range)", 1024, 65000},
+         "first port; each node reserves ten (default: a free range)", 1024, 65000},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
-         "a further option for every flotillad; repeatable", 0, 0},
+         "pass this option to every flotillad; repeatable", 0, 0},
         {"timeout", 't', CLI_DURATION, &timeout_ms, "TIME", "how long to wait until the cluster is ready", 1,
          3600000},
-        {"json", 0, CLI_FLAG, &json, NULL, "one line of JSON instead of a table", 0, 0},
+        {"json", 0, CLI_FLAG, &json, NULL, "print one line of JSON instead of a table", 0, 0},
     };
     char **rest = NULL;
     int count = 0;
@@ -199,7 +198,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
     if (!ok || !local_wait_ready(&c, timeout_ms)) {
         cli_error(self, "%s", c.error);
         if (ok && !exists) {
-            cli_error(self, "`flotilla local destroy --dir %s` makes room for another try", directory);
+            cli_error(self, "run `flotilla local destroy --dir %s` before trying again", directory);
         }
         return CLI_FAILED;
     }
@@ -271,7 +270,7 @@ static int resume_node(const struct cli_command *self, int argc, char **argv)
 
 /* Returns true if all nodes are running. Otherwise the cluster cannot become ready, and waiting is
  * pointless. */
-static bool is_complete(const struct local_cluster *c)
+static bool all_nodes_running(const struct local_cluster *c)
 {
     unsigned running = 0;
     for (unsigned id = 1; id <= c->count; id++) {
@@ -296,7 +295,7 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
              local_wait_down(&t.cluster, t.node, 30000);
     }
     ok = ok && local_start_node(&t.cluster, t.node);
-    if (!ok || (is_complete(&t.cluster) && !local_wait_ready(&t.cluster, READY_TIMEOUT_MS))) {
+    if (!ok || (all_nodes_running(&t.cluster) && !local_wait_ready(&t.cluster, READY_TIMEOUT_MS))) {
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
@@ -329,7 +328,7 @@ static int destroy(const struct cli_command *self, int argc, char **argv)
         return CLI_FAILED;
     }
     if (access(t.cluster.directory, F_OK) == 0) {
-        cli_error(self, "%s is left: other files are in it", t.cluster.directory);
+        cli_error(self, "%s was not removed, because it contains other files", t.cluster.directory);
     }
     return CLI_OK;
 }
@@ -350,30 +349,31 @@ static int logs(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_local_start = {
-    "local start", "", "Start a cluster on this machine, or what is down of one that exists",
-    "  flotilla local start --nodes 3 --dir /tmp/fleet\n  eval \"$(flotilla local env --dir /tmp/fleet)\"",
+    "local start", "", "Start a cluster on this machine, or restart the stopped nodes of an existing one",
+    "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
+    "/tmp/cluster)\"",
     start};
-const struct cli_command cmd_local_status = {"local status", "",
-                                             "Nodes of a local cluster: state, memory, ports",
-                                             "  flotilla local status --dir /tmp/fleet", status};
+const struct cli_command cmd_local_status = {
+    "local status", "", "Show the state, memory usage and ports of a local cluster's nodes",
+    "  flotilla local status --dir /tmp/cluster", status};
 const struct cli_command cmd_local_env = {
     "local env", "", "Print the variables that point other commands at the cluster",
     "  eval \"$(flotilla local env)\"; flotilla cluster status", environment};
-const struct cli_command cmd_local_kill = {"local kill", "NODE", "kill -9 a node, as a crash would",
+const struct cli_command cmd_local_kill = {"local kill", "NODE", "Kill a node (SIGKILL) to simulate a crash",
                                            "  flotilla local kill 2", kill_node};
 const struct cli_command cmd_local_pause = {"local pause", "NODE",
-                                            "Freeze a node (SIGSTOP), as a stalled machine would",
+                                            "Freeze a node (SIGSTOP) to simulate a stalled machine",
                                             "  flotilla local pause 2", pause_node};
-const struct cli_command cmd_local_resume = {"local resume", "NODE", "Let a frozen node go on (SIGCONT)",
+const struct cli_command cmd_local_resume = {"local resume", "NODE", "Resume a frozen node (SIGCONT)",
                                              "  flotilla local resume 2", resume_node};
 const struct cli_command cmd_local_restart = {"local restart", "NODE",
-                                              "Stop a node if it runs (planned, or --now) and start it again",
+                                              "Restart a node, or start it if it is down",
                                               "  flotilla local restart 2", restart_node};
-const struct cli_command cmd_local_stop = {"local stop", "",
-                                           "Stop all nodes: planned (SIGTERM), or --now (kill -9)",
-                                           "  flotilla local stop\n  flotilla local stop --now", stop};
+const struct cli_command cmd_local_stop = {
+    "local stop", "", "Stop all nodes gracefully (SIGTERM), or with --now immediately (SIGKILL)",
+    "  flotilla local stop\n  flotilla local stop --now", stop};
 const struct cli_command cmd_local_destroy = {"local destroy", "", "Kill all nodes and remove their files",
-                                              "  flotilla local destroy --dir /tmp/fleet", destroy};
-const struct cli_command cmd_local_logs = {"local logs", "NODE", "The last lines that a node has logged",
+                                              "  flotilla local destroy --dir /tmp/cluster", destroy};
+const struct cli_command cmd_local_logs = {"local logs", "NODE", "Print the last lines of a node's log",
                                            "  flotilla local logs 1 -n 50\n  flotilla local logs 2 --follow",
                                            logs};

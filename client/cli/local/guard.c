@@ -8,7 +8,7 @@
 
 static const char cleanup[] = "temporary topics and nodes to be removed";
 
-static void *watch(void *argument)
+static void *guard_main(void *argument)
 {
     struct guard *g = argument;
     int signal;
@@ -17,18 +17,18 @@ static void *watch(void *argument)
     pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
     interrupt_catch(cleanup, INTERRUPT_RESTARTS_IO);
     interrupt_note();
-    g->clear_away(g->data);
+    g->cleanup_cb(g->data);
     _exit(CLI_INTERRUPTED);
 }
 
-bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data)
+bool guard_start(struct guard *g, void (*cleanup_cb)(void *data), void *data)
 {
     static const int wanted[] = {SIGINT, SIGTERM, SIGHUP};
     /* A signal arrived during the cleanup that followed an earlier guard. */
     if (interrupt_count() > 0) {
         exit(CLI_INTERRUPTED);
     }
-    *g = (struct guard){.clear_away = clear_away, .data = data};
+    *g = (struct guard){.cleanup_cb = cleanup_cb, .data = data};
     sigemptyset(&g->signals);
     for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++) {
         struct sigaction action;
@@ -36,8 +36,8 @@ bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data)
             sigaddset(&g->signals, wanted[i]);
         }
     }
-    g->started =
-        pthread_sigmask(SIG_BLOCK, &g->signals, NULL) == 0 && pthread_create(&g->thread, NULL, watch, g) == 0;
+    g->started = pthread_sigmask(SIG_BLOCK, &g->signals, NULL) == 0 &&
+                 pthread_create(&g->thread, NULL, guard_main, g) == 0;
     return g->started;
 }
 

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 
 struct guard {
-    void (*clear_away)(void *data);
+    void (*cleanup_cb)(void *data);
     void *data;
     pthread_t thread;
     bool started;
@@ -20,7 +20,7 @@ struct guard {
 /* Starts the guard. Call it before starting any other thread, because threads inherit the signal mask.
  * Ignored signals (nohup) stay ignored. `cleanup` may run on the guard's thread at any time until guard_stop.
  * Returns false if the thread cannot be started. */
-bool guard_start(struct guard *g, void (*clear_away)(void *data), void *data);
+bool guard_start(struct guard *g, void (*cleanup_cb)(void *data), void *data);
 /* Stops the guard. Call it before the normal cleanup, which then takes two signals to interrupt (see
  * interrupt.h). It has no effect if guard_start failed. */
 void guard_stop(struct guard *g);

@@ -93,7 +93,7 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
     if (base != 0) {
         assign_ports(c, base);
         return ports_free(c, &taken) ||
-               local_fail(c, "port %u is in use; choose another --port-base, or none for a free range",
+               local_fail(c, "port %u is in use; choose another --port-base, or omit it to use a free range",
                           taken);
     }
     /* The search starts at a range derived from the pid, so concurrently started clusters rarely collide. */
@@ -155,7 +155,8 @@ bool local_load(struct local_cluster *c, const char *directory)
     json_error_t error;
     json_t *root = json_load_file(path, 0, &error);
     if (root == NULL) {
-        return local_fail(c, "%s is damaged (%s); remove %s and start anew", path, error.text, c->directory);
+        return local_fail(c, "%s is corrupt (%s); remove %s and start a new cluster", path, error.text,
+                          c->directory);
     }
     json_t *nodes = json_object_get(root, "nodes");
     const char *id = json_string_value(json_object_get(root, "cluster_id"));
@@ -168,7 +169,7 @@ bool local_load(struct local_cluster *c, const char *directory)
         c->count++;
     }
     json_decref(root);
-    return ok || local_fail(c, "%s is damaged; remove %s and start anew", path, c->directory);
+    return ok || local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
 }
 
 static bool make_directories(struct local_cluster *c)
@@ -190,7 +191,7 @@ static bool add_node_options(struct local_cluster *c, const struct cli_list *opt
     for (size_t i = 0; options != NULL && i < options->count; i++) {
         int n = snprintf(c->extra + used, sizeof(c->extra) - used, "%s\n", options->items[i]);
         if (n < 0 || (size_t)n >= sizeof(c->extra) - used) {
-            return local_fail(c, "too many --node-option");
+            return local_fail(c, "too many --node-option values");
         }
         used += (size_t)n;
     }
@@ -223,7 +224,7 @@ bool local_create(struct local_cluster *c, const char *directory, unsigned count
     char path[4200];
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
     if (access(path, F_OK) == 0) {
-        return local_load(c, directory) ? local_fail(c, "%s holds a cluster already", directory) : false;
+        return local_load(c, directory) ? local_fail(c, "%s already contains a cluster", directory) : false;
     }
     snprintf(c->cluster_id, sizeof(c->cluster_id), "local-%" PRIx64,
              (uint64_t)cli_wall_ms() << 12 ^ (uint64_t)getpid());

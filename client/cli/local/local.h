@@ -33,9 +33,9 @@ struct local_cluster {
     unsigned count;
     struct local_node nodes[LOCAL_NODES_MAX];
     char extra[LOCAL_NODES_MAX * 256]; /* Additional flotillad options, one per line. */
-    bool owned;         /* Whether the nodes are killed when the thread that started them exits. */
-    _Atomic bool going; /* Set by local_destroy to prevent other threads from restarting nodes. */
-    char error[512];    /* Description of the last failure. */
+    bool owned;              /* Whether the nodes are killed when the thread that started them exits. */
+    _Atomic bool destroying; /* Set by local_destroy to prevent other threads from restarting nodes. */
+    char error[512];         /* Description of the last failure. */
 };
 
 enum local_state { LOCAL_DOWN, LOCAL_RUNNING, LOCAL_PAUSED };

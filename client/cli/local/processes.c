@@ -62,7 +62,7 @@ struct usage {
     unsigned long pages;
 };
 
-static struct usage usage_of_all(const struct local_cluster *c)
+static struct usage total_usage(const struct local_cluster *c)
 {
     struct usage all = {0, 0};
     for (unsigned i = 0; i < c->count; i++) {
@@ -87,12 +87,12 @@ static struct usage usage_of_all(const struct local_cluster *c)
 
 double local_cpu_seconds(const struct local_cluster *c)
 {
-    return (double)usage_of_all(c).ticks / (double)sysconf(_SC_CLK_TCK);
+    return (double)total_usage(c).ticks / (double)sysconf(_SC_CLK_TCK);
 }
 
 double local_memory_bytes(const struct local_cluster *c)
 {
-    return (double)usage_of_all(c).pages * (double)sysconf(_SC_PAGESIZE);
+    return (double)total_usage(c).pages * (double)sysconf(_SC_PAGESIZE);
 }
 
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid)
@@ -193,7 +193,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     }
 }
 
-static _Noreturn void become_node(char **arguments, const char *log, bool owned, pid_t owner)
+static _Noreturn void exec_node(char **arguments, const char *log, bool owned, pid_t owner)
 {
     sigset_t none;
     sigemptyset(&none);
@@ -221,11 +221,11 @@ bool local_start_node_under(struct local_cluster *c, unsigned id, const char *co
     if (n == NULL) {
         return false;
     }
-    if (c->going) {
+    if (c->destroying) {
         return local_fail(c, "the cluster is being destroyed");
     }
     if (local_node_state(c, id, NULL) != LOCAL_DOWN) {
-        return local_fail(c, "node %u runs already", id);
+        return local_fail(c, "node %u is already running", id);
     }
     char log[4300], pid_path[4300];
     local_node_path(c, id, "log", log, sizeof(log));
@@ -237,7 +237,7 @@ bool local_start_node_under(struct local_cluster *c, unsigned id, const char *co
     node_arguments(c, n, &a);
     pid_t self = getpid(), pid = fork();
     if (pid == 0) {
-        become_node(a.items, log, c->owned, self);
+        exec_node(a.items, log, c->owned, self);
     }
     for (size_t i = 0; i < a.count; i++) {
         free(a.items[i]);
@@ -268,7 +268,7 @@ bool local_signal(struct local_cluster *c, unsigned id, int signal)
         return false;
     }
     if (local_node_state(c, id, &pid) == LOCAL_DOWN) {
-        return local_fail(c, "node %u does not run; `flotilla local restart %u` starts it", id, id);
+        return local_fail(c, "node %u is not running; `flotilla local restart %u` starts it", id, id);
     }
     return kill(pid, signal) == 0 ||
            local_fail(c, "cannot signal node %u (pid %d): %s", id, (int)pid, strerror(errno));
@@ -279,14 +279,14 @@ bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms)
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     while (local_node_state(c, id, NULL) != LOCAL_DOWN) {
         if (cli_now_ns() > deadline) {
-            return local_fail(c, "node %u still runs after %" PRId64 " ms", id, timeout_ms);
+            return local_fail(c, "node %u is still running after %" PRId64 " ms", id, timeout_ms);
         }
         cli_sleep_ms(POLL_MS);
     }
     return true;
 }
 
-static bool end_node(struct local_cluster *c, unsigned id, int signal)
+static bool terminate_node(struct local_cluster *c, unsigned id, int signal)
 {
     enum local_state state = local_node_state(c, id, NULL);
     if (state == LOCAL_PAUSED) {
@@ -299,11 +299,11 @@ bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms)
 {
     bool ok = true;
     for (unsigned id = 1; id <= c->count; id++) {
-        ok = end_node(c, id, now ? SIGKILL : SIGTERM) && ok;
+        ok = terminate_node(c, id, now ? SIGKILL : SIGTERM) && ok;
     }
     for (unsigned id = 1; ok && id <= c->count; id++) {
         ok = local_wait_down(c, id, timeout_ms) ||
-             (end_node(c, id, SIGKILL) && local_wait_down(c, id, timeout_ms));
+             (terminate_node(c, id, SIGKILL) && local_wait_down(c, id, timeout_ms));
     }
     return ok;
 }

@@ -92,7 +92,7 @@ const char *local_scratch_parent(void)
     return base != NULL && base[0] != 0 ? base : "/tmp";
 }
 
-static bool start_fresh(struct local_cluster *c, unsigned count, bool owned)
+static bool start_scratch(struct local_cluster *c, unsigned count, bool owned)
 {
     char directory[1024];
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX", local_scratch_parent());
@@ -110,12 +110,12 @@ static bool start_fresh(struct local_cluster *c, unsigned count, bool owned)
 
 bool local_scratch(struct local_cluster *c, unsigned count)
 {
-    return start_fresh(c, count, true);
+    return start_scratch(c, count, true);
 }
 
 bool local_scratch_kept(struct local_cluster *c, unsigned count)
 {
-    return start_fresh(c, count, false);
+    return start_scratch(c, count, false);
 }
 
 /* ---- removal ---- */
@@ -138,7 +138,7 @@ static bool remove_tree(struct local_cluster *c, const char *path)
 bool local_destroy(struct local_cluster *c)
 {
     char path[4300];
-    c->going = true;
+    c->destroying = true;
     bool ok = local_stop(c, true, 10000);
     for (unsigned id = 1; ok && id <= c->count; id++) {
         local_node_path(c, id, "", path, sizeof(path));

@@ -6,7 +6,7 @@
 #include <string.h>
 
 /* Returns the index of the partition in the list, or the index at which to insert it. */
-static size_t place_of(const struct shares *s, const char *topic, int32_t partition)
+static size_t lower_bound(const struct assignment *s, const char *topic, int32_t partition)
 {
     size_t low = 0, high = s->count;
     while (low < high) {
@@ -21,15 +21,14 @@ static size_t place_of(const struct shares *s, const char *topic, int32_t partit
     return low;
 }
 
-static struct share *find(const struct shares *s, const char *topic, int32_t partition)
+static struct assigned_partition *find(const struct assignment *s, const char *topic, int32_t partition)
 {
-    size_t at = place_of(s, topic, partition);
-    bool is_there =
-        at < s->count && s->list[at].partition == partition && strcmp(s->list[at].topic, topic) == 0;
-    return is_there ? &s->list[at] : NULL;
+    size_t at = lower_bound(s, topic, partition);
+    bool found = at < s->count && s->list[at].partition == partition && strcmp(s->list[at].topic, topic) == 0;
+    return found ? &s->list[at] : NULL;
 }
 
-void shares_add(struct shares *s, const char *topic, int32_t partition)
+void assignment_add(struct assignment *s, const char *topic, int32_t partition)
 {
     if (find(s, topic, partition) != NULL) {
         return;
@@ -38,31 +37,31 @@ void shares_add(struct shares *s, const char *topic, int32_t partition)
     if (s->list == NULL) {
         abort();
     }
-    size_t at = place_of(s, topic, partition);
+    size_t at = lower_bound(s, topic, partition);
     memmove(&s->list[at + 1], &s->list[at], (s->count++ - at) * sizeof(*s->list));
-    s->list[at] = (struct share){.partition = partition};
+    s->list[at] = (struct assigned_partition){.partition = partition};
     snprintf(s->list[at].topic, sizeof(s->list[at].topic), "%s", topic);
 }
 
-void shares_remove(struct shares *s, const char *topic, int32_t partition)
+void assignment_remove(struct assignment *s, const char *topic, int32_t partition)
 {
-    struct share *share = find(s, topic, partition);
-    if (share == NULL) {
+    struct assigned_partition *assigned_partition = find(s, topic, partition);
+    if (assigned_partition == NULL) {
         return;
     }
-    size_t at = (size_t)(share - s->list);
-    memmove(share, share + 1, (--s->count - at) * sizeof(*share));
+    size_t at = (size_t)(assigned_partition - s->list);
+    memmove(assigned_partition, assigned_partition + 1, (--s->count - at) * sizeof(*assigned_partition));
 }
 
-void shares_set_at_end(struct shares *s, const char *topic, int32_t partition, bool at_end)
+void assignment_set_at_end(struct assignment *s, const char *topic, int32_t partition, bool at_end)
 {
-    struct share *share = find(s, topic, partition);
-    if (share != NULL) {
-        share->at_end = at_end;
+    struct assigned_partition *assigned_partition = find(s, topic, partition);
+    if (assigned_partition != NULL) {
+        assigned_partition->at_end = at_end;
     }
 }
 
-const struct share *shares_first_before_end(const struct shares *s)
+const struct assigned_partition *assignment_first_unfinished(const struct assignment *s)
 {
     for (size_t i = 0; i < s->count; i++) {
         if (!s->list[i].at_end) {
@@ -73,12 +72,12 @@ const struct share *shares_first_before_end(const struct shares *s)
 }
 
 /* Returns true if `b` is the partition that directly follows `a` in the same topic. */
-static bool follows(const struct share *a, const struct share *b)
+static bool follows(const struct assigned_partition *a, const struct assigned_partition *b)
 {
     return strcmp(a->topic, b->topic) == 0 && b->partition == a->partition + 1;
 }
 
-void shares_print(const struct shares *s, const char *group, FILE *out)
+void assignment_print(const struct assignment *s, const char *group, FILE *out)
 {
     fprintf(out, "group %s reads", group);
     for (size_t i = 0; i < s->count; i++) {
@@ -92,11 +91,11 @@ void shares_print(const struct shares *s, const char *group, FILE *out)
                 s->list[last].partition);
         i = last;
     }
-    fprintf(out, s->count == 0 ? " nothing: every partition has a reader\n" : "\n");
+    fprintf(out, s->count == 0 ? " nothing: all partitions are assigned to other members\n" : "\n");
 }
 
-void shares_close(struct shares *s)
+void assignment_close(struct assignment *s)
 {
     free(s->list);
-    *s = (struct shares){NULL, 0};
+    *s = (struct assignment){NULL, 0};
 }

@@ -10,7 +10,7 @@
 
 enum { ERROR_SIZE = 512, LEADER_TIMEOUT_MS = 1000 };
 
-static char waiting[256]; /* Formatted in advance, because a signal handler cannot call snprintf. */
+static char waiting_notice[256]; /* Formatted in advance, because a signal handler cannot call snprintf. */
 
 const char *cli_bootstrap(const struct cli_target *target)
 {
@@ -42,20 +42,21 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
     case FLOTILLA_ERR_CONNECTION_REFUSED:
     case FLOTILLA_ERR_CONNECTION_LOST:
     case FLOTILLA_ERR_UNREACHABLE:
-        cli_error(
-            command,
-            "no node of %s answers: %s. Is the cluster running? --bootstrap or FLOTILLA_BOOTSTRAP names it",
-            cli_bootstrap(target), text);
+        cli_error(command,
+                  "cannot reach any node of %s: %s. Check that the cluster is running and that --bootstrap "
+                  "or FLOTILLA_BOOTSTRAP points to it",
+                  cli_bootstrap(target), text);
         return CLI_UNREACHABLE;
     case FLOTILLA_ERR_TIMED_OUT:
         cli_error(command, "%s", text);
         return CLI_UNREACHABLE;
     case FLOTILLA_ERR_UNKNOWN_TOPIC:
         cli_error(command,
-                  "%s. `flotilla topic list` shows those there are, `flotilla topic create` makes one", text);
+                  "%s. List topics with `flotilla topic list`, or create one with `flotilla topic create`",
+                  text);
         return CLI_FAILED;
     case FLOTILLA_ERR_UNKNOWN_GROUP:
-        cli_error(command, "%s. `flotilla group list` shows those there are", text);
+        cli_error(command, "%s. List groups with `flotilla group list`", text);
         return CLI_FAILED;
     default:
         cli_error(command, "%s", text);
@@ -66,7 +67,7 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
 static void on_alarm(int signal)
 {
     (void)signal;
-    ssize_t written = write(STDERR_FILENO, waiting, strlen(waiting));
+    ssize_t written = write(STDERR_FILENO, waiting_notice, strlen(waiting_notice));
     (void)written;
 }
 
@@ -74,8 +75,8 @@ static void on_alarm(int signal)
 static void wait_begin(const struct cli_target *target)
 {
     if (cli_is_terminal(stderr)) {
-        snprintf(waiting, sizeof(waiting),
-                 "no answer from %.150s yet; waiting up to %" PRId64 " s (--timeout)\n",
+        snprintf(waiting_notice, sizeof(waiting_notice),
+                 "no response from %.150s yet; waiting up to %" PRId64 " s (--timeout)\n",
                  cli_bootstrap(target), (target->timeout_ms + 999) / 1000);
         signal(SIGALRM, on_alarm);
         alarm(1);
@@ -88,7 +89,7 @@ static void wait_end(void)
 }
 
 /* Returns true if an earlier partition has the same leader, so each leader is probed only once. */
-static bool has_led_before(const struct flotilla_topic_info *info, size_t partition)
+static bool is_repeated_leader(const struct flotilla_topic_info *info, size_t partition)
 {
     size_t first = 0;
     while (info->partitions[first]->leader_id != info->partitions[partition]->leader_id) {
@@ -105,9 +106,9 @@ static void warn_about_leaders(const struct cli_command *command, struct flotill
     char error[ERROR_SIZE] = "";
     int64_t end;
     for (size_t i = 0; i < info->partition_count; i++) {
-        bool is_asked = partition < 0 ? !has_led_before(info, i) : partition == (int64_t)i;
-        if (is_asked && flotilla_offset_list(client, info->name, (int32_t)i, FLOTILLA_OFFSET_END,
-                                             LEADER_TIMEOUT_MS, &end, error, sizeof(error)) != 0) {
+        bool should_probe = partition < 0 ? !is_repeated_leader(info, i) : partition == (int64_t)i;
+        if (should_probe && flotilla_offset_list(client, info->name, (int32_t)i, FLOTILLA_OFFSET_END,
+                                                 LEADER_TIMEOUT_MS, &end, error, sizeof(error)) != 0) {
             cli_error(command, "%s/%zu cannot be reached yet, still trying: %s", info->name, i, error);
             return;
         }

@@ -17,14 +17,14 @@ struct cli_target {
     {                                                                                                        \
         NULL, 10000, false                                                                                   \
     }
-#define CLI_BOOTSTRAP_HELP "nodes to ask first; default: FLOTILLA_BOOTSTRAP, or 127.0.0.1:9192"
+#define CLI_BOOTSTRAP_HELP "nodes to connect to first; default: FLOTILLA_BOOTSTRAP, or 127.0.0.1:9192"
 /* Expands to the option table entries that fill a struct cli_target. */
 #define CLI_TARGET_OPTIONS(target)                                                                           \
     {"bootstrap", 'b', CLI_TEXT, &(target).bootstrap, "HOST:PORT,...", CLI_BOOTSTRAP_HELP, 0, 0},            \
-        {"timeout", 0,       CLI_DURATION, &(target).timeout_ms, "TIME", "how long to wait for an answer",   \
+        {"timeout", 0,       CLI_DURATION, &(target).timeout_ms, "TIME", "how long to wait for a response",  \
          1,         86400000},                                                                               \
     {                                                                                                        \
-        "json", 0, CLI_FLAG, &(target).json, NULL, "JSON for scripts instead of text", 0, 0                  \
+        "json", 0, CLI_FLAG, &(target).json, NULL, "print JSON instead of text", 0, 0                        \
     }
 
 const char *cli_bootstrap(const struct cli_target *target);

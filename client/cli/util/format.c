@@ -15,7 +15,7 @@ const char *format_check(const char *format, char *reason, size_t reason_size)
             at++;
             if (*at == 0 || strchr(tokens, *at) == NULL) {
                 snprintf(reason, reason_size,
-                         "unknown token %%%c; there are %%s %%k %%o %%p %%t %%T %%h %%S %%K %%%%",
+                         "unknown token %%%c; valid tokens are %%s %%k %%o %%p %%t %%T %%h %%S %%K %%%%",
                          *at != 0 ? *at : ' ');
                 return reason;
             }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TIMES_AT_MOST = 64, TIMES_WITHIN_MS = 1000 };
+enum { TIME_LAG_PARTITIONS_MAX = 64, TIME_LAG_TIMEOUT_MS = 1000 };
 
 static struct group_lag_row *row_get(struct group_lag *lag, const char *topic, uint32_t partition)
 {
@@ -58,7 +58,7 @@ static void collect(struct group_lag *lag, const struct flotilla_group_descripti
 }
 
 /* Fetches the log start offsets and high watermarks, with one request per topic. */
-static void learn_ends(struct group_lag *lag, struct flotilla_client *client, int timeout_ms)
+static void fetch_log_ranges(struct group_lag *lag, struct flotilla_client *client, int timeout_ms)
 {
     const struct flotilla_topic_info *info = NULL;
     for (size_t i = 0; i < lag->count; i++) {
@@ -97,30 +97,30 @@ int64_t group_lag_total(const struct group_lag *lag)
 
 static unsigned begin_reading(struct group_lag *lag, struct flotilla_consumer *consumer)
 {
-    unsigned asked = 0;
+    unsigned subscribed = 0;
     for (size_t i = 0; i < lag->count; i++) {
         struct group_lag_row *row = &lag->rows[i];
         int64_t records = group_lag_records(row);
         row->lag_ms = records == 0 ? 0 : -1;
-        if (records <= 0 || asked == TIMES_AT_MOST) {
+        if (records <= 0 || subscribed == TIME_LAG_PARTITIONS_MAX) {
             continue;
         }
         int64_t from = row->committed > row->start ? row->committed : row->start;
-        asked += flotilla_consumer_subscribe(consumer, row->topic, (int32_t)row->partition,
-                                             FLOTILLA_START_OFFSET, from, NULL, 0) == 0;
+        subscribed += flotilla_consumer_subscribe(consumer, row->topic, (int32_t)row->partition,
+                                                  FLOTILLA_START_OFFSET, from, NULL, 0) == 0;
     }
-    return asked;
+    return subscribed;
 }
 
 /* Reads the first uncommitted record of each lagging partition and derives the time lag from its
  * timestamp. */
-static void learn_times(struct group_lag *lag, struct flotilla_consumer *consumer)
+static void fetch_time_lags(struct group_lag *lag, struct flotilla_consumer *consumer)
 {
     unsigned left = begin_reading(lag, consumer);
-    uint64_t deadline = cli_now_ns() + TIMES_WITHIN_MS * 1000000ull;
+    uint64_t deadline = cli_now_ns() + TIME_LAG_TIMEOUT_MS * 1000000ull;
     int64_t now_ms = cli_wall_ms();
     while (left > 0 && cli_now_ns() < deadline) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, TIMES_WITHIN_MS / 10);
+        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, TIME_LAG_TIMEOUT_MS / 10);
         if (batch == NULL) {
             continue;
         }
@@ -143,10 +143,10 @@ void group_lag_measure(struct group_lag *lag, struct flotilla_client *client,
     struct flotilla_options *options = flotilla_options_create();
     *lag = (struct group_lag){NULL, 0};
     collect(lag, d);
-    learn_ends(lag, client, timeout_ms);
+    fetch_log_ranges(lag, client, timeout_ms);
     flotilla_options_set(options, "prefetch.bytes", "64k", NULL, 0);
     if (flotilla_consumer_create(&consumer, client, options, NULL, 0) == 0) {
-        learn_times(lag, consumer);
+        fetch_time_lags(lag, consumer);
     }
     flotilla_consumer_destroy(consumer);
     flotilla_options_destroy(options);

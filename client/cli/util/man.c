@@ -49,7 +49,7 @@ static bool is_common(const struct cli_option *o)
 
 static void put_option(const struct cli_option *o)
 {
-    char standard[64], letter[3] = {'-', o->letter, 0}, name[64];
+    char default_text[64], letter[3] = {'-', o->letter, 0}, name[64];
     fputs(".TP\n", stdout);
     if (o->letter != 0) {
         put_bold(letter);
@@ -63,9 +63,9 @@ static void put_option(const struct cli_option *o)
     }
     putchar('\n');
     put(o->help);
-    if (cli_option_default(o, standard, sizeof(standard))[0] != 0) {
+    if (cli_option_default(o, default_text, sizeof(default_text))[0] != 0) {
         printf(" [");
-        put(standard);
+        put(default_text);
         putchar(']');
     }
     putchar('\n');
@@ -98,53 +98,53 @@ void man_print_command(const struct cli_command *command, const struct cli_optio
 static const char head[] =
     ".TH FLOTILLA 1 \"\" \"Flotilla " FLOTILLA_VERSION "\" \"User Commands\"\n"
     ".SH NAME\n"
-    "flotilla \\- use and look after a Flotilla cluster, a replicated log\n"
+    "flotilla \\- use and manage a Flotilla cluster, a replicated log\n"
     ".SH SYNOPSIS\n"
     "\\fBflotilla\\fR \\fICOMMAND\\fR [\\fIOPTIONS\\fR]\n"
     ".SH DESCRIPTION\n"
-    "Creates topics, sends and reads records, shows a cluster\\(aqs state, runs clusters on this machine, "
-    "measures "
-    "them, and reads a\n"
+    "Creates topics, sends and reads records, shows a cluster\\(aqs state, runs local clusters and "
+    "benchmarks, and reads a\n"
     "node\\(aqs files. An acknowledged record is on the disks of a majority of its partition\\(aqs "
     "replicas.\n"
     ".SH COMMON OPTIONS\n"
-    "Of every command that talks to a cluster.\n"
+    "Every command that connects to a cluster accepts these options.\n"
     ".TP\n"
     "\\fB\\-b\\fR, \\fB\\-\\-bootstrap\\fR \\fIHOST:PORT,...\\fR\n"
-    "Nodes to ask first; the others are learnt from them. Without it \\fBFLOTILLA_BOOTSTRAP\\fR counts, else "
-    "127.0.0.1:9192.\n"
+    "Nodes to connect to first; the others are discovered from them. The default is "
+    "\\fBFLOTILLA_BOOTSTRAP\\fR, or 127.0.0.1:9192.\n"
     ".TP\n"
     "\\fB\\-\\-timeout\\fR \\fITIME\\fR\n"
-    "How long to wait for an answer: 250ms, 10s, 5m. [10 s]\n"
+    "How long to wait for a response, such as 250ms, 10s or 5m. [10 s]\n"
     ".TP\n"
     "\\fB\\-\\-json\\fR\n"
-    "JSON for scripts instead of text.\n"
+    "Print JSON instead of text.\n"
     ".TP\n"
     "\\fB\\-h\\fR, \\fB\\-\\-help\\fR\n"
-    "The command\\(aqs options with examples.\n"
+    "Show the command\\(aqs options and examples.\n"
     ".SH COMMANDS\n";
 
 static const char tail[] =
     ".SH EXIT STATUS\n"
-    ".TP\n0\nDone.\n"
-    ".TP\n1\nRefused or failed; the message says why.\n"
-    ".TP\n2\nThe command line is wrong.\n"
-    ".TP\n3\nNo node answered in time.\n"
-    ".TP\n4\nLost, duplicated, reordered or damaged data was found.\n"
+    ".TP\n0\nSuccess.\n"
+    ".TP\n1\nThe operation was rejected or failed; the message gives the reason.\n"
+    ".TP\n2\nThe command line is invalid.\n"
+    ".TP\n3\nNo node responded in time.\n"
+    ".TP\n4\nLost, duplicated, reordered or corrupt data was found.\n"
     ".TP\n5\nThe cluster is unhealthy (\\fBcluster status\\fR).\n"
-    ".TP\n130\nInterrupted before the end. On SIGINT or SIGTERM, \\fBproduce\\fR waits for acknowledgements, "
+    ".TP\n130\nThe command was interrupted. On SIGINT or SIGTERM, \\fBproduce\\fR waits for "
+    "acknowledgements, "
     "\\fBconsume\\fR commits, and\n"
-    "\\fBbench\\fR and \\fBdemo\\fR clean up. After a second they print what they wait for; another signal "
+    "\\fBbench\\fR and \\fBdemo\\fR clean up. After a second they print the reason for the wait; another "
+    "signal "
     "ends them.\n"
     "All other commands end immediately.\n"
     ".SH ENVIRONMENT\n"
-    ".TP\n\\fBFLOTILLA_BOOTSTRAP\\fR\nNodes to ask first, as with \\fB\\-\\-bootstrap\\fR.\n"
-    ".TP\n\\fBNO_COLOR\\fR\nNo colours on a terminal.\n"
-    ".TP\n\\fBTMPDIR\\fR\nWhere \\fBdemo\\fR and \\fBbench\\fR put the files of their clusters. [/tmp]\n"
+    ".TP\n\\fBFLOTILLA_BOOTSTRAP\\fR\nNodes to connect to first, as with \\fB\\-\\-bootstrap\\fR.\n"
+    ".TP\n\\fBNO_COLOR\\fR\nDisables colours on a terminal.\n"
+    ".TP\n\\fBTMPDIR\\fR\nDirectory for the temporary clusters of \\fBdemo\\fR and \\fBbench\\fR. [/tmp]\n"
     ".SH FILES\n"
-    ".TP\n\\fI.flotilla\\fR\nThe directory of \\fBlocal\\fR commands without \\fB\\-\\-dir\\fR: "
-    "cluster.json, and "
-    "data, log and pid of each\nnode.\n"
+    ".TP\n\\fI.flotilla\\fR\nDefault directory of the \\fBlocal\\fR commands. It contains cluster.json and "
+    "the data, log and pid file of each\nnode.\n"
     ".SH SEE ALSO\n"
     "\\fBflotillad\\fR(8)\n";
 

@@ -76,7 +76,7 @@ static const char *kind_hint(enum cli_option_kind kind)
 {
     switch (kind) {
     case CLI_NUMBER:
-        return "a whole number";
+        return "an integer";
     case CLI_SIZE:
         return "a size such as 4096, 64KiB or 10MB";
     case CLI_DURATION:
@@ -110,8 +110,8 @@ static const char *value_text(enum cli_option_kind kind, int64_t value, char *ou
     return out;
 }
 
-static bool parse_bounded(const struct cli_command *command, const struct cli_option *option,
-                          const char *text)
+static bool parse_in_range(const struct cli_command *command, const struct cli_option *option,
+                           const char *text)
 {
     int64_t value = 0;
     bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
@@ -134,7 +134,7 @@ static bool parse_bounded(const struct cli_command *command, const struct cli_op
     return true;
 }
 
-static bool take(const struct cli_command *command, const struct cli_option *option, const char *text)
+static bool store_value(const struct cli_command *command, const struct cli_option *option, const char *text)
 {
     switch (option->kind) {
     case CLI_FLAG:
@@ -147,7 +147,7 @@ static bool take(const struct cli_command *command, const struct cli_option *opt
         list_add(option->value, text);
         return true;
     default:
-        return parse_bounded(command, option, text);
+        return parse_in_range(command, option, text);
     }
 }
 
@@ -176,17 +176,17 @@ static size_t print_word(const char *word, size_t size, size_t column)
 }
 
 /* Prints an option's description and default to the right of its name, wrapped at HELP_WIDTH. */
-static void print_explanation(const struct cli_option *o)
+static void print_description_column(const struct cli_option *o)
 {
     size_t column = HELP_COLUMN;
-    char standard[64], bracketed[72];
+    char default_text[64], bracketed[72];
     for (const char *word = o->help; *word != 0; word += strspn(word, " ")) {
         size_t size = strcspn(word, " ");
         column = print_word(word, size, column);
         word += size;
     }
-    if (cli_option_default(o, standard, sizeof(standard))[0] != 0) {
-        int size = snprintf(bracketed, sizeof(bracketed), "[%s]", standard);
+    if (cli_option_default(o, default_text, sizeof(default_text))[0] != 0) {
+        int size = snprintf(bracketed, sizeof(bracketed), "[%s]", default_text);
         print_word(bracketed, (size_t)size, column);
     }
     putchar('\n');
@@ -206,9 +206,9 @@ static void print_help(const struct cli_command *command, const struct cli_optio
         }
         snprintf(left, sizeof(left), "%s--%s %s", letter, o->name, o->argument != NULL ? o->argument : "");
         printf("  %-36s ", left);
-        print_explanation(o);
+        print_description_column(o);
     }
-    printf("  %-36s %s\n", "-h, --help", "this text");
+    printf("  %-36s %s\n", "-h, --help", "show this help");
     if (command->examples[0] != 0) {
         printf("\nExamples:\n%s\n", command->examples);
     }
@@ -230,7 +230,7 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
     if (nearest != NULL) {
         cli_error(command, "unknown option %s; did you mean --%s?", name, nearest);
     } else {
-        cli_error(command, "unknown option %s; `flotilla %s --help` lists them", name, command->name);
+        cli_error(command, "unknown option %s; `flotilla %s --help` lists the options", name, command->name);
     }
 }
 
@@ -319,7 +319,7 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
             return CLI_USAGE;
         }
         const struct cli_option *option = find_option(options, count, code);
-        if (option == NULL || !take(command, option, optarg)) {
+        if (option == NULL || !store_value(command, option, optarg)) {
             return CLI_USAGE;
         }
     }

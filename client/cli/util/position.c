@@ -28,8 +28,8 @@ static bool parse_time(const char *text, int64_t *milliseconds)
     return false;
 }
 
-bool where_parse(const struct cli_command *command, const char *option, const char *text,
-                 enum flotilla_start *start, int64_t *value)
+bool position_parse(const struct cli_command *command, const char *option, const char *text,
+                    enum flotilla_start *start, int64_t *value)
 {
     char *end;
     *value = 0;
@@ -57,9 +57,9 @@ bool where_parse(const struct cli_command *command, const char *option, const ch
     return true;
 }
 
-int where_resolve(struct flotilla_client *client, const char *topic, int32_t partition,
-                  enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset, char *error,
-                  size_t error_size)
+int position_resolve(struct flotilla_client *client, const char *topic, int32_t partition,
+                     enum flotilla_start start, int64_t value, int timeout_ms, int64_t *offset, char *error,
+                     size_t error_size)
 {
     int64_t time = start == FLOTILLA_START_BEGINNING ? FLOTILLA_OFFSET_BEGINNING
                    : start == FLOTILLA_START_TIME    ? value

@@ -10,7 +10,7 @@
 
 #include "client/cli/workload/consumer_workload_member.h"
 
-enum { STABLE_EVERY_MS = 2, ASK_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000 };
+enum { STABLE_EVERY_MS = 2, DESCRIBE_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000 };
 
 /* ---- bookkeeping ---- */
 
@@ -33,7 +33,7 @@ static void grow(struct crew_partition *p, uint64_t offset)
     p->capacity = capacity;
 }
 
-static void note_time(struct crew_partition *p, int member, uint64_t now)
+static void update_gap(struct crew_partition *p, int member, uint64_t now)
 {
     uint64_t since = p->last_ns > p->watched_ns ? p->last_ns : p->watched_ns;
     if (since != 0 && now - since > p->longest_ns) {
@@ -62,7 +62,7 @@ void crew_note(struct crew *c, int member, int32_t partition, int64_t offset)
     if (p->processed[offset] < UINT8_MAX) {
         p->processed[offset]++;
     }
-    note_time(p, member, cli_now_ns());
+    update_gap(p, member, cli_now_ns());
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -150,7 +150,7 @@ int crew_join(struct crew *c, bool as_process)
     return CREW_NOBODY;
 }
 
-static bool end_member(struct crew_member *m)
+static bool stop_member(struct crew_member *m)
 {
     bool ok = true;
     m->stop = true;
@@ -172,7 +172,7 @@ static bool end_member(struct crew_member *m)
 bool crew_leave(struct crew *c, int member)
 {
     struct crew_member *m = &c->member[member];
-    bool ok = end_member(m);
+    bool ok = stop_member(m);
     if (!ok) {
         snprintf(c->error, sizeof(c->error), "member %d: %.480s", member, m->error);
     }
@@ -215,7 +215,7 @@ static bool is_stable(struct crew *c, unsigned members)
 {
     const struct flotilla_group_description *d = NULL;
     size_t assigned = 0;
-    if (flotilla_group_describe(c->client, c->group, ASK_TIMEOUT_MS, &d, NULL, 0) != 0) {
+    if (flotilla_group_describe(c->client, c->group, DESCRIBE_TIMEOUT_MS, &d, NULL, 0) != 0) {
         return false;
     }
     for (size_t i = 0; i < d->member_count; i++) {
@@ -259,11 +259,11 @@ void crew_silences(struct crew *c, struct crew_silence *s)
     pthread_mutex_lock(&c->lock);
     for (uint32_t i = 0; i < c->partitions; i++) {
         const struct crew_partition *p = &c->partition[i];
-        double silence_ms = (double)p->longest_ns / 1e6;
+        double gap_ms = (double)p->longest_ns / 1e6;
         if (p->taken_over_ns != 0) {
-            s->moved_ms[s->moved++] = silence_ms;
+            s->moved_ms[s->moved++] = gap_ms;
         } else {
-            s->stayed_ms[s->stayed++] = silence_ms;
+            s->stayed_ms[s->stayed++] = gap_ms;
         }
     }
     pthread_mutex_unlock(&c->lock);
@@ -344,7 +344,7 @@ uint64_t crew_finish(struct crew *c, int64_t timeout_ms)
         cli_sleep_ms(10);
     }
     for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
-        if (c->member[i].is_used && !end_member(&c->member[i]) && c->error[0] == 0) {
+        if (c->member[i].is_used && !stop_member(&c->member[i]) && c->error[0] == 0) {
             snprintf(c->error, sizeof(c->error), "member %d: %.480s", i, c->member[i].error);
         }
     }
@@ -356,7 +356,7 @@ void crew_close(struct crew *c)
     stop_producer(c);
     for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
         if (c->member[i].is_used) {
-            end_member(&c->member[i]);
+            stop_member(&c->member[i]);
         }
     }
     flotilla_client_destroy(c->client);

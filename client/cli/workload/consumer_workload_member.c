@@ -15,7 +15,7 @@
 
 enum { POLL_MS = 50, COMMIT_EVERY_MS = 20, ARGUMENTS_MAX = 64 };
 
-static int number_of(const struct crew_member *m)
+static int member_index(const struct crew_member *m)
 {
     return (int)(m - m->crew->member);
 }
@@ -30,14 +30,14 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     m->rebalances++;
 }
 
-static void take(struct crew_member *m, struct flotilla_batch *batch)
+static void handle_batch(struct crew_member *m, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
         snprintf(m->error, sizeof(m->error), "%s", flotilla_batch_message(batch));
     }
     while ((record = flotilla_batch_next(batch)) != NULL) {
-        crew_note(m->crew, number_of(m), record->partition, record->offset);
+        crew_note(m->crew, member_index(m), record->partition, record->offset);
     }
     flotilla_batch_release(batch);
 }
@@ -46,7 +46,7 @@ static void take(struct crew_member *m, struct flotilla_batch *batch)
  * fault. */
 struct probe {
     struct crew_member *member;
-    _Atomic bool is_out;
+    _Atomic bool in_flight;
     uint64_t began_ns;
 };
 
@@ -57,23 +57,23 @@ static void on_commit(void *data, int status, const char *message)
     if (status == 0) {
         p->member->commit_ns = p->began_ns;
     }
-    p->is_out = false;
+    p->in_flight = false;
 }
 
-static void commit_now_and_then(struct probe *p, struct flotilla_consumer *consumer)
+static void commit_periodically(struct probe *p, struct flotilla_consumer *consumer)
 {
-    if (p->is_out || cli_now_ns() - p->began_ns < COMMIT_EVERY_MS * 1000000u) {
+    if (p->in_flight || cli_now_ns() - p->began_ns < COMMIT_EVERY_MS * 1000000u) {
         return;
     }
-    p->is_out = true;
+    p->in_flight = true;
     p->began_ns = cli_now_ns();
     if (flotilla_consumer_commit_async(consumer, on_commit, p) != 0) {
-        p->is_out = false;
+        p->in_flight = false;
     }
 }
 
-static void work(struct crew_member *m, struct flotilla_client *client,
-                 const struct flotilla_options *options)
+static void consume(struct crew_member *m, struct flotilla_client *client,
+                    const struct flotilla_options *options)
 {
     struct flotilla_consumer *consumer = NULL;
     struct probe probe = {.member = m};
@@ -85,8 +85,8 @@ static void work(struct crew_member *m, struct flotilla_client *client,
     while (rc == 0 && !m->stop && m->error[0] == 0) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
         if (batch != NULL) {
-            take(m, batch);
-            commit_now_and_then(&probe, consumer);
+            handle_batch(m, batch);
+            commit_periodically(&probe, consumer);
         }
     }
     flotilla_consumer_destroy(consumer);
@@ -102,7 +102,7 @@ static void *thread_main(void *argument)
         flotilla_options_set(options, o[0], o[1], m->error, sizeof(m->error));
     }
     if (flotilla_client_create(&client, m->crew->bootstrap, options, m->error, sizeof(m->error)) == 0) {
-        work(m, client, options);
+        consume(m, client, options);
     }
     flotilla_client_destroy(client);
     flotilla_options_destroy(options);
@@ -129,7 +129,7 @@ static void *output_main(void *argument)
         int32_t partition;
         int64_t offset;
         if (sscanf(line, "%" SCNd32 " %" SCNd64, &partition, &offset) == 2) {
-            crew_note(m->crew, number_of(m), partition, offset);
+            crew_note(m->crew, member_index(m), partition, offset);
         }
     }
     if (lines != NULL) {
@@ -185,7 +185,7 @@ bool crew_member_spawn(struct crew_member *m)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
-        snprintf(m->error, sizeof(m->error), "no pipe: %s", strerror(errno));
+        snprintf(m->error, sizeof(m->error), "cannot create a pipe: %s", strerror(errno));
         return false;
     }
     bool ok = spawn_with(m, ends[1]);

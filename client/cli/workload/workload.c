@@ -61,7 +61,7 @@ static void produce_all(struct fleet *f, struct flotilla_producer *producer)
     uint64_t started = cli_now_ns();
     for (uint64_t number = 0; number < f->count && !f->stop; number++) {
         wait_until_due(f, started, number);
-        if (f->enough) {
+        if (f->stop_producing) {
             f->count = number;
             break;
         }
@@ -206,7 +206,7 @@ void fleet_mark_fault(struct fleet *f, const bool affected[LEDGER_PARTITIONS_MAX
 
 void fleet_enough(struct fleet *f)
 {
-    f->enough = true;
+    f->stop_producing = true;
 }
 
 static double recovery_ms(const struct fleet *f, bool last)

@@ -45,7 +45,7 @@ struct fleet {
     pthread_t producer_thread;
     _Atomic uint64_t sent;
     _Atomic bool producing;
-    _Atomic bool enough;
+    _Atomic bool stop_producing;
     _Atomic bool stop;
     char error[FLEET_ERROR_SIZE];
 

@@ -165,11 +165,11 @@ static bool measure(struct background *bg, const struct operation *operation, do
         }
         bench_add(bg->report, idle_s, "s", "%s, run %u: idle", operation->name, run);
         struct bench_figure *f =
-            bench_add(bg->report, busy_s, "s", "%s, run %u: beside the producer", operation->name, run);
-        bench_against(f, busy_s / idle_s, "the idle time");
+            bench_add(bg->report, busy_s, "s", "%s, run %u: with the producer", operation->name, run);
+        bench_set_ratio(f, busy_s / idle_s, "the idle time");
         bench_target_at_most(f, SLOWDOWN_MAX);
         f = bench_add(bg->report, p99_ms, "ms", "%s, run %u: the producer's p99", operation->name, run);
-        bench_against(f, p99_ms / alone_p99_ms, "its p99 alone");
+        bench_set_ratio(f, p99_ms / alone_p99_ms, "its p99 alone");
     }
     return true;
 }
@@ -190,9 +190,9 @@ bool bench_background(struct bench_cluster *b, struct bench_report *r, const str
     fill.rate = 0;
     fill.bytes = bytes;
     fill.seconds = TIMEOUT_SECONDS;
-    bool ok = bench_may_kill(b) &&
-              bench_topic(b, "live", load->partitions, bg.live_topic, sizeof(bg.live_topic)) &&
-              bench_topic(b, "old", load->partitions, bg.old_topic, sizeof(bg.old_topic)) &&
+    bool ok = bench_require_scratch(b) &&
+              bench_create_unique_topic(b, "live", load->partitions, bg.live_topic, sizeof(bg.live_topic)) &&
+              bench_create_unique_topic(b, "old", load->partitions, bg.old_topic, sizeof(bg.old_topic)) &&
               produce(&bg, bg.live_topic, &alone, load->rate * LEAD_IN_SECONDS, &alone_p99_ms) &&
               produce(&bg, bg.old_topic, &fill, 0, &unused);
     if (ok) {

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { OPTION_SIZE = 4400, PATIENCE_MS = 60000, SMALL_RECORD_SIZE = 100 };
+enum { OPTION_SIZE = 4400, TIMEOUT_MS = 60000, SMALL_RECORD_SIZE = 100 };
 static const double WARM_UP_SECONDS = 0.5;
 
 struct callgrind {
@@ -44,18 +44,18 @@ static bool restart_under_callgrind(struct local_cluster *c)
 {
     char dumps[OPTION_SIZE], pipes[OPTION_SIZE];
     const char *const valgrind[] = {"valgrind", "--quiet", "--tool=callgrind", dumps, pipes, NULL};
-    bool ok = local_stop(c, false, PATIENCE_MS);
+    bool ok = local_stop(c, false, TIMEOUT_MS);
     for (unsigned id = 1; ok && id <= c->count; id++) {
         files_option(c, id, "--callgrind-out-file", dumps);
         files_option(c, id, "--vgdb-prefix", pipes);
         ok = local_start_node_under(c, id, valgrind);
     }
-    return ok && local_wait_ready(c, PATIENCE_MS);
+    return ok && local_wait_ready(c, TIMEOUT_MS);
 }
 
 /* Returns the total of a callgrind dump, or NAN if it has none. Deletes the file, so it is counted only
  * once. */
-static double take_total(const char *path)
+static double read_total(const char *path)
 {
     char line[256];
     double total = NAN;
@@ -71,7 +71,7 @@ static double take_total(const char *path)
 }
 
 /* Returns the instructions of all nodes since the previous call, or NAN if a node's count is missing. */
-static double take_count(struct callgrind *counter)
+static double collect_count(struct callgrind *counter)
 {
     const struct local_cluster *c = &counter->bench->local;
     char pipes[OPTION_SIZE], name[32], path[OPTION_SIZE];
@@ -81,7 +81,7 @@ static double take_count(struct callgrind *counter)
     for (unsigned id = 1; id <= c->count; id++) {
         files_option(c, id, "--vgdb-prefix", pipes);
         local_node_path(c, id, name, path, sizeof(path));
-        count += run_silently(dump) ? take_total(path) : NAN;
+        count += run_silently(dump) ? read_total(path) : NAN;
     }
     return count;
 }
@@ -93,10 +93,10 @@ static double count_load(struct callgrind *counter, const char *topic, const str
     struct bench_load_result result;
     bool ok = bench_produce(counter->bench, topic, load, &result);
     bench_load_close(&result);
-    double count = ok ? take_count(counter) : NAN;
+    double count = ok ? collect_count(counter) : NAN;
     if (isnan(count)) {
         cli_error(counter->bench->command, "counting instructions: %s",
-                  ok ? "a node's count did not come; is valgrind's vgdb on the PATH?" : result.error);
+                  ok ? "a node did not report its count; is valgrind's vgdb on the PATH?" : result.error);
     }
     return count / (double)result.records;
 }
@@ -106,7 +106,7 @@ static bool measure(struct callgrind *counter, struct bench_report *r, const str
     char topic[64];
     struct bench_load warm_up = *load;
     warm_up.seconds = WARM_UP_SECONDS;
-    if (!bench_topic(counter->bench, "instructions", load->partitions, topic, sizeof(topic)) ||
+    if (!bench_create_unique_topic(counter->bench, "instructions", load->partitions, topic, sizeof(topic)) ||
         isnan(count_load(counter, topic, &warm_up))) {
         return false;
     }
@@ -123,7 +123,7 @@ bool bench_instructions(struct bench_cluster *b, struct bench_report *r, const s
     one.one_in_flight = true;
     one.partitions = 1;
     small.record_size = SMALL_RECORD_SIZE;
-    if (!bench_may_kill(b)) {
+    if (!bench_require_scratch(b)) {
         return false;
     }
     if (!run_silently((const char *const[]){"valgrind", "--version", NULL})) {

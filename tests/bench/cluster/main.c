@@ -16,37 +16,37 @@ enum { SALE_SECONDS = 10, LIGHT_RATE = 100, SCALE_PARTITIONS = 1000 };
 
 /* ---- steps ---- */
 
-static bool background_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_background(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return bench_background(b, r, &load, (uint64_t)o->fill_bytes);
 }
 
-static bool sale_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_sale(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return bench_flash_sale(b, r, &load, SALE_SECONDS);
 }
 
-static bool groups_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_groups(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     (void)o;
     return bench_groups(b, r, NULL, 1);
 }
 
-static bool start_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_start(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return bench_start(b, r, &load, (uint64_t)o->fill_bytes);
 }
 
-static bool instructions_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_instructions(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
     return bench_instructions(b, r, &load);
 }
 
-static bool scale_only(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+static bool step_scale(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     return bench_scale(b, r, (uint32_t)o->partitions);
 }
@@ -63,7 +63,7 @@ static bool loads(struct bench_cluster *b, const struct bench_options *o, struct
 }
 
 /* Returns the number of repetitions for slow faults: a tenth of --kills, and at least one. */
-static unsigned few_of(const struct bench_options *o)
+static unsigned slow_fault_count(const struct bench_options *o)
 {
     return (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
 }
@@ -72,7 +72,7 @@ static unsigned few_of(const struct bench_options *o)
 static bool faults(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     struct bench_load load = bench_load_of(o);
-    unsigned few = few_of(o);
+    unsigned few = slow_fault_count(o);
     return measure_fill(b, &load, MEASURE_READ_BYTES) && measure_failover(b, r, BENCH_DRAIN, few) &&
            measure_failover(b, r, BENCH_PLANNED, few) &&
            measure_failover(b, r, BENCH_KILL, (unsigned)o->kills) && measure_failover(b, r, BENCH_PAUSE, few);
@@ -86,7 +86,7 @@ static bool standard_scale(struct bench_cluster *b, const struct bench_options *
 
 static bool mass_failover(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
-    return bench_mass_failover(b, r, SCALE_PARTITIONS, few_of(o));
+    return bench_mass_failover(b, r, SCALE_PARTITIONS, slow_fault_count(o));
 }
 
 static bool standard_background(struct bench_cluster *b, const struct bench_options *o,
@@ -110,13 +110,13 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
     const struct bench_step steps[] = {
         {"latency, throughput, reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},
-        {"flash sale", sale_only},
+        {"flash sale", step_sale},
         {"a thousand partitions", standard_scale},
-        {"the client, and consumer groups", groups_only},
-        {"replay, catch-up and topic creation, idle and beside a producer", standard_background},
+        {"the client, and consumer groups", step_groups},
+        {"replay, catch-up and topic creation, with and without a producer", standard_background},
         {"kill -9 of a node that leads a thousand partitions", mass_failover},
-        {"start with much data", start_only},
-        {"instructions per record", instructions_only}};
+        {"node start with a large log", step_start},
+        {"instructions per record", step_instructions}};
     return status >= 0 ? status
                        : bench_run_steps(self, &o, steps, scratch ? sizeof(steps) / sizeof(steps[0]) : 1);
 }
@@ -126,49 +126,49 @@ static int run_background(const struct cli_command *self, int argc, char **argv)
     struct bench_options o = bench_default_options();
     o.rate = LIGHT_RATE;
     o.fill_bytes = BACKGROUND_BYTES;
-    return bench_run(self, o, "psraF", background_only, argc, argv);
+    return bench_run(self, o, "psraF", step_background, argc, argv);
 }
 
 static int run_sale(const struct cli_command *self, int argc, char **argv)
 {
-    return bench_run(self, bench_default_options(), "paK", sale_only, argc, argv);
+    return bench_run(self, bench_default_options(), "paK", step_sale, argc, argv);
 }
 
 static int run_start(const struct cli_command *self, int argc, char **argv)
 {
     struct bench_options o = bench_default_options();
     o.fill_bytes = START_BYTES;
-    return bench_run(self, o, "psaKF", start_only, argc, argv);
+    return bench_run(self, o, "psaKF", step_start, argc, argv);
 }
 
 static int run_scale(const struct cli_command *self, int argc, char **argv)
 {
     struct bench_options o = bench_default_options();
     o.partitions = SCALE_PARTITIONS;
-    return bench_run(self, o, "p", scale_only, argc, argv);
+    return bench_run(self, o, "p", step_scale, argc, argv);
 }
 
 static int run_instructions(const struct cli_command *self, int argc, char **argv)
 {
-    return bench_run(self, bench_default_options(), "psdaK", instructions_only, argc, argv);
+    return bench_run(self, bench_default_options(), "psdaK", step_instructions, argc, argv);
 }
 
-static const struct cli_command cmd_all = {"bench all", "", "Every benchmark; the default",
+static const struct cli_command cmd_all = {"bench all", "", "Run every benchmark (the default)",
                                            "  ./run bench all\n  ./run bench all --json --kills 10", run_all};
 static const struct cli_command cmd_background = {
-    "bench background", "", "Replay, catch-up and topic creation, idle and beside a light producer",
+    "bench background", "", "Time replay, catch-up and topic creation, with and without a light producer",
     "  ./run bench background\n  ./run bench background --fill 200MiB --rate 1000", run_background};
 static const struct cli_command cmd_sale = {
-    "bench sale", "", "100,000 records/s for 10 s, and a consumer that processes 10,000/s",
+    "bench sale", "", "Produce 100,000 records/s for 10 s while a consumer processes 10,000/s",
     "  ./run bench sale", run_sale};
 static const struct cli_command cmd_start = {
-    "bench start", "", "Start of a node with much data, after kill -9 and after a clean stop",
+    "bench start", "", "Time the start of a node with a large log, after kill -9 and after a clean stop",
     "  ./run bench start\n  ./run bench start --fill 1GiB", run_start};
 static const struct cli_command cmd_scale = {
-    "bench scale", "", "Start-up, memory, and a topic with a thousand partitions",
+    "bench scale", "", "Measure start-up time and memory, idle and with a thousand partitions",
     "  ./run bench scale\n  ./run bench scale --partitions 3000 --json", run_scale};
 static const struct cli_command cmd_instructions = {
-    "bench instructions", "", "The nodes' instructions per record, counted by valgrind, to compare builds",
+    "bench instructions", "", "Count the nodes' instructions per record with valgrind, to compare builds",
     "  ./run bench instructions\n  ./run bench instructions --duration 20s --json", run_instructions};
 
 static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,

@@ -19,7 +19,7 @@ enum {
 struct worker {
     struct flotilla_consumer *consumer;
     pthread_t thread;
-    _Atomic bool hurry; /* Set after the burst, to make the consumer read at full speed. */
+    _Atomic bool unthrottled; /* Set after the burst, to make the consumer read at full speed. */
     _Atomic bool stop;
     _Atomic uint64_t done;
     uint64_t began_ns;
@@ -27,15 +27,15 @@ struct worker {
 };
 
 /* Waits until WORKER_RATE allows the next record to be processed. */
-static void keep_pace(const struct worker *w)
+static void limit_rate(const struct worker *w)
 {
     uint64_t due_ns = w->began_ns + w->done * (1000000000ull / WORKER_RATE);
-    while (!w->hurry && !w->stop && cli_now_ns() < due_ns) {
+    while (!w->unthrottled && !w->stop && cli_now_ns() < due_ns) {
         cli_sleep_ms(1);
     }
 }
 
-static void work_off(struct worker *w, struct flotilla_batch *batch)
+static void process_batch(struct worker *w, struct flotilla_batch *batch)
 {
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
         snprintf(w->error, sizeof(w->error), "%s", flotilla_batch_message(batch));
@@ -43,17 +43,17 @@ static void work_off(struct worker *w, struct flotilla_batch *batch)
     }
     while (flotilla_batch_kind(batch) == FLOTILLA_BATCH_RECORDS && flotilla_batch_next(batch) != NULL) {
         w->done++;
-        keep_pace(w);
+        limit_rate(w);
     }
 }
 
-static void *work(void *argument)
+static void *worker_main(void *argument)
 {
     struct worker *w = argument;
     while (!w->stop) {
         struct flotilla_batch *batch = flotilla_consumer_poll(w->consumer, POLL_MS);
         if (batch != NULL) {
-            work_off(w, batch);
+            process_batch(w, batch);
             flotilla_batch_release(batch);
         }
     }
@@ -68,7 +68,7 @@ static bool worker_start(struct worker *w, struct bench_cluster *b, const char *
     if (w->consumer == NULL) {
         return false;
     }
-    if (pthread_create(&w->thread, NULL, work, w) == 0) {
+    if (pthread_create(&w->thread, NULL, worker_main, w) == 0) {
         return true;
     }
     flotilla_consumer_destroy(w->consumer);
@@ -87,7 +87,7 @@ static void worker_stop(struct worker *w)
 static double drain(struct worker *w, uint64_t records)
 {
     uint64_t began = cli_now_ns(), deadline = began + DRAIN_TIMEOUT_S * 1000000000ull;
-    w->hurry = true;
+    w->unthrottled = true;
     while (w->done < records && w->error[0] == 0 && cli_now_ns() < deadline) {
         cli_sleep_ms(POLL_MS);
     }
@@ -101,9 +101,10 @@ static void report_sale(struct bench_cluster *b, struct bench_report *r,
         bench_add(r, result->records_per_s, "records/s", "flash sale: accepted, %d/s of 1 KiB for %.0f s",
                   RATE, (double)result->records / RATE);
     bench_target_at_least(f, 0.98 * RATE);
-    f = bench_add(r, (double)result->failed, "records", "flash sale: errors, or a producer that would wait");
+    f = bench_add(r, (double)result->failed, "records",
+                  "flash sale: records that failed or would have blocked");
     bench_target_at_most(f, 0);
-    bench_add(r, (double)backlog, "records", "flash sale: left to do at its end, for a worker of %d/s",
+    bench_add(r, (double)backlog, "records", "flash sale: backlog after the burst, consuming %d/s",
               WORKER_RATE);
     if (b->scratch) {
         bench_target_at_most(
@@ -114,10 +115,9 @@ static void report_sale(struct bench_cluster *b, struct bench_report *r,
 
 static void report_drain(struct bench_report *r, uint64_t left, uint64_t backlog, double seconds)
 {
-    bench_target_at_most(
-        bench_add(r, (double)left, "records", "flash sale: left when the worker has hurried"), 0);
+    bench_target_at_most(bench_add(r, (double)left, "records", "flash sale: backlog after catching up"), 0);
     bench_add(r, seconds > 0 ? (double)backlog / seconds : 0, "records/s",
-              "flash sale: worked off after it, as fast as they come");
+              "flash sale: catch-up rate after the burst");
 }
 
 bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
@@ -130,8 +130,9 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
     sale.record_size = RECORD_SIZE;
     sale.rate = RATE;
     sale.seconds = seconds;
-    sale.never_wait = true;
-    if (!bench_topic(b, "sale", sale.partitions, topic, sizeof(topic)) || !worker_start(&w, b, topic)) {
+    sale.fail_when_full = true;
+    if (!bench_create_unique_topic(b, "sale", sale.partitions, topic, sizeof(topic)) ||
+        !worker_start(&w, b, topic)) {
         cli_error(b->command, "flash sale: %s", w.error);
         return false;
     }
@@ -141,9 +142,9 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
     double drained_s = drain(&w, result.records);
     report_drain(r, result.records - (w.done < result.records ? w.done : result.records), backlog, drained_s);
     worker_stop(&w);
-    const char *why = result.error[0] != 0 ? result.error : w.error;
-    if (why[0] != 0) {
-        fprintf(stderr, "flash sale: %s\n", why);
+    const char *error = result.error[0] != 0 ? result.error : w.error;
+    if (error[0] != 0) {
+        fprintf(stderr, "flash sale: %s\n", error);
     }
     bench_load_close(&result);
     return true;

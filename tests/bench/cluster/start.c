@@ -8,7 +8,7 @@ enum { FILL_SECONDS = 1200, AFTER_KILL_MS = 2000, AFTER_STOP_MS = 500 };
 
 /* Returns `bytes`, reduced if necessary so that all nodes together use at most half of the free disk
  * space. */
-static uint64_t what_fits(const struct bench_cluster *b, uint64_t bytes)
+static uint64_t limit_to_free_space(const struct bench_cluster *b, uint64_t bytes)
 {
     struct statvfs disk;
     if (statvfs(bench_disk_directory(b), &disk) != 0) {
@@ -18,25 +18,25 @@ static uint64_t what_fits(const struct bench_cluster *b, uint64_t bytes)
     if (fits >= bytes) {
         return bytes;
     }
-    fprintf(stderr, "%s has room for %.1f GiB per node only; TMPDIR names another place\n",
+    fprintf(stderr, "%s has space for only %.1f GiB per node; set TMPDIR to use another disk\n",
             bench_disk_directory(b), (double)fits / (1 << 30));
     return fits > 0 ? fits : 1; /* A byte limit of 0 would mean no limit. */
 }
 
 static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_t bytes)
 {
-    struct bench_load most = *load;
+    struct bench_load sustained = *load;
     struct bench_load_result result;
     char topic[64];
-    most.bytes = bytes;
-    most.seconds = FILL_SECONDS;
-    most.rate = 0;
-    if (!bench_topic(b, "start", most.partitions, topic, sizeof(topic))) {
+    sustained.bytes = bytes;
+    sustained.seconds = FILL_SECONDS;
+    sustained.rate = 0;
+    if (!bench_create_unique_topic(b, "start", sustained.partitions, topic, sizeof(topic))) {
         return false;
     }
-    bool ok = bench_produce(b, topic, &most, &result);
+    bool ok = bench_produce(b, topic, &sustained, &result);
     if (!ok) {
-        cli_error(b->command, "filling: %s", result.error);
+        cli_error(b->command, "cannot fill the topic: %s", result.error);
     }
     bench_load_close(&result);
     return ok;
@@ -45,10 +45,10 @@ static bool fill(struct bench_cluster *b, const struct bench_load *load, uint64_
 bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                  uint64_t bytes)
 {
-    if (!bench_may_kill(b)) {
+    if (!bench_require_scratch(b)) {
         return false;
     }
-    bytes = what_fits(b, bytes);
+    bytes = limit_to_free_space(b, bytes);
     double after_kill = 0, after_stop = 0, gib = (double)bytes / (1 << 30);
     unsigned node = b->local.nodes[0].id;
     if (!fill(b, load, bytes)) {
@@ -58,10 +58,9 @@ bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct b
         !bench_stop_and_start(b, node, SIGTERM, &after_stop)) {
         return false;
     }
-    bench_target_at_most(bench_add(r, after_stop, "ms", "start of a node with %.1f GiB of clean data", gib),
+    bench_target_at_most(bench_add(r, after_stop, "ms", "node start with %.1f GiB, after a clean stop", gib),
                          AFTER_STOP_MS);
-    bench_target_at_most(
-        bench_add(r, after_kill, "ms", "start of a node with %.1f GiB after kill -9 under load", gib),
-        AFTER_KILL_MS);
+    bench_target_at_most(bench_add(r, after_kill, "ms", "node start with %.1f GiB, after kill -9", gib),
+                         AFTER_KILL_MS);
     return true;
 }

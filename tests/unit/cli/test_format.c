@@ -45,7 +45,7 @@ static void assert_formatted(const char *format, const struct flotilla_record *r
     free(text);
 }
 
-static void every_token(void **state)
+static void test_format_all_tokens_are_expanded(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -54,7 +54,7 @@ static void every_token(void **state)
     assert_formatted("%t/%p@%o %T %k(%K)=%s(%S) %h 100%%", &r, expected, sizeof(expected) - 1);
 }
 
-static void null_is_not_empty(void **state)
+static void test_format_null_size_differs_from_empty(void **state)
 {
     (void)state;
     struct flotilla_record r = record();
@@ -65,7 +65,7 @@ static void null_is_not_empty(void **state)
     assert_formatted("%K%S", &r, "00", 2);
 }
 
-static void escapes(void **state)
+static void test_format_escapes_are_expanded(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -74,7 +74,7 @@ static void escapes(void **state)
     assert_formatted("\\x1", &r, "\\x1", 3);
 }
 
-static void binary_passes_unchanged(void **state)
+static void test_format_binary_value_is_unchanged(void **state)
 {
     (void)state;
     struct flotilla_record r = record();
@@ -83,7 +83,7 @@ static void binary_passes_unchanged(void **state)
     assert_formatted("%s", &r, r.value, 6);
 }
 
-static void wrong_templates(void **state)
+static void test_format_unknown_token_is_rejected(void **state)
 {
     (void)state;
     char reason[128];
@@ -110,7 +110,7 @@ static json_t *as_json(const struct flotilla_record *r)
     return root;
 }
 
-static void json_of_text(void **state)
+static void test_json_utf8_record_is_written_as_strings(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -127,7 +127,7 @@ static void json_of_text(void **state)
     json_decref(root);
 }
 
-static void json_of_bytes(void **state)
+static void test_json_binary_value_is_written_as_base64(void **state)
 {
     (void)state;
     static const struct {
@@ -162,7 +162,7 @@ static void assert_same(const void *a, size_t a_size, const void *b, size_t b_si
     }
 }
 
-static void json_and_back(void **state)
+static void test_json_round_trip_preserves_record(void **state)
 {
     (void)state;
     static const char bytes[] = "\xff\0line\nline\t\xfe";
@@ -196,7 +196,7 @@ static void json_and_back(void **state)
 }
 
 /* Users may write JSON records by hand, so all fields except the value are optional. */
-static void json_of_a_value(void **state)
+static void test_json_with_only_value_uses_defaults(void **state)
 {
     (void)state;
     static const char line[] = "{\"value\":\"hello\"}";
@@ -210,7 +210,7 @@ static void json_of_a_value(void **state)
     record_json_close(&r);
 }
 
-static void json_of_no_record(void **state)
+static void test_json_invalid_record_is_rejected(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -237,11 +237,16 @@ static void json_of_no_record(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_token),     cmocka_unit_test(null_is_not_empty),
-        cmocka_unit_test(escapes),         cmocka_unit_test(binary_passes_unchanged),
-        cmocka_unit_test(wrong_templates), cmocka_unit_test(json_of_text),
-        cmocka_unit_test(json_of_bytes),   cmocka_unit_test(json_and_back),
-        cmocka_unit_test(json_of_a_value), cmocka_unit_test(json_of_no_record),
+        cmocka_unit_test(test_format_all_tokens_are_expanded),
+        cmocka_unit_test(test_format_null_size_differs_from_empty),
+        cmocka_unit_test(test_format_escapes_are_expanded),
+        cmocka_unit_test(test_format_binary_value_is_unchanged),
+        cmocka_unit_test(test_format_unknown_token_is_rejected),
+        cmocka_unit_test(test_json_utf8_record_is_written_as_strings),
+        cmocka_unit_test(test_json_binary_value_is_written_as_base64),
+        cmocka_unit_test(test_json_round_trip_preserves_record),
+        cmocka_unit_test(test_json_with_only_value_uses_defaults),
+        cmocka_unit_test(test_json_invalid_record_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -58,8 +58,8 @@ static struct parsed parse(char **arguments)
         {"flag", 'f', CLI_FLAG, &p.flag, NULL, "a flag", 0, 0},
         {"text", 't', CLI_TEXT, &p.text, "TEXT", "a text", 0, 0},
         {"partitions", 'p', CLI_NUMBER, &p.number, "N", "a number", 1, 100},
-        {"size", 0, CLI_SIZE, &p.size, "SIZE",
-         "a size whose explanation takes more room than there is behind it", 1024, 1 << 20},
+        {"size", 0, CLI_SIZE, &p.size, "SIZE", "a size whose description is too long to fit on a single line",
+         1024, 1 << 20},
         {"wait", 0, CLI_DURATION, &p.duration, "TIME", "a duration", 0, 0},
         {"item", 'i', CLI_LIST, &p.list, "ITEM", "many", 0, 0},
     };
@@ -79,17 +79,17 @@ static struct parsed parse(char **arguments)
 
 #define PARSE(...) parse((char *[]){__VA_ARGS__, NULL})
 
-static void assert_refused(struct parsed p, const char *why)
+static void assert_rejected(struct parsed p, const char *expected)
 {
     cli_list_free(&p.list);
     assert_int_equal(p.status, CLI_USAGE);
     assert_non_null(strstr(p.output, "flotilla topic create:"));
-    if (strstr(p.output, why) == NULL) {
-        fail_msg("no \"%s\" in: %s", why, p.output);
+    if (strstr(p.output, expected) == NULL) {
+        fail_msg("no \"%s\" in: %s", expected, p.output);
     }
 }
 
-static void durations(void **state)
+static void test_duration_with_unit_is_converted_to_ms(void **state)
 {
     (void)state;
     static const struct {
@@ -106,7 +106,7 @@ static void durations(void **state)
     }
 }
 
-static void all_kinds(void **state)
+static void test_options_of_every_kind_are_parsed(void **state)
 {
     (void)state;
     struct parsed p = PARSE("--flag", "name", "--text=a=b", "-p", "7", "--size", "2KiB", "--wait", "2s", "-i",
@@ -125,7 +125,7 @@ static void all_kinds(void **state)
     cli_list_free(&p.list);
 }
 
-static void defaults_stay(void **state)
+static void test_options_not_given_keep_defaults(void **state)
 {
     (void)state;
     struct parsed p = PARSE("name", "--", "--flag");
@@ -137,28 +137,28 @@ static void defaults_stay(void **state)
     assert_string_equal(p.rest[1], "--flag");
 }
 
-static void refusals(void **state)
+static void test_options_invalid_input_is_rejected_with_reason(void **state)
 {
     (void)state;
-    assert_refused(PARSE("x", "--partitoins", "3"),
-                   "unknown option --partitoins; did you mean --partitions?");
-    assert_refused(PARSE("x", "--partitoins=3"), "did you mean --partitions?");
-    assert_refused(PARSE("x", "--zzzzzzzz"), "`flotilla topic create --help` lists them");
-    assert_refused(PARSE("x", "-q"), "unknown option -q");
-    assert_refused(PARSE("x", "--partitions", "0"), "--partitions 0 is out of range: 1 to 100");
-    assert_refused(PARSE("x", "--partitions", "101"), "out of range");
-    assert_refused(PARSE("x", "--partitions", "3x"), "takes a whole number, not \"3x\"");
-    assert_refused(PARSE("x", "--partitions", "99999999999999999999"), "takes a whole number");
-    assert_refused(PARSE("x", "--size", "1MB/s"), "takes a size such as");
-    assert_refused(PARSE("x", "--size", "2GiB"), "out of range");
-    assert_refused(PARSE("x", "--wait", "soon"), "takes a duration such as");
-    assert_refused(PARSE("x", "--partitions"), "--partitions needs a value");
-    assert_refused(PARSE("x", "--flag=yes"), "--flag takes no value");
-    assert_refused(PARSE("--flag"), "missing argument. Usage: flotilla topic create NAME");
-    assert_refused(PARSE("a", "b", "c"), "too many arguments");
+    assert_rejected(PARSE("x", "--partitoins", "3"),
+                    "unknown option --partitoins; did you mean --partitions?");
+    assert_rejected(PARSE("x", "--partitoins=3"), "did you mean --partitions?");
+    assert_rejected(PARSE("x", "--zzzzzzzz"), "`flotilla topic create --help` lists the options");
+    assert_rejected(PARSE("x", "-q"), "unknown option -q");
+    assert_rejected(PARSE("x", "--partitions", "0"), "--partitions 0 is out of range: 1 to 100");
+    assert_rejected(PARSE("x", "--partitions", "101"), "out of range");
+    assert_rejected(PARSE("x", "--partitions", "3x"), "takes an integer, not \"3x\"");
+    assert_rejected(PARSE("x", "--partitions", "99999999999999999999"), "takes an integer");
+    assert_rejected(PARSE("x", "--size", "1MB/s"), "takes a size such as");
+    assert_rejected(PARSE("x", "--size", "2GiB"), "out of range");
+    assert_rejected(PARSE("x", "--wait", "soon"), "takes a duration such as");
+    assert_rejected(PARSE("x", "--partitions"), "--partitions needs a value");
+    assert_rejected(PARSE("x", "--flag=yes"), "--flag takes no value");
+    assert_rejected(PARSE("--flag"), "missing argument. Usage: flotilla topic create NAME");
+    assert_rejected(PARSE("a", "b", "c"), "too many arguments");
 }
 
-static void help_shows_everything(void **state)
+static void test_help_shows_usage_and_defaults_within_80_columns(void **state)
 {
     (void)state;
     static const char *const shown[] = {"Create a topic",     "Usage: flotilla topic create [OPTIONS] NAME",
@@ -181,7 +181,7 @@ static void help_shows_everything(void **state)
     }
 }
 
-static void numbers_for_people(void **state)
+static void test_counts_and_sizes_are_formatted_readably(void **state)
 {
     (void)state;
     char text[32];
@@ -195,7 +195,7 @@ static void numbers_for_people(void **state)
     assert_string_equal(cli_bytes(text, sizeof(text), 1ull << 30), "1 GiB");
 }
 
-static void table_is_aligned(void **state)
+static void test_table_columns_are_aligned(void **state)
 {
     (void)state;
     static const char *const headings[] = {"NAME", "N", "LAST"};
@@ -221,13 +221,13 @@ static void table_is_aligned(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(durations),
-        cmocka_unit_test(all_kinds),
-        cmocka_unit_test(defaults_stay),
-        cmocka_unit_test(refusals),
-        cmocka_unit_test(help_shows_everything),
-        cmocka_unit_test(numbers_for_people),
-        cmocka_unit_test(table_is_aligned),
+        cmocka_unit_test(test_duration_with_unit_is_converted_to_ms),
+        cmocka_unit_test(test_options_of_every_kind_are_parsed),
+        cmocka_unit_test(test_options_not_given_keep_defaults),
+        cmocka_unit_test(test_options_invalid_input_is_rejected_with_reason),
+        cmocka_unit_test(test_help_shows_usage_and_defaults_within_80_columns),
+        cmocka_unit_test(test_counts_and_sizes_are_formatted_readably),
+        cmocka_unit_test(test_table_columns_are_aligned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

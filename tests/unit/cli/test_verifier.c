@@ -10,7 +10,7 @@
 
 enum { COUNT = 100, PARTITIONS = 3 };
 
-struct story {
+struct fixture {
     struct ledger ledger;
     struct ledger_reader reader;
     int64_t next[PARTITIONS];
@@ -19,18 +19,18 @@ struct story {
 
 static const void *expected_value(void *data, uint64_t number, size_t *size)
 {
-    struct story *s = data;
+    struct fixture *s = data;
     *size = (size_t)snprintf(s->text, sizeof(s->text), "value %d", (int)number);
     return s->text;
 }
 
-static void acknowledge(struct story *s, uint64_t number, int64_t offset)
+static void acknowledge(struct fixture *s, uint64_t number, int64_t offset)
 {
     const struct flotilla_delivery d = {.partition = (int32_t)(number % PARTITIONS), .offset = offset};
     ledger_acknowledge(&s->ledger, number, &d);
 }
 
-static void read_value(struct story *s, uint64_t number, int64_t offset, const char *value)
+static void read_value(struct fixture *s, uint64_t number, int64_t offset, const char *value)
 {
     unsigned char bytes[LEDGER_HEADER_SIZE];
     struct flotilla_header header;
@@ -44,7 +44,7 @@ static void read_value(struct story *s, uint64_t number, int64_t offset, const c
     ledger_read(&s->reader, &r, expected_value, s);
 }
 
-static void read_back(struct story *s, uint64_t number, int64_t offset)
+static void read_back(struct fixture *s, uint64_t number, int64_t offset)
 {
     char value[32];
     snprintf(value, sizeof(value), "value %d", (int)number);
@@ -56,7 +56,7 @@ static int64_t offset_of(uint64_t number)
     return (int64_t)(number / PARTITIONS);
 }
 
-static void begin(struct story *s)
+static void begin(struct fixture *s)
 {
     memset(s, 0, sizeof(*s));
     ledger_init(&s->ledger, COUNT);
@@ -66,14 +66,14 @@ static void begin(struct story *s)
     }
 }
 
-static void read_from_to(struct story *s, uint64_t from, uint64_t to)
+static void read_from_to(struct fixture *s, uint64_t from, uint64_t to)
 {
     for (uint64_t n = from; n < to; n++) {
         read_back(s, n, offset_of(n));
     }
 }
 
-static struct ledger_verdict end(struct story *s)
+static struct ledger_verdict end(struct fixture *s)
 {
     struct ledger_verdict v = ledger_judge(&s->ledger, &s->reader);
     ledger_reader_close(&s->reader);
@@ -81,10 +81,10 @@ static struct ledger_verdict end(struct story *s)
     return v;
 }
 
-static void clean(void **state)
+static void test_verifier_all_records_read_is_clean(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
     struct ledger_verdict v = end(&s);
@@ -93,11 +93,11 @@ static void clean(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-static void one_lost(void **state)
+static void test_verifier_unread_record_is_lost(void **state)
 {
     (void)state;
     for (uint64_t lost = 0; lost < COUNT; lost += 33) {
-        struct story s;
+        struct fixture s;
         begin(&s);
         read_from_to(&s, 0, lost);
         read_from_to(&s, lost + 1, COUNT);
@@ -109,10 +109,10 @@ static void one_lost(void **state)
 }
 
 /* A record that is read at a different offset than its acknowledgement named counts as lost. */
-static void at_another_offset(void **state)
+static void test_verifier_record_at_wrong_offset_is_lost(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
     read_back(&s, COUNT - 1, offset_of(COUNT - 1) + 1);
@@ -121,10 +121,10 @@ static void at_another_offset(void **state)
     assert_int_equal(v.lost, 1);
 }
 
-static void one_twice(void **state)
+static void test_verifier_record_read_twice_is_duplicate(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
     read_back(&s, COUNT - 1, offset_of(COUNT - 1) + 1);
@@ -134,10 +134,10 @@ static void one_twice(void **state)
 }
 
 /* Every duplicate is counted, and the 8-bit counter does not wrap around to "never read". */
-static void one_very_often(void **state)
+static void test_verifier_many_duplicates_are_all_counted(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
     for (int i = 0; i < 1000; i++) {
@@ -148,10 +148,10 @@ static void one_very_often(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-static void two_exchanged(void **state)
+static void test_verifier_swapped_records_are_out_of_order(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 4);
     read_back(&s, COUNT - 1, offset_of(COUNT - 4));
@@ -164,10 +164,10 @@ static void two_exchanged(void **state)
     assert_int_equal(v.lost, 2);
 }
 
-static void offsets_go_back(void **state)
+static void test_verifier_decreasing_offset_is_out_of_order(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
     read_back(&s, COUNT - 1, offset_of(COUNT - 4));
@@ -175,12 +175,12 @@ static void offsets_go_back(void **state)
     assert_int_equal(v.out_of_order, 1);
 }
 
-static void altered(void **state)
+static void test_verifier_changed_value_is_altered(void **state)
 {
     (void)state;
     static const char *const values[] = {"value 98", "value 99 ", "", "Value 99"};
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
-        struct story s;
+        struct fixture s;
         begin(&s);
         read_from_to(&s, 0, COUNT - 1);
         read_value(&s, COUNT - 1, offset_of(COUNT - 1), values[i]);
@@ -192,10 +192,10 @@ static void altered(void **state)
 
 /* The test reads two records that were never sent: one has no number, and the other has a number out of
  * range. */
-static void invented(void **state)
+static void test_verifier_unsent_record_is_altered(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
     const struct flotilla_record bare = {.value = "x", .value_size = 1, .offset = 1000};
@@ -208,10 +208,10 @@ static void invented(void **state)
 }
 
 /* A record whose delivery failed may or may not be in the log. Neither case is a violation. */
-static void failed_is_not_acknowledged(void **state)
+static void test_verifier_failed_delivery_is_no_violation(void **state)
 {
     (void)state;
-    struct story s;
+    struct fixture s;
     memset(&s, 0, sizeof(s));
     ledger_init(&s.ledger, COUNT);
     ledger_reader_init(&s.reader, "reader", COUNT);
@@ -231,16 +231,16 @@ static void failed_is_not_acknowledged(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(clean),
-        cmocka_unit_test(one_lost),
-        cmocka_unit_test(at_another_offset),
-        cmocka_unit_test(one_twice),
-        cmocka_unit_test(one_very_often),
-        cmocka_unit_test(two_exchanged),
-        cmocka_unit_test(offsets_go_back),
-        cmocka_unit_test(altered),
-        cmocka_unit_test(invented),
-        cmocka_unit_test(failed_is_not_acknowledged),
+        cmocka_unit_test(test_verifier_all_records_read_is_clean),
+        cmocka_unit_test(test_verifier_unread_record_is_lost),
+        cmocka_unit_test(test_verifier_record_at_wrong_offset_is_lost),
+        cmocka_unit_test(test_verifier_record_read_twice_is_duplicate),
+        cmocka_unit_test(test_verifier_many_duplicates_are_all_counted),
+        cmocka_unit_test(test_verifier_swapped_records_are_out_of_order),
+        cmocka_unit_test(test_verifier_decreasing_offset_is_out_of_order),
+        cmocka_unit_test(test_verifier_changed_value_is_altered),
+        cmocka_unit_test(test_verifier_unsent_record_is_altered),
+        cmocka_unit_test(test_verifier_failed_delivery_is_no_violation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

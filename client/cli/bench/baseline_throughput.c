@@ -21,24 +21,24 @@ struct head {
     uint32_t number;
 };
 
-struct limit;
+struct baseline;
 
 /* One replica. Member 0 is the leader. */
 struct member {
-    struct limit *limit;
+    struct baseline *baseline;
     int in; /* Socket that receives frames and sends the numbers of the durable ones. */
     int files[FILES];
     pthread_t receiver;
     pthread_t syncer;
-    pthread_t listener; /* For a follower, the leader's thread that receives its acknowledgements. */
+    pthread_t ack_thread; /* For a follower, the leader's thread that receives its acknowledgements. */
     pthread_mutex_t lock;
-    pthread_cond_t more;
+    pthread_cond_t has_work;
     bool dirty[FILES]; /* `lock` protects this field and those below it. */
     uint32_t *written;
     size_t written_count;
 };
 
-struct limit {
+struct baseline {
     size_t frame_size;
     uint32_t frames;
     uint32_t in_flight;
@@ -61,7 +61,7 @@ static void *allocate(size_t count, size_t size)
 /* ---- sockets ---- */
 
 /* Marks the run as failed and unblocks every thread. Always returns false. */
-static bool give_up(struct limit *l)
+static bool fail_run(struct baseline *l)
 {
     l->failed = true;
     for (unsigned i = 0; i < SOCKETS; i++) {
@@ -69,18 +69,18 @@ static bool give_up(struct limit *l)
     }
     for (unsigned i = 0; i < MEMBERS; i++) {
         pthread_mutex_lock(&l->members[i].lock);
-        pthread_cond_signal(&l->members[i].more);
+        pthread_cond_signal(&l->members[i].has_work);
         pthread_mutex_unlock(&l->members[i].lock);
     }
     return false;
 }
 
-static bool receive(struct limit *l, int fd, void *into, size_t size)
+static bool receive(struct baseline *l, int fd, void *into, size_t size)
 {
     for (char *at = into; size > 0;) {
         ssize_t n = recv(fd, at, size, MSG_WAITALL);
         if (n <= 0) {
-            return give_up(l);
+            return fail_run(l);
         }
         at += n;
         size -= (size_t)n;
@@ -88,12 +88,12 @@ static bool receive(struct limit *l, int fd, void *into, size_t size)
     return true;
 }
 
-static bool transmit(struct limit *l, int fd, const void *from, size_t size)
+static bool transmit(struct baseline *l, int fd, const void *from, size_t size)
 {
     for (const char *at = from; size > 0;) {
         ssize_t n = send(fd, at, size, MSG_NOSIGNAL);
         if (n <= 0) {
-            return give_up(l);
+            return fail_run(l);
         }
         at += n;
         size -= (size_t)n;
@@ -103,9 +103,9 @@ static bool transmit(struct limit *l, int fd, const void *from, size_t size)
 
 /* ---- replicas ---- */
 
-static void durable(struct member *m, uint32_t number)
+static void report_durable(struct member *m, uint32_t number)
 {
-    struct limit *l = m->limit;
+    struct baseline *l = m->baseline;
     bool leads = m == &l->members[0];
     if (!leads || ++l->acks[number] == QUORUM) {
         transmit(l, m->in, &number, sizeof(number));
@@ -136,51 +136,51 @@ static bool sync_files(const struct member *m, const bool *dirty)
     return ok;
 }
 
-static void *sync_rounds(void *argument)
+static void *sync_loop(void *argument)
 {
     struct member *m = argument;
-    struct limit *l = m->limit;
-    uint32_t *round = allocate(l->frames, sizeof(*round));
+    struct baseline *l = m->baseline;
+    uint32_t *numbers = allocate(l->frames, sizeof(*numbers));
     for (size_t done = 0; done < l->frames && !l->failed;) {
         bool dirty[FILES];
         pthread_mutex_lock(&m->lock);
         while (m->written_count == 0 && !l->failed) {
-            pthread_cond_wait(&m->more, &m->lock);
+            pthread_cond_wait(&m->has_work, &m->lock);
         }
         size_t n = m->written_count;
-        memcpy(round, m->written, n * sizeof(*round));
+        memcpy(numbers, m->written, n * sizeof(*numbers));
         memcpy(dirty, m->dirty, sizeof(dirty));
         memset(m->dirty, 0, sizeof(m->dirty));
         m->written_count = 0;
         pthread_mutex_unlock(&m->lock);
         if (!sync_files(m, dirty)) {
-            give_up(l);
+            fail_run(l);
         }
         for (size_t i = 0; i < n && !l->failed; i++) {
-            durable(m, round[i]);
+            report_durable(m, numbers[i]);
         }
         done += n;
     }
-    free(round);
+    free(numbers);
     return NULL;
 }
 
 static bool store(struct member *m, const struct head *head, const unsigned char *frame)
 {
-    struct limit *l = m->limit;
+    struct baseline *l = m->baseline;
     off_t at = (off_t)(head->number / FILES * l->frame_size);
     if (pwrite(m->files[head->file], frame, l->frame_size, at) != (ssize_t)l->frame_size) {
-        return give_up(l);
+        return fail_run(l);
     }
     pthread_mutex_lock(&m->lock);
     m->dirty[head->file] = true;
     m->written[m->written_count++] = head->number;
-    pthread_cond_signal(&m->more);
+    pthread_cond_signal(&m->has_work);
     pthread_mutex_unlock(&m->lock);
     return true;
 }
 
-static bool forward(struct limit *l, const struct head *head, const unsigned char *frame)
+static bool forward(struct baseline *l, const struct head *head, const unsigned char *frame)
 {
     for (unsigned i = 1; i < MEMBERS; i++) {
         if (!transmit(l, l->sockets[2 * i], head, sizeof(*head)) ||
@@ -194,7 +194,7 @@ static bool forward(struct limit *l, const struct head *head, const unsigned cha
 static void *receive_frames(void *argument)
 {
     struct member *m = argument;
-    struct limit *l = m->limit;
+    struct baseline *l = m->baseline;
     unsigned char *frame = allocate(1, l->frame_size);
     volatile uint32_t crc = 0;
     bool ok = true;
@@ -211,14 +211,14 @@ static void *receive_frames(void *argument)
 }
 
 /* Receives one follower's acknowledgements on behalf of the leader. */
-static void *hear_follower(void *argument)
+static void *receive_follower_acks(void *argument)
 {
     struct member *m = argument;
-    struct limit *l = m->limit;
+    struct baseline *l = m->baseline;
     uint32_t number;
     for (uint32_t i = 0;
          i < l->frames && receive(l, l->sockets[2 * (m - l->members)], &number, sizeof(number)); i++) {
-        durable(&l->members[0], number);
+        report_durable(&l->members[0], number);
     }
     return NULL;
 }
@@ -226,7 +226,7 @@ static void *hear_follower(void *argument)
 static bool open_files(struct member *m, const char *directory)
 {
     bool ok = true;
-    uint64_t size = (m->limit->frames / FILES + 1) * m->limit->frame_size;
+    uint64_t size = (m->baseline->frames / FILES + 1) * m->baseline->frame_size;
     for (unsigned i = 0; i < FILES; i++) {
         m->files[i] = ok ? bench_scratch_file(directory, size) : -1;
         ok = ok && m->files[i] >= 0;
@@ -236,10 +236,10 @@ static bool open_files(struct member *m, const char *directory)
 
 static bool start_member(struct member *m)
 {
-    bool leads = m == &m->limit->members[0];
+    bool leads = m == &m->baseline->members[0];
     return pthread_create(&m->receiver, NULL, receive_frames, m) == 0 &&
-           pthread_create(&m->syncer, NULL, sync_rounds, m) == 0 &&
-           (leads || pthread_create(&m->listener, NULL, hear_follower, m) == 0);
+           pthread_create(&m->syncer, NULL, sync_loop, m) == 0 &&
+           (leads || pthread_create(&m->ack_thread, NULL, receive_follower_acks, m) == 0);
 }
 
 static void close_member(struct member *m)
@@ -251,14 +251,14 @@ static void close_member(struct member *m)
     }
     free(m->written);
     pthread_mutex_destroy(&m->lock);
-    pthread_cond_destroy(&m->more);
+    pthread_cond_destroy(&m->has_work);
 }
 
 /* ---- the client ---- */
 
-static void *hear_leader(void *argument)
+static void *receive_leader_acks(void *argument)
 {
-    struct limit *l = argument;
+    struct baseline *l = argument;
     uint32_t number;
     for (uint32_t i = 0; i < l->frames && receive(l, l->sockets[0], &number, sizeof(number)); i++) {
         l->acked++;
@@ -266,7 +266,7 @@ static void *hear_leader(void *argument)
     return NULL;
 }
 
-static void send_frames(struct limit *l)
+static void send_frames(struct baseline *l)
 {
     unsigned char *frame = allocate(1, l->frame_size);
     memset(frame, 'x', l->frame_size);
@@ -283,23 +283,23 @@ static void send_frames(struct limit *l)
     free(frame);
 }
 
-static bool limit_open(struct limit *l, const char *directory)
+static bool baseline_open(struct baseline *l, const char *directory)
 {
     bool ok = true;
     l->acks = allocate(l->frames, sizeof(*l->acks));
     for (unsigned i = 0; i < MEMBERS; i++) {
         struct member *m = &l->members[i];
-        m->limit = l;
+        m->baseline = l;
         m->written = allocate(l->frames, sizeof(*m->written));
         pthread_mutex_init(&m->lock, NULL);
-        pthread_cond_init(&m->more, NULL);
+        pthread_cond_init(&m->has_work, NULL);
         ok = open_files(m, directory) && ok && bench_connect_pair(&l->sockets[2 * i]);
         m->in = l->sockets[2 * i + 1];
     }
     return ok;
 }
 
-static void limit_close(struct limit *l)
+static void baseline_close(struct baseline *l)
 {
     for (unsigned i = 0; i < MEMBERS; i++) {
         close_member(&l->members[i]);
@@ -312,39 +312,39 @@ static void limit_close(struct limit *l)
     free((void *)l->acks);
 }
 
-static bool limit_run(struct limit *l)
+static bool baseline_run(struct baseline *l)
 {
-    pthread_t ear;
+    pthread_t ack_thread;
     for (unsigned i = 0; i < MEMBERS; i++) {
         if (!start_member(&l->members[i])) {
             abort(); /* There is no useful recovery if the machine cannot start ten threads. */
         }
     }
-    if (pthread_create(&ear, NULL, hear_leader, l) != 0) {
+    if (pthread_create(&ack_thread, NULL, receive_leader_acks, l) != 0) {
         abort();
     }
     send_frames(l);
-    pthread_join(ear, NULL);
+    pthread_join(ack_thread, NULL);
     for (unsigned i = 0; i < MEMBERS; i++) {
         pthread_join(l->members[i].receiver, NULL);
         pthread_join(l->members[i].syncer, NULL);
         if (i > 0) {
-            pthread_join(l->members[i].listener, NULL);
+            pthread_join(l->members[i].ack_thread, NULL);
         }
     }
     return !l->failed;
 }
 
-double bench_limit(const char *directory, size_t frame_size, uint64_t bytes)
+double bench_baseline_throughput(const char *directory, size_t frame_size, uint64_t bytes)
 {
-    struct limit l = {.frame_size = frame_size, .frames = (uint32_t)(bytes / frame_size), .in_flight = 64};
+    struct baseline l = {.frame_size = frame_size, .frames = (uint32_t)(bytes / frame_size), .in_flight = 64};
     for (unsigned i = 0; i < SOCKETS; i++) {
         l.sockets[i] = -1;
     }
-    bool ok = limit_open(&l, directory);
+    bool ok = baseline_open(&l, directory);
     uint64_t begin = cli_now_ns();
-    ok = ok && limit_run(&l);
+    ok = ok && baseline_run(&l);
     double seconds = (double)(cli_now_ns() - begin) / 1e9;
-    limit_close(&l);
+    baseline_close(&l);
     return ok ? (double)l.frames * (double)frame_size / seconds : -1;
 }

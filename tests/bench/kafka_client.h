@@ -1,9 +1,9 @@
 /* The librdkafka clients and measurements that bench_kafka runs against one cluster. Any error exits the
  * program. */
-#ifndef TESTS_BENCH_KAFKA_METER_CLIENT_H
-#define TESTS_BENCH_KAFKA_METER_CLIENT_H
+#ifndef BENCH_KAFKA_CLIENT_H
+#define BENCH_KAFKA_CLIENT_H
 
-#include "kafka_meter_host.h"
+#include "tests/bench/host.h"
 #include <librdkafka/rdkafka.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -25,7 +25,7 @@ struct meter {
 };
 
 double meter_now_s(void);
-__attribute__((noreturn)) void meter_die(const char *what, const char *why);
+__attribute__((noreturn)) void meter_die(const char *operation, const char *reason);
 
 rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *linger_ms);
 void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions);

@@ -6,9 +6,9 @@
  *
  * BOOTSTRAP is the native address of a cluster on this machine. --seconds is the length of one time slice. */
 #include "client/include/flotilla.h"
-#include "tests/bench/door.h"
-#include "tests/bench/kafka_meter_host.h"
-#include "tests/bench/ready_batch.h"
+#include "tests/bench/host.h"
+#include "tests/bench/raw_producer.h"
+#include "tests/bench/sample_batch.h"
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,14 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PARTITIONS = 12, REPLICAS = 3, NODES_MAX = 16, ADMIN_MS = 30000, POLL_MS = 30000, HOME_MAX_S = 30 };
+enum {
+    PARTITIONS = 12,
+    REPLICAS = 3,
+    NODES_MAX = 16,
+    ADMIN_MS = 30000,
+    POLL_MS = 30000,
+    LEADER_TIMEOUT_S = 30
+};
 static const double TARGET = 0.85;
 static const size_t BATCH_SIZES[] = {256 * 1024, 16 * 1024};
 
@@ -28,8 +35,8 @@ struct meter {
     struct bytes batch;
 };
 
-struct turn {
-    struct door doors[NODES_MAX];
+struct time_slice {
+    struct raw_producer producers[NODES_MAX];
     struct pollfd ends[NODES_MAX];
     unsigned count;
     unsigned in_flight;
@@ -48,65 +55,66 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
 }
 
-static void die(const char *what, const char *why)
+static void die(const char *operation, const char *reason)
 {
-    (void)fprintf(stderr, "door_meter: %s: %s\n", what, why);
+    (void)fprintf(stderr, "bench_protocols: %s: %s\n", operation, reason);
     exit(1);
 }
 
 /* ---- one time slice ---- */
 
-static void on_acked(void *data, struct door *d, struct door_lane *lane)
+static void on_acked(void *data, struct raw_producer *producer, struct raw_request *prepared)
 {
-    struct turn *t = data;
+    struct time_slice *t = data;
     t->in_flight--;
     t->acked++;
     if (now_s() >= t->end_s)
         return;
-    door_produce(d, lane);
+    raw_producer_enqueue(producer, prepared);
     t->in_flight++;
 }
 
-static void fill(struct turn *t, unsigned in_flight)
+static void fill(struct time_slice *t, unsigned in_flight)
 {
     for (unsigned k = 0; k < in_flight; k++)
         for (unsigned i = 0; i < t->count; i++)
-            for (unsigned p = 0; p < t->doors[i].lane_count; p++) {
-                door_produce(&t->doors[i], &t->doors[i].lanes[p]);
+            for (unsigned p = 0; p < t->producers[i].request_count; p++) {
+                raw_producer_enqueue(&t->producers[i], &t->producers[i].requests[p]);
                 t->in_flight++;
             }
 }
 
 /* Sends and receives until every request has been acknowledged. */
-static void run(struct turn *t)
+static void run(struct time_slice *t)
 {
     while (t->in_flight > 0) {
         for (unsigned i = 0; i < t->count; i++) {
-            t->ends[i].fd = t->doors[i].fd;
-            t->ends[i].events = (short)(POLLIN | (door_wants_to_send(&t->doors[i]) ? POLLOUT : 0));
+            t->ends[i].fd = t->producers[i].fd;
+            t->ends[i].events = (short)(POLLIN | (raw_producer_has_output(&t->producers[i]) ? POLLOUT : 0));
         }
         if (poll(t->ends, t->count, POLL_MS) <= 0)
-            die("produce", "no answer");
+            die("produce", "no response");
         for (unsigned i = 0; i < t->count; i++) {
             if (t->ends[i].revents & ~POLLOUT)
-                door_receive(&t->doors[i], on_acked, t);
-            door_send(&t->doors[i]);
+                raw_producer_receive(&t->producers[i], on_acked, t);
+            raw_producer_send(&t->producers[i]);
         }
     }
 }
 
 /* Opens one connection to each node and adds the partitions that the node leads. */
-static void connect_to_leaders(struct turn *t, struct meter *m, enum door_kind kind,
+static void connect_to_leaders(struct time_slice *t, struct meter *m, enum raw_protocol protocol,
                                const struct flotilla_topic_info *topic,
                                const struct flotilla_cluster_info *cluster)
 {
     for (size_t n = 0; n < cluster->node_count && t->count < NODES_MAX; n++) {
         const struct flotilla_node_info *node = cluster->nodes[n];
-        struct door *d = &t->doors[t->count++];
-        door_open(d, kind, kind == DOOR_KAFKA ? node->kafka_port : node->port, &m->batch);
+        struct raw_producer *producer = &t->producers[t->count++];
+        raw_producer_open(producer, protocol, protocol == RAW_PROTOCOL_KAFKA ? node->kafka_port : node->port,
+                          &m->batch);
         for (size_t p = 0; p < topic->partition_count; p++)
             if (topic->partitions[p]->leader_id == node->id)
-                door_add_partition(d, topic->name, topic->id, topic->partitions[p]->index);
+                raw_producer_add_partition(producer, topic->name, topic->id, topic->partitions[p]->index);
     }
 }
 
@@ -121,31 +129,31 @@ static const struct flotilla_topic_info *describe(struct meter *m, const char *n
 
 /* Waits until every partition is led by its first replica. Otherwise leadership would move during a
  * measurement. */
-static void await_home(struct meter *m, const char *name)
+static void await_preferred_leaders(struct meter *m, const char *name)
 {
-    bool home = false;
-    for (double end = now_s() + HOME_MAX_S; !home && now_s() < end; usleep(100000)) {
+    bool preferred = false;
+    for (double end = now_s() + LEADER_TIMEOUT_S; !preferred && now_s() < end; usleep(100000)) {
         const struct flotilla_topic_info *topic = describe(m, name);
-        home = true;
+        preferred = true;
         for (size_t p = 0; p < topic->partition_count; p++)
-            home = home && topic->partitions[p]->leader_id == topic->partitions[p]->replicas[0];
+            preferred = preferred && topic->partitions[p]->leader_id == topic->partitions[p]->replicas[0];
         flotilla_result_free(topic);
     }
-    if (!home)
-        die("leaders", "they are not where they belong");
+    if (!preferred)
+        die("leaders", "timed out waiting for the preferred leaders");
 }
 
-static void take_turn(struct meter *m, enum door_kind kind, const char *name, double seconds,
-                      struct result *r)
+static void run_time_slice(struct meter *m, enum raw_protocol protocol, const char *name, double seconds,
+                           struct result *r)
 {
-    static struct turn t;
+    static struct time_slice t;
     const struct flotilla_topic_info *topic = describe(m, name);
     const struct flotilla_cluster_info *cluster;
     char error[512] = "";
     if (flotilla_cluster_status(m->client, ADMIN_MS, &cluster, error, sizeof(error)) != 0)
         die("nodes", error);
     memset(&t, 0, sizeof(t));
-    connect_to_leaders(&t, m, kind, topic, cluster);
+    connect_to_leaders(&t, m, protocol, topic, cluster);
     double cpu_s = host_cpu_s(&m->processes), start_s = now_s();
     t.end_s = start_s + seconds;
     fill(&t, m->in_flight);
@@ -154,48 +162,49 @@ static void take_turn(struct meter *m, enum door_kind kind, const char *name, do
     r->bytes += (double)t.acked * (double)m->batch.size;
     r->cpu_s += host_cpu_s(&m->processes) - cpu_s;
     for (unsigned i = 0; i < t.count; i++)
-        door_close(&t.doors[i]);
+        raw_producer_close(&t.producers[i]);
     flotilla_result_free(topic);
     flotilla_result_free(cluster);
 }
 
 /* ---- the report ---- */
 
-static void print(size_t batch_size, const struct result r[DOOR_KINDS])
+static void print(size_t batch_size, const struct result r[RAW_PROTOCOL_COUNT])
 {
-    double rate[DOOR_KINDS], cpu[DOOR_KINDS];
+    double rate[RAW_PROTOCOL_COUNT], cpu[RAW_PROTOCOL_COUNT];
     char name[64];
-    for (unsigned kind = 0; kind < DOOR_KINDS; kind++) {
-        rate[kind] = r[kind].bytes / 1e6 / r[kind].seconds;
-        cpu[kind] = r[kind].cpu_s / (r[kind].bytes / 1e9);
+    for (unsigned protocol = 0; protocol < RAW_PROTOCOL_COUNT; protocol++) {
+        rate[protocol] = r[protocol].bytes / 1e6 / r[protocol].seconds;
+        cpu[protocol] = r[protocol].cpu_s / (r[protocol].bytes / 1e9);
     }
-    snprintf(name, sizeof(name), "the same batches of %zu KiB, Kafka's door", batch_size / 1024);
-    printf("%-42s %12.2f MB/s, the native door %.2f: ratio %.2f (target >= %.2f: %s)\n", name,
-           rate[DOOR_KAFKA], rate[DOOR_NATIVE], rate[DOOR_KAFKA] / rate[DOOR_NATIVE], TARGET,
-           rate[DOOR_KAFKA] >= TARGET * rate[DOOR_NATIVE] ? "met" : "not met");
-    if (cpu[DOOR_NATIVE] > 0)
-        printf("%-42s %12.2f s/GB, the native door %.2f: ratio %.2f (less is better)\n",
-               "  processor time of the nodes", cpu[DOOR_KAFKA], cpu[DOOR_NATIVE],
-               cpu[DOOR_KAFKA] / cpu[DOOR_NATIVE]);
+    snprintf(name, sizeof(name), "batches of %zu KiB, Kafka protocol", batch_size / 1024);
+    printf("%-42s %12.2f MB/s, native protocol %.2f: ratio %.2f (target >= %.2f: %s)\n", name,
+           rate[RAW_PROTOCOL_KAFKA], rate[RAW_PROTOCOL_NATIVE],
+           rate[RAW_PROTOCOL_KAFKA] / rate[RAW_PROTOCOL_NATIVE], TARGET,
+           rate[RAW_PROTOCOL_KAFKA] >= TARGET * rate[RAW_PROTOCOL_NATIVE] ? "met" : "not met");
+    if (cpu[RAW_PROTOCOL_NATIVE] > 0)
+        printf("%-42s %12.2f s/GB, native protocol %.2f: ratio %.2f (less is better)\n",
+               "  CPU time of the nodes", cpu[RAW_PROTOCOL_KAFKA], cpu[RAW_PROTOCOL_NATIVE],
+               cpu[RAW_PROTOCOL_KAFKA] / cpu[RAW_PROTOCOL_NATIVE]);
 }
 
 static void measure(struct meter *m, size_t batch_size)
 {
     static const double WARM_UP_S = 0.3;
-    struct result results[DOOR_KINDS] = {{0}}, warm_up;
+    struct result results[RAW_PROTOCOL_COUNT] = {{0}}, warm_up;
     char topic[64], error[512] = "";
-    ready_batch_build(&m->batch, batch_size);
-    snprintf(topic, sizeof(topic), "doors-%d-%zu", getpid(), batch_size);
+    sample_batch_build(&m->batch, batch_size);
+    snprintf(topic, sizeof(topic), "protocols-%d-%zu", getpid(), batch_size);
     if (flotilla_topic_create(m->client, topic, PARTITIONS, REPLICAS, NULL, 0, ADMIN_MS, error,
                               sizeof(error)) != 0)
         die("create topic", error);
-    await_home(m, topic);
-    for (unsigned kind = 0; kind < DOOR_KINDS; kind++)
-        take_turn(m, kind, topic, WARM_UP_S, &warm_up);
-    for (unsigned i = 0; i < m->rounds * DOOR_KINDS; i++) {
+    await_preferred_leaders(m, topic);
+    for (unsigned protocol = 0; protocol < RAW_PROTOCOL_COUNT; protocol++)
+        run_time_slice(m, protocol, topic, WARM_UP_S, &warm_up);
+    for (unsigned i = 0; i < m->rounds * RAW_PROTOCOL_COUNT; i++) {
         /* The protocol that goes first alternates between rounds. */
-        enum door_kind kind = (i + i / DOOR_KINDS) % DOOR_KINDS;
-        take_turn(m, kind, topic, m->seconds, &results[kind]);
+        enum raw_protocol protocol = (i + i / RAW_PROTOCOL_COUNT) % RAW_PROTOCOL_COUNT;
+        run_time_slice(m, protocol, topic, m->seconds, &results[protocol]);
     }
     print(batch_size, results);
 }
@@ -203,7 +212,7 @@ static void measure(struct meter *m, size_t batch_size)
 /* ---- arguments ---- */
 
 static const char usage[] =
-    "usage: door_meter BOOTSTRAP [--pids P,P,P] [--rounds N] [--seconds N] [--in-flight N]";
+    "usage: bench_protocols BOOTSTRAP [--pids P,P,P] [--rounds N] [--seconds N] [--in-flight N]";
 
 static bool set_option(struct meter *m, const char *name, const char *value)
 {
@@ -214,7 +223,7 @@ static bool set_option(struct meter *m, const char *name, const char *value)
     if (strcmp(name, "--seconds") == 0)
         return (m->seconds = atof(value)) > 0;
     if (strcmp(name, "--in-flight") == 0)
-        return (m->in_flight = (unsigned)atoi(value)) > 0 && m->in_flight <= DOOR_QUEUE / PARTITIONS;
+        return (m->in_flight = (unsigned)atoi(value)) > 0 && m->in_flight <= RAW_PRODUCER_QUEUE / PARTITIONS;
     return false;
 }
 

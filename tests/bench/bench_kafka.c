@@ -12,8 +12,8 @@
  *
  * Both clusters get the same client settings (acks=all, three replicas) and the same amount of data to read.
  * --only-kills runs only the failover measurement. */
-#include "kafka_meter_client.h"
-#include "kafka_shelf.h"
+#include "tests/bench/kafka_client.h"
+#include "tests/bench/kafka_stub.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -141,24 +141,24 @@ enum figure_id {
 
 static struct figure figures[FIGURES] = {
     [PRODUCE_1K] = {"produce 1 KiB, 12 partitions", "MB/s", false, {0}},
-    [CPU] = {"processor time of the nodes", "s/GB", true, {0}},
+    [CPU] = {"CPU time of the nodes", "s/GB", true, {0}},
     [RESIDENT] = {"memory of the nodes under load", "MiB", true, {0}},
     [CONSUME_WARM] = {"consume 600 MB, just produced", "MB/s", false, {0}},
-    [WARM_NODE_CPU] = {"  processor time of the nodes", "s/GB", true, {0}},
-    [WARM_CLIENT_CPU] = {"  processor time of the client", "s/GB", true, {0}},
+    [WARM_NODE_CPU] = {"  CPU time of the nodes", "s/GB", true, {0}},
+    [WARM_CLIENT_CPU] = {"  CPU time of the client", "s/GB", true, {0}},
     [CONSUME_COLD] = {"consume 600 MB, nothing in the page cache", "MB/s", false, {0}},
-    [COLD_NODE_CPU] = {"  processor time of the nodes", "s/GB", true, {0}},
-    [COLD_CLIENT_CPU] = {"  processor time of the client", "s/GB", true, {0}},
-    [CONSUME_LIMIT] = {"consume 600 MB that cost a broker nothing", "MB/s", false, {0}},
-    [LIMIT_NODE_CPU] = {"  processor time of handing them over", "s/GB", true, {0}},
-    [LIMIT_CLIENT_CPU] = {"  processor time of the client", "s/GB", true, {0}},
+    [COLD_NODE_CPU] = {"  CPU time of the nodes", "s/GB", true, {0}},
+    [COLD_CLIENT_CPU] = {"  CPU time of the client", "s/GB", true, {0}},
+    [CONSUME_LIMIT] = {"consume 600 MB from the stub broker", "MB/s", false, {0}},
+    [LIMIT_NODE_CPU] = {"  CPU time of the stub", "s/GB", true, {0}},
+    [LIMIT_CLIENT_CPU] = {"  CPU time of the client", "s/GB", true, {0}},
     [PRODUCE_100] = {"produce 100 B, 12 partitions", "records/s", false, {0}},
     [RATE_P50] = {"10,000 records/s, p50", "ms", true, {0}},
     [RATE_P99] = {"10,000 records/s, p99", "ms", true, {0}},
     [SINGLE_P50] = {"one in flight, p50", "ms", true, {0}},
     [SINGLE_P99] = {"one in flight, p99", "ms", true, {0}},
-    [KILL_P50] = {"kill -9 of the leader, silence, p50", "ms", true, {0}},
-    [KILL_P99] = {"kill -9 of the leader, silence, p99", "ms", true, {0}},
+    [KILL_P50] = {"kill -9 of the leader, ack gap, p50", "ms", true, {0}},
+    [KILL_P99] = {"kill -9 of the leader, ack gap, p99", "ms", true, {0}},
 };
 
 static void print_figure(enum figure_id id, bool both)
@@ -177,7 +177,7 @@ static void print_figure(enum figure_id id, bool both)
 }
 
 /* Stores the three results of a read for cluster `i`, starting at figure `first`. */
-static void keep_reading(unsigned i, enum figure_id first, const struct read_figures *f)
+static void store_read_figures(unsigned i, enum figure_id first, const struct read_figures *f)
 {
     figures[first].value[i] = f->mb_per_s;
     figures[first + 1].value[i] = f->node_cpu_s;
@@ -200,34 +200,34 @@ static void load(struct meter *m, unsigned i)
     double after_mib = host_resident_mib(&m->processes);
     figures[RESIDENT].value[i] = after_mib > resident_mib ? after_mib : resident_mib;
     struct read_figures cold = meter_consume(m, topic, true);
-    keep_reading(i, CONSUME_WARM, &warm);
-    keep_reading(i, CONSUME_COLD, &cold);
+    store_read_figures(i, CONSUME_WARM, &warm);
+    store_read_figures(i, CONSUME_COLD, &cold);
 }
 
 /* Measures the client's maximum read rate on this machine, using the stub broker. */
-static void limit(const struct shelf *shelf, double seconds)
+static void measure_client_limit(const struct kafka_stub *kafka_stub, double seconds)
 {
-    struct meter m = {.bootstrap = shelf->bootstrap, .seconds = seconds};
-    m.processes = (struct host_processes){{shelf->pid}, 1};
+    struct meter m = {.bootstrap = kafka_stub->bootstrap, .seconds = seconds};
+    m.processes = (struct host_processes){{kafka_stub->pid}, 1};
     struct read_figures read = meter_consume(&m, "limit", false);
-    keep_reading(0, CONSUME_LIMIT, &read);
+    store_read_figures(0, CONSUME_LIMIT, &read);
 }
 
-static void keep_quantiles(struct meter *m, unsigned i, enum figure_id p50, enum figure_id p99)
+static void store_quantiles(struct meter *m, unsigned i, enum figure_id p50, enum figure_id p99)
 {
     figures[p50].value[i] = quantile(m, 0.5);
     figures[p99].value[i] = quantile(m, 0.99);
 }
 
 /* Runs each kind of load on every cluster, and prints its results before starting the next kind. */
-static void measure(struct meter *meters, unsigned count, const struct shelf *shelf)
+static void measure(struct meter *meters, unsigned count, const struct kafka_stub *kafka_stub)
 {
     static const enum figure_id last_of_load = LIMIT_CLIENT_CPU;
     char topic[TOPIC_SIZE];
     bool both = count == 2;
     for (unsigned i = 0; i < count; i++)
         load(&meters[i], i);
-    limit(shelf, meters[0].seconds);
+    measure_client_limit(kafka_stub, meters[0].seconds);
     for (unsigned id = 0; id <= last_of_load; id++)
         print_figure((enum figure_id)id, both);
     for (unsigned i = 0; i < count; i++)
@@ -235,13 +235,13 @@ static void measure(struct meter *meters, unsigned count, const struct shelf *sh
     print_figure(PRODUCE_100, both);
     for (unsigned i = 0; i < count; i++) {
         one_in_flight(&meters[i]);
-        keep_quantiles(&meters[i], i, SINGLE_P50, SINGLE_P99);
+        store_quantiles(&meters[i], i, SINGLE_P50, SINGLE_P99);
     }
     print_figure(SINGLE_P50, both);
     print_figure(SINGLE_P99, both);
     for (unsigned i = 0; i < count; i++) {
         produce_at_rate(&meters[i]);
-        keep_quantiles(&meters[i], i, RATE_P50, RATE_P99);
+        store_quantiles(&meters[i], i, RATE_P50, RATE_P99);
     }
     print_figure(RATE_P50, both);
     print_figure(RATE_P99, both);
@@ -254,7 +254,7 @@ static void measure_kills(struct meter *meters, unsigned count)
         if (meters[i].kill == NULL)
             continue;
         meter_fail_over(&meters[i]);
-        keep_quantiles(&meters[i], i, KILL_P50, KILL_P99);
+        store_quantiles(&meters[i], i, KILL_P50, KILL_P99);
     }
     print_figure(KILL_P50, both);
     print_figure(KILL_P99, both);
@@ -263,8 +263,8 @@ static void measure_kills(struct meter *meters, unsigned count)
 /* ---- arguments ---- */
 
 static const char usage[] =
-    "usage: kafka_meter BOOTSTRAP [--pids P,P,P] [--kill COMMAND --revive COMMAND] [--kills N]\n"
-    "                   [--against BOOTSTRAP [the same of it]] [--seconds N] [--only-kills]";
+    "usage: bench_kafka BOOTSTRAP [--pids P,P,P] [--kill COMMAND --revive COMMAND] [--kills N]\n"
+    "                   [--against BOOTSTRAP [the same options]] [--seconds N] [--only-kills]";
 
 /* Sets a per-cluster option. Returns false if the option is unknown or the pid list is invalid. */
 static bool set_option(struct meter *m, const char *name, const char *value)
@@ -307,10 +307,10 @@ int main(int argc, char **argv)
     if (count == 0 || meters[0].seconds <= 0)
         meter_die("arguments", usage);
     if (!only_kills) {
-        struct shelf shelf;
-        shelf_start(&shelf, PARTITIONS, READ_RECORDS / PARTITIONS);
-        measure(meters, count, &shelf);
-        shelf_stop(&shelf);
+        struct kafka_stub kafka_stub;
+        kafka_stub_start(&kafka_stub, PARTITIONS, READ_RECORDS / PARTITIONS);
+        measure(meters, count, &kafka_stub);
+        kafka_stub_stop(&kafka_stub);
     }
     measure_kills(meters, count);
     free(meters[0].latencies_ms);

@@ -1,11 +1,11 @@
 /* Builds one uncompressed record batch for the benchmarks. */
-#include "tests/bench/ready_batch.h"
+#include "tests/bench/sample_batch.h"
 #include "proto/batch.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-int32_t ready_batch_build(struct bytes *batch, size_t size)
+int32_t sample_batch_build(struct bytes *batch, size_t size)
 {
     const struct batch_options options = {
         .codec = BATCH_NONE, .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};

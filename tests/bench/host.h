@@ -1,7 +1,7 @@
 /* Helpers for brokers that run on this machine: their CPU time and memory, the page cache, and shell
  * commands. */
-#ifndef TESTS_BENCH_KAFKA_METER_HOST_H
-#define TESTS_BENCH_KAFKA_METER_HOST_H
+#ifndef BENCH_HOST_H
+#define BENCH_HOST_H
 
 #include <stdbool.h>
 #include <sys/types.h>

@@ -1,6 +1,6 @@
 /* Measures consumer throughput from the first record to the last, after the client has connected to all
  * nodes. */
-#include "kafka_meter_client.h"
+#include "tests/bench/kafka_client.h"
 
 enum {
     CONNECT_MS = 10000,
@@ -12,13 +12,13 @@ enum {
 /* Returns all partitions of the topic with explicit start offsets; the caller destroys the list. Querying the
  * offsets connects the client to every leader, which keeps librdkafka's delays out of the measurement: half a
  * second for each further node, and sometimes another half second to look up a start offset. */
-static rd_kafka_topic_partition_list_t *whole_topic(rd_kafka_t *client, const char *topic)
+static rd_kafka_topic_partition_list_t *list_partitions(rd_kafka_t *client, const char *topic)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(PARTITIONS);
     int64_t low, high;
     for (int32_t p = 0; p < PARTITIONS; p++) {
         if (rd_kafka_query_watermark_offsets(client, topic, p, &low, &high, CONNECT_MS) != 0)
-            meter_die("consume", "the client does not reach all leaders");
+            meter_die("consume", "cannot reach all leaders");
         rd_kafka_topic_partition_list_add(list, topic, p)->offset = low;
     }
     return list;
@@ -30,7 +30,7 @@ struct reading {
     int ended; /* Number of partitions that have reached their end. */
 };
 
-static void take(struct reading *r, rd_kafka_message_t *message, double now)
+static void count_message(struct reading *r, rd_kafka_message_t *message, double now)
 {
     if (message->err == 0) {
         r->bytes += (double)message->len;
@@ -50,7 +50,7 @@ static void read_to_end(rd_kafka_t *client, struct reading *r)
         ssize_t n = rd_kafka_consume_batch_queue(queue, READ_WAIT_MS, messages, READ_MAX);
         double now = meter_now_s();
         for (ssize_t i = 0; i < n; i++)
-            take(r, messages[i], now);
+            count_message(r, messages[i], now);
     }
     rd_kafka_queue_destroy(queue);
 }
@@ -60,17 +60,17 @@ struct total {
 };
 
 /* Reads the topic once from start to end and adds the results to `t`. */
-static void pass(struct meter *m, const char *topic, struct total *t)
+static void read_once(struct meter *m, const char *topic, struct total *t)
 {
     rd_kafka_t *client = meter_client(m, RD_KAFKA_CONSUMER, NULL);
-    rd_kafka_topic_partition_list_t *list = whole_topic(client, topic);
+    rd_kafka_topic_partition_list_t *list = list_partitions(client, topic);
     struct reading r = {0};
     rd_kafka_poll_set_consumer(client);
     double node_cpu_s = host_cpu_s(&m->processes), client_cpu_s = host_own_cpu_s();
     rd_kafka_assign(client, list);
     read_to_end(client, &r);
     if (r.ended < PARTITIONS || r.last_s <= r.first_s)
-        meter_die("consume", "the end has not been reached");
+        meter_die("consume", "timed out before the end of the topic");
     t->bytes += r.bytes;
     t->seconds += r.last_s - r.first_s;
     t->node_cpu_s += host_cpu_s(&m->processes) - node_cpu_s;
@@ -86,7 +86,7 @@ struct read_figures meter_consume(struct meter *m, const char *topic, bool is_co
     do {
         if (is_cold && !host_drop_caches())
             return (struct read_figures){0};
-        pass(m, topic, &t);
+        read_once(m, topic, &t);
     } while (t.seconds < m->seconds);
     return (struct read_figures){t.bytes / 1e6 / t.seconds, t.node_cpu_s / (t.bytes / 1e9),
                                  t.client_cpu_s / (t.bytes / 1e9)};

@@ -1,5 +1,5 @@
 /* Creates librdkafka clients and topics, sends records and counts their deliveries. */
-#include "kafka_meter_client.h"
+#include "tests/bench/kafka_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +13,9 @@ double meter_now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
 }
 
-void meter_die(const char *what, const char *why)
+void meter_die(const char *operation, const char *reason)
 {
-    fprintf(stderr, "kafka_meter: %s: %s\n", what, why);
+    fprintf(stderr, "bench_kafka: %s: %s\n", operation, reason);
     exit(1);
 }
 
@@ -90,7 +90,7 @@ void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions)
     rd_kafka_CreateTopics(client, &wanted, 1, NULL, queue);
     rd_kafka_event_t *event = rd_kafka_queue_poll(queue, 30000);
     if (event == NULL || rd_kafka_event_error(event) != 0)
-        meter_die("create topic", event != NULL ? rd_kafka_event_error_string(event) : "no answer");
+        meter_die("create topic", event != NULL ? rd_kafka_event_error_string(event) : "no response");
     rd_kafka_event_destroy(event);
     rd_kafka_NewTopic_destroy(wanted);
     rd_kafka_queue_destroy(queue);

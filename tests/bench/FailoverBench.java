@@ -1,9 +1,9 @@
-/* How long a Java producer with default settings waits for its next acknowledgement after the kill -9 of the node
- * that leads its partition.
+/* Measures how long a Java producer with default settings waits for its next acknowledgement after a kill -9 of the
+ * leader of its partition.
  *
- *   java -cp 'JARS/*' KillMeter.java BOOTSTRAP KILLS 'COMMAND {}' 'COMMAND {}'
+ *   java -cp 'JARS/*' FailoverBench.java BOOTSTRAP KILLS 'COMMAND {}' 'COMMAND {}'
  *
- * The commands kill node {} and start it again. One record is in flight at a time; a new producer for each kill. */
+ * The two commands kill and restart node {}. One record is in flight at a time, and each kill uses a new producer. */
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -15,7 +15,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartitionInfo;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-public class KillMeter {
+public class FailoverBench {
     static final short REPLICAS = 3;
     static final long WARM_UP_MS = 1000, TIMEOUT_MS = 60000;
     static final byte[] VALUE = new byte[1024];
@@ -27,31 +27,31 @@ public class KillMeter {
         }
     }
 
-    /* Who leads, once all replicas are there; -1: not yet. */
+    /* Returns the leader of partition 0, or -1 unless all replicas are in sync. */
     static int leader(Admin admin, String topic) throws Exception {
         TopicPartitionInfo p = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().get(0);
         return p.leader() != null && p.isr().size() == REPLICAS ? p.leader().id() : -1;
     }
 
-    static int whole(Admin admin, String topic) throws Exception {
+    static int awaitLeader(Admin admin, String topic) throws Exception {
         for (long end = System.currentTimeMillis() + TIMEOUT_MS; System.currentTimeMillis() < end; Thread.sleep(100)) {
             int leader = leader(admin, topic);
             if (leader >= 0) {
                 return leader;
             }
         }
-        throw new IllegalStateException("the cluster does not become whole");
+        throw new IllegalStateException("the replicas did not get back in sync");
     }
 
     static double timeKill(Admin admin, String bootstrap, String topic, String kill, String revive) throws Exception {
         Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap);
-        whole(admin, topic);
+        awaitLeader(admin, topic);
         try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
             var record = new ProducerRecord<byte[], byte[]>(topic, 0, null, VALUE);
             for (long end = System.currentTimeMillis() + WARM_UP_MS; System.currentTimeMillis() < end;) {
                 producer.send(record).get();
             }
-            int leader = whole(admin, topic);
+            int leader = awaitLeader(admin, topic);
             producer.send(record).get();
             long start = System.nanoTime();
             run(kill, leader);
@@ -63,7 +63,7 @@ public class KillMeter {
     }
 
     public static void main(String[] args) throws Exception {
-        String bootstrap = args[0], kill = args[2], revive = args[3], topic = "kill-meter-" + System.currentTimeMillis();
+        String bootstrap = args[0], kill = args[2], revive = args[3], topic = "failover-bench-" + System.currentTimeMillis();
         double[] ms = new double[Integer.parseInt(args[1])];
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             admin.createTopics(List.of(new NewTopic(topic, Optional.of(1), Optional.of(REPLICAS)))).all().get();

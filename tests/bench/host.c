@@ -1,5 +1,5 @@
 /* Reads process statistics from /proc and runs shell commands. */
-#include "kafka_meter_host.h"
+#include "tests/bench/host.h"
 #include <fcntl.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -10,9 +10,9 @@
 
 enum { LINE_SIZE = 1024 };
 
-static void die(const char *why)
+static void die(const char *reason)
 {
-    (void)fprintf(stderr, "kafka_meter: %s\n", why);
+    (void)fprintf(stderr, "bench_kafka: %s\n", reason);
     exit(1);
 }
 
@@ -90,7 +90,7 @@ bool host_drop_caches(void)
     return done;
 }
 
-static void fill_gap(char *line, size_t size, const char *command, int number)
+static void expand_command(char *line, size_t size, const char *command, int number)
 {
     const char *gap = strstr(command, "{}");
     int before = gap != NULL ? (int)(gap - command) : (int)strlen(command);
@@ -103,7 +103,7 @@ static void fill_gap(char *line, size_t size, const char *command, int number)
 bool host_run(const char *command, int number)
 {
     char line[LINE_SIZE];
-    fill_gap(line, sizeof(line), command, number);
+    expand_command(line, sizeof(line), command, number);
     return system(line) == 0;
 }
 
@@ -112,9 +112,9 @@ pid_t host_start(const char *command, int number)
     char line[LINE_SIZE];
     char *words[] = {"sh", "-c", line, NULL};
     pid_t pid;
-    fill_gap(line, sizeof(line), command, number);
+    expand_command(line, sizeof(line), command, number);
     if (posix_spawn(&pid, "/bin/sh", NULL, NULL, words, environ) != 0)
-        die("a command cannot be started");
+        die("cannot start a shell command");
     return pid;
 }
 

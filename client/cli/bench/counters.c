@@ -75,10 +75,10 @@ static bool describe(enum bench_event event, struct perf_event_attr *attributes)
     return false;
 }
 
-static void count_thread(struct bench_work *w, enum bench_event event, pid_t thread)
+static void count_thread(struct bench_counters *w, enum bench_event event, pid_t thread)
 {
     struct perf_event_attr attributes;
-    if (w->count[event] < 0 || w->files == BENCH_WORK_FILES || !describe(event, &attributes)) {
+    if (w->count[event] < 0 || w->files == BENCH_COUNTERS_MAX || !describe(event, &attributes)) {
         w->count[event] = -1;
         return;
     }
@@ -91,7 +91,7 @@ static void count_thread(struct bench_work *w, enum bench_event event, pid_t thr
     w->event[w->files++] = event;
 }
 
-static void count_process(struct bench_work *w, pid_t pid)
+static void count_process(struct bench_counters *w, pid_t pid)
 {
     char path[64];
     snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
@@ -107,7 +107,7 @@ static void count_process(struct bench_work *w, pid_t pid)
     }
 }
 
-void bench_work_begin(struct bench_work *w, const struct bench_cluster *b)
+void bench_counters_begin(struct bench_counters *w, const struct bench_cluster *b)
 {
     memset(w, 0, sizeof(*w));
     for (unsigned i = 0; b->scratch && i < b->local.count; i++) {
@@ -118,7 +118,7 @@ void bench_work_begin(struct bench_work *w, const struct bench_cluster *b)
     }
 }
 
-void bench_work_end(struct bench_work *w)
+void bench_counters_end(struct bench_counters *w)
 {
     bool any[BENCH_EVENTS] = {false};
     for (unsigned i = 0; i < w->files; i++) {
@@ -138,13 +138,13 @@ void bench_work_end(struct bench_work *w)
     w->files = 0;
 }
 
-void bench_report_work(struct bench_report *r, const double count[BENCH_EVENTS], uint64_t records,
-                       const char *what)
+void bench_report_counters(struct bench_report *r, const double count[BENCH_EVENTS], uint64_t records,
+                           const char *label)
 {
     static const char *const units[BENCH_EVENTS] = {"instructions", "calls", "switches"};
     static const char *const names[BENCH_EVENTS] = {"instructions", "system calls", "context switches"};
     for (int event = 0; event < BENCH_EVENTS; event++) {
         bench_add(r, records > 0 ? count[event] / (double)records : NAN, units[event],
-                  "%s: %s of all nodes per record", what, names[event]);
+                  "%s: %s of all nodes per record", label, names[event]);
     }
 }

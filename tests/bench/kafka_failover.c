@@ -1,10 +1,10 @@
 /* Measures the longest gap between acknowledgements after a kill -9 of the leader. */
-#include "kafka_meter_client.h"
+#include "tests/bench/kafka_client.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { AFTERMATH_S = 1 };
+enum { AFTER_KILL_S = 1 };
 
 /* Returns the leader of partition 0, or -1 unless all brokers are up and all replicas are in sync. */
 static int find_leader(rd_kafka_t *client, const char *name)
@@ -28,7 +28,7 @@ static int await_leader(rd_kafka_t *client, const char *topic)
     for (double end = meter_now_s() + 60; leader < 0 && meter_now_s() < end; usleep(100000))
         leader = find_leader(client, topic);
     if (leader < 0)
-        meter_die("failover", "the cluster does not become whole");
+        meter_die("failover", "the replicas did not get back in sync");
     return leader;
 }
 
@@ -55,7 +55,7 @@ static double time_kill(struct meter *m, rd_kafka_t *client, const char *topic, 
         longest = now - last > longest ? now - last : longest;
         last = now;
         if (end == 0 && host_has_ended(killer))
-            end = now + AFTERMATH_S;
+            end = now + AFTER_KILL_S;
     }
     return longest * 1e3;
 }

@@ -160,7 +160,7 @@ static void path_close(struct path *p)
     }
 }
 
-bool bench_path(const char *directory, unsigned count, struct samples *s)
+bool bench_baseline_latency(const char *directory, unsigned count, struct samples *s)
 {
     struct path p;
     bool ok = path_open(&p, directory, count) && send_records(p.ends[0][0], count, s);
