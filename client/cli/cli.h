@@ -55,7 +55,11 @@ struct cli_command {
     const char *summary;
     const char *examples; /* Example command lines, one per line. */
     int (*run)(const struct cli_command *self, int argc, char **argv);
+    const char *program; /* The program name in help and error messages, or NULL for "flotilla". */
 };
+
+/* Returns the program name to print before the command's name. `command` may be NULL. */
+const char *cli_program(const struct cli_command *command);
 
 #define CLI_COUNT(options) (sizeof(options) / sizeof((options)[0]))
 

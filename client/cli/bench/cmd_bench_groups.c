@@ -65,5 +65,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_bench_groups = {
-    "bench groups", "", "Measure consumer group rebalances, failover and commits",
-    "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5", run};
+    .name = "bench groups",
+    .arguments = "",
+    .summary = "Measure consumer group rebalances, failover and commits",
+    .examples = "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5",
+    .run = run,
+};

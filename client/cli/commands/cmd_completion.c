@@ -198,9 +198,12 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return CLI_USAGE;
 }
 
-const struct cli_command cmd_completion = {"completion", "[bash|zsh|fish]",
-                                           "Print a completion script for the shell",
-                                           "  eval \"$(flotilla completion)\"\n"
-                                           "  eval \"$(flotilla completion zsh)\"\n"
-                                           "  flotilla completion fish | source",
-                                           run};
+const struct cli_command cmd_completion = {
+    .name = "completion",
+    .arguments = "[bash|zsh|fish]",
+    .summary = "Print a completion script for the shell",
+    .examples = "  eval \"$(flotilla completion)\"\n"
+                "  eval \"$(flotilla completion zsh)\"\n"
+                "  flotilla completion fish | source",
+    .run = run,
+};

@@ -453,10 +453,14 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_consume = {
-    "consume", "TOPIC...", "Read records from topics and print them",
-    "  flotilla consume order.created --from beginning --exit-at-end\n"
-    "  flotilla consume order.created --group email      # run it in several terminals to share the "
-    "partitions\n"
-    "  flotilla consume 'order.*' --group audit\n"
-    "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T %k=%s\\n'",
-    run};
+    .name = "consume",
+    .arguments = "TOPIC...",
+    .summary = "Read records from topics and print them",
+    .examples =
+        "  flotilla consume order.created --from beginning --exit-at-end\n"
+        "  flotilla consume order.created --group email      # run it in several terminals to share the "
+        "partitions\n"
+        "  flotilla consume 'order.*' --group audit\n"
+        "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T %k=%s\\n'",
+    .run = run,
+};

@@ -377,19 +377,43 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_group_list = {"group list", "", "List the consumer groups",
-                                           "  flotilla group list\n  flotilla group list --json",
-                                           list_groups};
+const struct cli_command cmd_group_list = {
+    .name = "group list",
+    .arguments = "",
+    .summary = "List the consumer groups",
+    .examples = "  flotilla group list\n  flotilla group list --json",
+    .run = list_groups,
+};
+
 const struct cli_command cmd_group_describe = {
-    "group describe", "GROUP", "Show a group's committed offset, lag and owner for each partition",
-    "  flotilla group describe billing\n  watch flotilla group describe billing", describe};
-const struct cli_command cmd_group_members = {"group members", "GROUP",
-                                              "List a group's members and their partitions",
-                                              "  flotilla group members billing", members};
+    .name = "group describe",
+    .arguments = "GROUP",
+    .summary = "Show a group's committed offset, lag and owner for each partition",
+    .examples = "  flotilla group describe billing\n  watch flotilla group describe billing",
+    .run = describe,
+};
+
+const struct cli_command cmd_group_members = {
+    .name = "group members",
+    .arguments = "GROUP",
+    .summary = "List a group's members and their partitions",
+    .examples = "  flotilla group members billing",
+    .run = members,
+};
+
 const struct cli_command cmd_group_remove = {
-    "group remove", "GROUP INSTANCE", "Remove a static member without waiting for its session timeout",
-    "  flotilla group members billing      # shows the instance ids\n  flotilla group remove billing till-7",
-    remove_member};
+    .name = "group remove",
+    .arguments = "GROUP INSTANCE",
+    .summary = "Remove a static member without waiting for its session timeout",
+    .examples = "  flotilla group members billing      # shows the instance ids\n  flotilla group remove "
+                "billing till-7",
+    .run = remove_member,
+};
+
 const struct cli_command cmd_group_delete = {
-    "group delete", "GROUP", "Delete an empty group and its offsets",
-    "  flotilla group delete billing\n  flotilla group delete billing --topic order.created", delete_group};
+    .name = "group delete",
+    .arguments = "GROUP",
+    .summary = "Delete an empty group and its offsets",
+    .examples = "  flotilla group delete billing\n  flotilla group delete billing --topic order.created",
+    .run = delete_group,
+};

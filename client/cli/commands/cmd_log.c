@@ -321,10 +321,18 @@ static int verify(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_log_dump = {
-    "log dump", "PATH", "Print the segments, batches and journal records in a node's files",
-    "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
-    "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005",
-    dump};
+    .name = "log dump",
+    .arguments = "PATH",
+    .summary = "Print the segments, batches and journal records in a node's files",
+    .examples = "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
+                "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005",
+    .run = dump,
+};
+
 const struct cli_command cmd_log_verify = {
-    "log verify", "PATH", "Check a node's files for corruption; exit status 4 if any is found",
-    "  flotilla log verify .flotilla/node-1/data", verify};
+    .name = "log verify",
+    .arguments = "PATH",
+    .summary = "Check a node's files for corruption; exit status 4 if any is found",
+    .examples = "  flotilla log verify .flotilla/node-1/data",
+    .run = verify,
+};

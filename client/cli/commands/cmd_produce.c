@@ -331,10 +331,14 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_produce = {
-    "produce", "TOPIC", "Send lines as records and wait until all are acknowledged",
-    "  seq 1000 | flotilla produce order.created\n"
-    "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
-    "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
-    "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
-    "--from-json",
-    run};
+    .name = "produce",
+    .arguments = "TOPIC",
+    .summary = "Send lines as records and wait until all are acknowledged",
+    .examples =
+        "  seq 1000 | flotilla produce order.created\n"
+        "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
+        "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
+        "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
+        "--from-json",
+    .run = run,
+};

@@ -352,19 +352,44 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_topic_create = {
-    "topic create", "NAME", "Create a topic and wait until every partition accepts records",
-    "  flotilla topic create order.created --partitions 6 --replicas 3\n"
-    "  flotilla topic create clicks --config retention.ms=3600000",
-    create};
+    .name = "topic create",
+    .arguments = "NAME",
+    .summary = "Create a topic and wait until every partition accepts records",
+    .examples = "  flotilla topic create order.created --partitions 6 --replicas 3\n"
+                "  flotilla topic create clicks --config retention.ms=3600000",
+    .run = create,
+};
+
 const struct cli_command cmd_topic_list = {
-    "topic list", "", "List the topics", "  flotilla topic list\n  flotilla topic list --json", list_topics};
-const struct cli_command cmd_topic_describe = {"topic describe", "TOPIC",
-                                               "Show a topic's partitions, leaders, offsets and settings",
-                                               "  flotilla topic describe order.created", describe};
+    .name = "topic list",
+    .arguments = "",
+    .summary = "List the topics",
+    .examples = "  flotilla topic list\n  flotilla topic list --json",
+    .run = list_topics,
+};
+
+const struct cli_command cmd_topic_describe = {
+    .name = "topic describe",
+    .arguments = "TOPIC",
+    .summary = "Show a topic's partitions, leaders, offsets and settings",
+    .examples = "  flotilla topic describe order.created",
+    .run = describe,
+};
+
 const struct cli_command cmd_topic_alter = {
-    "topic alter", "TOPIC", "Add partitions to a topic or change its settings",
-    "  flotilla topic alter order.created --partitions 12\n"
-    "  flotilla topic alter order.created --config retention.bytes=1073741824 --reset retention.ms",
-    alter};
-const struct cli_command cmd_topic_delete = {"topic delete", "TOPIC", "Delete a topic and its data",
-                                             "  flotilla topic delete order.created", delete_topic};
+    .name = "topic alter",
+    .arguments = "TOPIC",
+    .summary = "Add partitions to a topic or change its settings",
+    .examples =
+        "  flotilla topic alter order.created --partitions 12\n"
+        "  flotilla topic alter order.created --config retention.bytes=1073741824 --reset retention.ms",
+    .run = alter,
+};
+
+const struct cli_command cmd_topic_delete = {
+    .name = "topic delete",
+    .arguments = "TOPIC",
+    .summary = "Delete a topic and its data",
+    .examples = "  flotilla topic delete order.created",
+    .run = delete_topic,
+};

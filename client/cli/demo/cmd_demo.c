@@ -396,6 +396,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_demo = {
-    "demo", "", "Send 200,000 orders to three nodes, kill one, and verify that nothing is lost",
-    "  flotilla demo\n  flotilla demo --file /var/log/syslog --rate 5000\n  flotilla demo --json | tail -n 1",
-    run};
+    .name = "demo",
+    .arguments = "",
+    .summary = "Send 200,000 orders to three nodes, kill one, and verify that nothing is lost",
+    .examples = "  flotilla demo\n  flotilla demo --file /var/log/syslog --rate 5000\n  flotilla demo --json "
+                "| tail -n 1",
+    .run = run,
+};

@@ -68,7 +68,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_doctor = {
-    "doctor", "[-- NODE OPTIONS]", "Check this host and a node's settings, and recommend changes",
-    "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
-    "  flotilla doctor -- --node-id 1 --peers 1@ten:9292,2@eleven:9292,3@twelve:9292",
-    run};
+    .name = "doctor",
+    .arguments = "[-- NODE OPTIONS]",
+    .summary = "Check this host and a node's settings, and recommend changes",
+    .examples = "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
+                "  flotilla doctor -- --node-id 1 --peers 1@ten:9292,2@eleven:9292,3@twelve:9292",
+    .run = run,
+};

@@ -349,31 +349,82 @@ static int logs(const struct cli_command *self, int argc, char **argv)
 }
 
 const struct cli_command cmd_local_start = {
-    "local start", "", "Start a cluster on this machine, or restart the stopped nodes of an existing one",
-    "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
-    "/tmp/cluster)\"",
-    start};
+    .name = "local start",
+    .arguments = "",
+    .summary = "Start a cluster on this machine, or restart the stopped nodes of an existing one",
+    .examples = "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
+                "/tmp/cluster)\"",
+    .run = start,
+};
+
 const struct cli_command cmd_local_status = {
-    "local status", "", "Show the state, memory usage and ports of a local cluster's nodes",
-    "  flotilla local status --dir /tmp/cluster", status};
+    .name = "local status",
+    .arguments = "",
+    .summary = "Show the state, memory usage and ports of a local cluster's nodes",
+    .examples = "  flotilla local status --dir /tmp/cluster",
+    .run = status,
+};
+
 const struct cli_command cmd_local_env = {
-    "local env", "", "Print the variables that point other commands at the cluster",
-    "  eval \"$(flotilla local env)\"; flotilla cluster status", environment};
-const struct cli_command cmd_local_kill = {"local kill", "NODE", "Kill a node (SIGKILL) to simulate a crash",
-                                           "  flotilla local kill 2", kill_node};
-const struct cli_command cmd_local_pause = {"local pause", "NODE",
-                                            "Freeze a node (SIGSTOP) to simulate a stalled machine",
-                                            "  flotilla local pause 2", pause_node};
-const struct cli_command cmd_local_resume = {"local resume", "NODE", "Resume a frozen node (SIGCONT)",
-                                             "  flotilla local resume 2", resume_node};
-const struct cli_command cmd_local_restart = {"local restart", "NODE",
-                                              "Restart a node, or start it if it is down",
-                                              "  flotilla local restart 2", restart_node};
+    .name = "local env",
+    .arguments = "",
+    .summary = "Print the variables that point other commands at the cluster",
+    .examples = "  eval \"$(flotilla local env)\"; flotilla cluster status",
+    .run = environment,
+};
+
+const struct cli_command cmd_local_kill = {
+    .name = "local kill",
+    .arguments = "NODE",
+    .summary = "Kill a node (SIGKILL) to simulate a crash",
+    .examples = "  flotilla local kill 2",
+    .run = kill_node,
+};
+
+const struct cli_command cmd_local_pause = {
+    .name = "local pause",
+    .arguments = "NODE",
+    .summary = "Freeze a node (SIGSTOP) to simulate a stalled machine",
+    .examples = "  flotilla local pause 2",
+    .run = pause_node,
+};
+
+const struct cli_command cmd_local_resume = {
+    .name = "local resume",
+    .arguments = "NODE",
+    .summary = "Resume a frozen node (SIGCONT)",
+    .examples = "  flotilla local resume 2",
+    .run = resume_node,
+};
+
+const struct cli_command cmd_local_restart = {
+    .name = "local restart",
+    .arguments = "NODE",
+    .summary = "Restart a node, or start it if it is down",
+    .examples = "  flotilla local restart 2",
+    .run = restart_node,
+};
+
 const struct cli_command cmd_local_stop = {
-    "local stop", "", "Stop all nodes gracefully (SIGTERM), or with --now immediately (SIGKILL)",
-    "  flotilla local stop\n  flotilla local stop --now", stop};
-const struct cli_command cmd_local_destroy = {"local destroy", "", "Kill all nodes and remove their files",
-                                              "  flotilla local destroy --dir /tmp/cluster", destroy};
-const struct cli_command cmd_local_logs = {"local logs", "NODE", "Print the last lines of a node's log",
-                                           "  flotilla local logs 1 -n 50\n  flotilla local logs 2 --follow",
-                                           logs};
+    .name = "local stop",
+    .arguments = "",
+    .summary = "Stop all nodes gracefully (SIGTERM), or with --now immediately (SIGKILL)",
+    .examples = "  flotilla local stop\n  flotilla local stop --now",
+    .run = stop,
+};
+
+const struct cli_command cmd_local_destroy = {
+    .name = "local destroy",
+    .arguments = "",
+    .summary = "Kill all nodes and remove their files",
+    .examples = "  flotilla local destroy --dir /tmp/cluster",
+    .run = destroy,
+};
+
+const struct cli_command cmd_local_logs = {
+    .name = "local logs",
+    .arguments = "NODE",
+    .summary = "Print the last lines of a node's log",
+    .examples = "  flotilla local logs 1 -n 50\n  flotilla local logs 2 --follow",
+    .run = logs,
+};

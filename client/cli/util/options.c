@@ -194,8 +194,8 @@ static void print_description_column(const struct cli_option *o)
 
 static void print_help(const struct cli_command *command, const struct cli_option *options, size_t count)
 {
-    printf("%s\n\nUsage: flotilla %s%s%s%s\n", command->summary, command->name, count > 0 ? " [OPTIONS]" : "",
-           command->arguments[0] != 0 ? " " : "", command->arguments);
+    printf("%s\n\nUsage: %s %s%s%s%s\n", command->summary, cli_program(command), command->name,
+           count > 0 ? " [OPTIONS]" : "", command->arguments[0] != 0 ? " " : "", command->arguments);
     printf("\nOptions:\n");
     for (size_t i = 0; i < count; i++) {
         const struct cli_option *o = &options[i];
@@ -230,7 +230,8 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
     if (nearest != NULL) {
         cli_error(command, "unknown option %s; did you mean --%s?", name, nearest);
     } else {
-        cli_error(command, "unknown option %s; `flotilla %s --help` lists the options", name, command->name);
+        cli_error(command, "unknown option %s; `%s %s --help` lists the options", name, cli_program(command),
+                  command->name);
     }
 }
 
@@ -274,11 +275,12 @@ static const struct cli_option *find_option(const struct cli_option *options, si
 static int check_rest(const struct cli_command *command, int given, int min_rest, int max_rest)
 {
     if (given < min_rest) {
-        cli_error(command, "missing argument. Usage: flotilla %s %s", command->name, command->arguments);
+        cli_error(command, "missing argument. Usage: %s %s %s", cli_program(command), command->name,
+                  command->arguments);
         return CLI_USAGE;
     }
     if (given > max_rest) {
-        cli_error(command, "too many arguments. Usage: flotilla %s%s%s", command->name,
+        cli_error(command, "too many arguments. Usage: %s %s%s%s", cli_program(command), command->name,
                   command->arguments[0] != 0 ? " " : "", command->arguments);
         return CLI_USAGE;
     }

@@ -8,12 +8,17 @@
 #include <time.h>
 #include <unistd.h>
 
+const char *cli_program(const struct cli_command *command)
+{
+    return command != NULL && command->program != NULL ? command->program : "flotilla";
+}
+
 void cli_error(const struct cli_command *command, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    fprintf(stderr, "%sflotilla%s%s:%s ", cli_colour(stderr, CLI_RED), command != NULL ? " " : "",
-            command != NULL ? command->name : "", cli_colour(stderr, CLI_PLAIN));
+    fprintf(stderr, "%s%s%s%s:%s ", cli_colour(stderr, CLI_RED), cli_program(command),
+            command != NULL ? " " : "", command != NULL ? command->name : "", cli_colour(stderr, CLI_PLAIN));
     vfprintf(stderr, format, arguments);
     fputc('\n', stderr);
     va_end(arguments);

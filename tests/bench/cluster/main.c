@@ -153,23 +153,53 @@ static int run_instructions(const struct cli_command *self, int argc, char **arg
     return bench_run(self, bench_default_options(), "psdaK", step_instructions, argc, argv);
 }
 
-static const struct cli_command cmd_all = {"bench all", "", "Run every benchmark (the default)",
-                                           "  ./run bench all\n  ./run bench all --json --kills 10", run_all};
+static const struct cli_command cmd_all = {
+    .name = "bench all",
+    .arguments = "",
+    .summary = "Run every benchmark (the default)",
+    .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
+    .run = run_all,
+};
+
 static const struct cli_command cmd_background = {
-    "bench background", "", "Time replay, catch-up and topic creation, with and without a light producer",
-    "  ./run bench background\n  ./run bench background --fill 200MiB --rate 1000", run_background};
+    .name = "bench background",
+    .arguments = "",
+    .summary = "Time replay, catch-up and topic creation, with and without a light producer",
+    .examples = "  ./run bench background\n  ./run bench background --fill 200MiB --rate 1000",
+    .run = run_background,
+};
+
 static const struct cli_command cmd_sale = {
-    "bench sale", "", "Produce 100,000 records/s for 10 s while a consumer processes 10,000/s",
-    "  ./run bench sale", run_sale};
+    .name = "bench sale",
+    .arguments = "",
+    .summary = "Produce 100,000 records/s for 10 s while a consumer processes 10,000/s",
+    .examples = "  ./run bench sale",
+    .run = run_sale,
+};
+
 static const struct cli_command cmd_start = {
-    "bench start", "", "Time the start of a node with a large log, after kill -9 and after a clean stop",
-    "  ./run bench start\n  ./run bench start --fill 1GiB", run_start};
+    .name = "bench start",
+    .arguments = "",
+    .summary = "Time the start of a node with a large log, after kill -9 and after a clean stop",
+    .examples = "  ./run bench start\n  ./run bench start --fill 1GiB",
+    .run = run_start,
+};
+
 static const struct cli_command cmd_scale = {
-    "bench scale", "", "Measure start-up time and memory, idle and with a thousand partitions",
-    "  ./run bench scale\n  ./run bench scale --partitions 3000 --json", run_scale};
+    .name = "bench scale",
+    .arguments = "",
+    .summary = "Measure start-up time and memory, idle and with a thousand partitions",
+    .examples = "  ./run bench scale\n  ./run bench scale --partitions 3000 --json",
+    .run = run_scale,
+};
+
 static const struct cli_command cmd_instructions = {
-    "bench instructions", "", "Count the nodes' instructions per record with valgrind, to compare builds",
-    "  ./run bench instructions\n  ./run bench instructions --duration 20s --json", run_instructions};
+    .name = "bench instructions",
+    .arguments = "",
+    .summary = "Count the nodes' instructions per record with valgrind, to compare builds",
+    .examples = "  ./run bench instructions\n  ./run bench instructions --duration 20s --json",
+    .run = run_instructions,
+};
 
 static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,
                                                      &cmd_bench_e2e,  &cmd_bench_failover, &cmd_bench_groups,
@@ -181,16 +211,24 @@ static const char *short_name(const struct cli_command *command)
     return command->name + strlen("bench ");
 }
 
+/* Runs the command with "./run" as the program name in its help and errors. Returns the exit status. */
+static int run_command(const struct cli_command *command, int argc, char **argv)
+{
+    struct cli_command renamed = *command;
+    renamed.program = "./run";
+    return renamed.run(&renamed, argc, argv);
+}
+
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();
     if (argc < 2 || argv[1][0] == '-') {
-        return run_all(&cmd_all, argc, argv);
+        return run_command(&cmd_all, argc, argv);
     }
     for (size_t i = 0; i < CLI_COUNT(commands); i++) {
         if (strcmp(argv[1], short_name(commands[i])) == 0) {
-            return commands[i]->run(commands[i], argc - 1, argv + 1);
+            return run_command(commands[i], argc - 1, argv + 1);
         }
     }
     bool wants_help = strcmp(argv[1], "help") == 0;

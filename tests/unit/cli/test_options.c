@@ -9,8 +9,13 @@
 
 #include <cmocka.h>
 
-static const struct cli_command command = {"topic create", "NAME", "Create a topic",
-                                           "  flotilla topic create x", NULL};
+static const struct cli_command command = {
+    .name = "topic create",
+    .arguments = "NAME",
+    .summary = "Create a topic",
+    .examples = "  flotilla topic create x",
+    .run = NULL,
+};
 
 /* Redirects a stream to a temporary file, so a test can check the output. */
 struct capture {
