@@ -228,7 +228,8 @@ if(RDKAFKA_FOUND)
   target_link_libraries(bench_kafka PRIVATE PkgConfig::RDKAFKA proto Threads::Threads)
   set_target_properties(bench_kafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 endif()
-add_executable(bench_protocols bench/bench_protocols.c bench/raw_producer.c bench/host.c bench/sample_batch.c cluster/support/raw.c)
+add_executable(bench_protocols bench/bench_protocols.c bench/raw_producer.c bench/host.c bench/sample_batch.c
+                               cluster/support/raw.c)
 target_link_libraries(bench_protocols PRIVATE flotilla_client proto)
 set_target_properties(bench_protocols PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 

@@ -58,7 +58,7 @@ expect 0 '"acknowledged":1,' flotilla produce automatic --create --json <<<x
 expect 0 'deleted' flotilla topic delete automatic
 expect 0 '^3$' sh -c "flotilla consume orders --from beginning --count 3 | wc -l"
 
-expect 1 'orders/0: offset 99999 is out of range: it holds 0 up to' flotilla consume orders --partition 0 --from 99999
+expect 1 'orders/0: offset 99999 is out of range: the partition has offsets 0 up to' flotilla consume orders --partition 0 --from 99999
 expect 1 'orders/0: offset 99999 is out of range' flotilla consume orders --partition 0 --from 99999 --exit-at-end
 expect 0 '^0$' sh -c "flotilla consume orders --from end --exit-at-end | wc -l"
 expect 0 '^5001$' sh -c "flotilla consume orders --from -1h --exit-at-end | wc -l"
@@ -72,13 +72,13 @@ expect 0 '^[0-9v]+$' bash -c "set -o pipefail; flotilla consume orders --from be
 expect 1 'standard output' bash -c "flotilla consume orders --from beginning --exit-at-end >/dev/full"
 expect 1 'cannot write to standard output' bash -c "flotilla topic list >/dev/full"
 expect 0 '^PARTITION' bash -c "set -o pipefail; flotilla topic describe orders | head -n 1"
-expect 2 'options stand behind the command' flotilla --bootstrap 127.0.0.1 topic list
+expect 2 'options must follow the command' flotilla --bootstrap 127.0.0.1 topic list
 expect 0 '"leader":[123],"leader_epoch":[0-9]+,"replicas":[^]]*]}' flotilla topic list --json # no more than it knows
 # Whoever sits there is told why nothing happens yet.
 script -qec 'flotilla consume binary --count 1' /dev/null >"$directory/a" & reader=$!
 while kill -0 $reader 2>/dev/null; do flotilla produce binary <<<more; done
 grep -q -- '--from beginning' "$directory/a" || fail "no word of what is not printed"
-expect 0 'Ctrl-D ends' sh -c "echo typed | script -qec 'flotilla produce binary' /dev/null"
+expect 0 'Ctrl-D to finish' sh -c "echo typed | script -qec 'flotilla produce binary' /dev/null"
 # Ctrl-C ends the input, not what is under way.
 expect 130 '1 records sent, 1 acknowledged' bash -c "
   mkfifo '$directory/fifo'; exec 3<>'$directory/fifo'; echo last >&3
@@ -103,7 +103,7 @@ flotilla consume orders --group email --count 2000 >"$directory/a"
 flotilla consume orders --group email --exit-at-end >"$directory/b"
 sort -n "$directory/a" "$directory/b" | grep -v v | cmp - "$directory/in" || fail "a group's offsets are off"
 
-expect 2 '.flotilla group reset email. moves it' flotilla consume orders --group email --from 17
+expect 2 '.flotilla group reset email. to move the offsets' flotilla consume orders --group email --from 17
 
 # Two members share the topics; what the group does is shown, and moved once nobody is in it.
 seq 5001 6000 | flotilla produce orders
@@ -131,7 +131,7 @@ flotilla consume orders --group solo --count 100 >/dev/null
 expect 0 '"lag":[0-9]+,"lag_ms":[0-9]+' flotilla group describe solo --json
 expect 0 'nothing was changed' flotilla group reset solo --to earliest --dry-run
 expect 1 'topic orders has no partition 99: it has 8' flotilla group reset solo --topic orders --partition 99 --to 0
-expect 2 'group NAME makes this a member' flotilla consume orders -X group=solo
+expect 2 'use --group NAME instead of --set' flotilla consume orders -X group=solo
 expect 0 'group solo was reset' flotilla group reset solo --to latest
 expect 0 'lag 0 records' flotilla group describe solo
 script -qec 'flotilla consume orders --group solo --exit-at-end' /dev/null >"$directory/a"
@@ -165,9 +165,9 @@ expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 1KiB
 expect 0 '"node":2,"min":33554432,"max":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
 
 # A cluster that is not well still says so at once.
-expect 0 'holds a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"
+expect 0 'contains a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"
 flotilla local kill 3 --dir "$directory/c"
-expect 1 'node 3 does not run' flotilla local kill 3 --dir "$directory/c"
+expect 1 'node 3 is not running' flotilla local kill 3 --dir "$directory/c"
 says_down() { for ((i = 0; i < 100; i++)); do grep -qE '^ *3 +down' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
 says_down || fail "no word of the node that is down"
 expect 5 'node 3: down or unreachable' flotilla cluster status
@@ -221,16 +221,16 @@ expect 2 'unknown token' flotilla consume x --format '%q'
 expect 2 'or a time ago .-5m.' flotilla consume x --from -5
 expect 2 'not host:port' flotilla topic list --bootstrap http://127.0.0.1:9192
 expect 1 'cannot read the input: Is a directory' flotilla produce binary --file /
-expect 3 'no node of 127.0.0.1:1 answers' flotilla cluster status --bootstrap 127.0.0.1:1 --timeout 2s
-expect 3 'no node of 127.0.0.1:1 answers' flotilla produce x --bootstrap 127.0.0.1:1 --timeout 1s <<<x
+expect 3 'cannot reach any node of 127.0.0.1:1' flotilla cluster status --bootstrap 127.0.0.1:1 --timeout 2s
+expect 3 'cannot reach any node of 127.0.0.1:1' flotilla produce x --bootstrap 127.0.0.1:1 --timeout 1s <<<x
 expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<x
 expect 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
-expect 3 'no answer from 127.0.0.1:1 yet' script -qec 'flotilla topic list --bootstrap 127.0.0.1:1 --timeout 1500ms' /dev/null
+expect 3 'no response from 127.0.0.1:1 yet' script -qec 'flotilla topic list --bootstrap 127.0.0.1:1 --timeout 1500ms' /dev/null
 expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
 expect 2 'unknown option' flotilla bench produce --kills 3
 expect 2 'is not one of: all 1 0' flotilla bench produce --acks 3
-expect 1 'scratch cluster only' flotilla bench failover --fill 1GiB
-expect 2 'with --fault kill only' flotilla bench failover --leads 5 --fault pause
+expect 1 'only on a temporary cluster' flotilla bench failover --fill 1GiB
+expect 2 'requires --fault kill' flotilla bench failover --leads 5 --fault pause
 expect '[01]' 'loopback' flotilla bench e2e --duration 200ms
 expect '[01]' 'loopback.*"ratio":null,"against":null,"target":null,"met":null' flotilla bench e2e --duration 200ms --json
 # Another node than the one that deleted it may show it for a moment more.
@@ -274,7 +274,7 @@ if command -v script >/dev/null; then
 fi
 
 # Offline.
-expect 0 '0 damaged places' flotilla log verify "$data"
+expect 0 '0 corrupt regions' flotilla log verify "$data"
 expect 0 'barrier' flotilla log dump "$data"
 expect 0 '"kind":"summary"' flotilla log dump --json --records "$data"
 # The repair commands exit by themselves; `timeout` would give 124.
@@ -309,8 +309,8 @@ expect 0 ' 200 ' get /livez
 expect 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
 expect 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
 expect 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
-expect 3 'binary/[0-9]+ .*has not come to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
-expect 3 'group pair has let nobody in' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
+expect 3 'binary/[0-9]+ .*was not read to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
+expect 3 'could not join group pair' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
 flotilla local restart 2 --dir "$directory/c"
 until_shows ' 200 ' get /readyz
 flotilla local destroy --dir "$directory/c"
@@ -329,6 +329,6 @@ mkdir -p "$directory/home/node-1"
 expect 1 'node-1: File exists' flotilla local start --dir "$directory/home"
 mv "$directory/home/node-1" "$directory/home/mine"
 flotilla local start --nodes 1 --dir "$directory/home" >/dev/null
-expect 0 'other files are in it' flotilla local destroy --dir "$directory/home"
+expect 0 'contains other files' flotilla local destroy --dir "$directory/home"
 [ "$(ls "$directory/home")" = mine ] || fail "destroy removed or left the wrong files: $(ls "$directory/home")"
 echo "all as it should be"

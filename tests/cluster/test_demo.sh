@@ -21,7 +21,7 @@ grep -qE '"failover_ms":[0-9.]+,' <<<"$out"
 # Without a terminal: plain lines, no escape sequences.
 out=$(flotilla demo --messages 20000 --rate 8000)
 ! grep -q $'\033' <<<"$out" || fail "escape sequences without a terminal"
-for line in 'kill -9 of node' 'ms after the kill' 'started again' 'Nothing acknowledged was lost'; do
+for line in 'kill -9 of node' 'ms after the kill' 'restarted' 'Nothing acknowledged was lost'; do
     grep -q "$line" <<<"$out" || fail "no \"$line\" in $out"
 done
 

@@ -18,23 +18,23 @@ finds() {
 export FLOTILLA_DATA_DIR=$directory/data FLOTILLA_CLIENT_PORT=0 FLOTILLA_PEER_PORT=0 FLOTILLA_HTTP_PORT=0 FLOTILLA_KAFKA_PORT=0
 
 finds ok sync 'fdatasync' --
-finds ok room 'are free' --
+finds ok space 'are free' --
 finds ok addresses '127.0.0.1' --
 env -u FLOTILLA_DATA_DIR flotilla local start --nodes 1 --dir "$directory/c" >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
 port=${FLOTILLA_BOOTSTRAP##*:}
 finds consider ports "client-port $port is in use" -- --client-port "$port"
-finds ok addresses "node 2 answers" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
+finds ok addresses "node 2 is reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 data=$directory/c/node-1/data
 finds change disk 'belongs to node 1, not 2' -- --data-dir "$data" --node-id 2 --cluster-id "$(sed -n 's/^cluster=//p' "$data/identity")"
 finds change disk 'belongs to cluster' -- --data-dir "$data" --cluster-id another
 finds change disk 'identity is a file' -- --data-dir "$data/identity"
 flotilla local stop --dir "$directory/c" >/dev/null
-finds consider addresses "node 2 does not answer" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
+finds consider addresses "node 2 is not reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 finds change addresses 'advertise-host no-such-host.invalid' -- --advertise-host no-such-host.invalid
-finds change addresses 'told to connect to 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.0.1
-finds ok addresses 'told to connect to 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1 # a host's own name on Debian
-finds change addresses '192.0.2.7 is this node' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2
+finds change addresses 'advertises 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.0.1
+finds ok addresses 'advertises 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1 # a host's own name on Debian
+finds change addresses 'lists this node as 192.0.2.7' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2
 finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --client-port 9192
 (
     unset FLOTILLA_CLIENT_PORT FLOTILLA_HTTP_PORT FLOTILLA_KAFKA_PORT

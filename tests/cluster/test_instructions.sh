@@ -23,6 +23,6 @@ count "$directory/bin" || fail "the other measurements must not fail for want of
 [ "$(figure instructions)" = null ] && grep -q 'install valgrind' "$directory/out" || fail "nothing says what is missing"
 
 ln -s /bin/false "$directory/bin/vgdb"
-! count "$directory/bin:$PATH" && grep -q "count did not come" "$directory/out" || fail "a count that failed is not told"
+! count "$directory/bin:$PATH" && grep -q "did not report its count" "$directory/out" || fail "a count that failed is not told"
 
 [ -z "$(ls -A "$directory/scratch")" ] || fail "left behind: $(ls -A "$directory/scratch")"
