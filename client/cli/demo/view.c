@@ -99,9 +99,9 @@ static void print_plain(const struct demo_view *v, const struct fleet *f, const 
         printf("%s %s %s", i > 0 ? "," : "", f->readers[i],
                cli_count(count, sizeof(count), v->last_count[i + 1]));
     }
-    fputs("; partitions led by node", stdout);
+    fputs("; leaders", stdout);
     for (unsigned i = 0; i < node_count; i++) {
-        printf(nodes[i].down ? " %u: killed" : " %u: %" PRIu32, i + 1, nodes[i].leads);
+        printf(nodes[i].down ? " node%u=killed" : " node%u=%" PRIu32, i + 1, nodes[i].leads);
     }
     putchar('\n');
     fflush(stdout);
