@@ -1,4 +1,5 @@
-/* A partition's engine with a clock, and the service that all of a node's coordinators share. */
+/* Starts and stops a partition's coordinator, and connects its engine to the clock, the log and the
+ * clients. */
 #include "node/coordinator/coordinator.h"
 
 #include "node/base/memory.h"
@@ -8,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TURN_NS = 10 * 1000 * 1000 }; /* that groups may take of a loop turn */
+enum { TIME_SLICE_NS = 10 * 1000 * 1000 }; /* Time that the engine may use in one loop iteration. */
 
 /* ---- time ---- */
 
-/* For events that store no wall-clock time. */
+/* Returns the time without the wall clock, for events that store no timestamp. */
 static struct engine_time monotonic_time(struct env *env)
 {
     return (struct engine_time){.now_ms = env_clock_ns(env) / 1000000u};
@@ -29,7 +30,7 @@ struct engine_time coordinator_time(const struct coordinator *c)
 
 static void on_timer(struct env_timer *timer);
 
-static const struct engine_topics *look_at_topics(struct coordinator *c)
+static const struct engine_topics *refresh_topics(struct coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     uint64_t version = 0;
@@ -44,7 +45,7 @@ static const struct engine_topics *look_at_topics(struct coordinator *c)
 static void run(struct coordinator *c)
 {
     struct engine_time time = coordinator_time(c);
-    uint64_t next_ms = engine_run(c->engine, look_at_topics(c), time);
+    uint64_t next_ms = engine_run(c->engine, refresh_topics(c), time);
     struct env *env = c->service->options.env;
     if (next_ms == UINT64_MAX)
         env_timer_stop(env, &c->timer);
@@ -63,7 +64,7 @@ static void on_task(struct env_task *task)
     run(container_of(task, struct coordinator, task));
 }
 
-/* At the end of this loop turn: with all that the turn has brought. */
+/* Runs the engine at the end of this loop iteration, so it handles all of the iteration's events together. */
 static void run_soon(struct coordinator *c)
 {
     env_defer(c->service->options.env, &c->task, on_task);
@@ -71,26 +72,27 @@ static void run_soon(struct coordinator *c)
 
 /* ---- effects ---- */
 
-/* A step on its way through the log; the coordinator may be gone when it comes back. */
-struct flight {
+/* A transition that is being replicated. It may complete after the coordinator has stopped. */
+struct pending_write {
     struct outbox_req outbox;
-    struct engine_step *step;
+    struct engine_transition *transition;
     struct groups *service;
-    struct coordinator *coordinator; /* NULL: gone */
+    struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct queue node;
 };
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
 {
-    struct flight *f = container_of(outbox, struct flight, outbox);
+    struct pending_write *f = container_of(outbox, struct pending_write, outbox);
     struct coordinator *c = f->coordinator;
     if (status != 0 && c != NULL)
-        LOG(f->service->options.logger, LOG_DEBUG, "a step of a group was not replicated",
+        LOG(f->service->options.logger, LOG_DEBUG, "failed to replicate a consumer group transition",
             "error=%s reason=\"%s\"", error_name(status), message != NULL ? message : "");
     queue_remove(&f->node);
-    /* Who wrote it down or not will be known to the new coordinator; clients ask that one. */
-    engine_step_done(f->step, status == ERR_OUTCOME_UNKNOWN ? ERR_NOT_LEADER : status,
-                     monotonic_time(f->service->options.env));
+    /* If leadership was lost, the write may have committed. Report NOT_LEADER, so the client retries on the
+     * new coordinator. */
+    engine_transition_done(f->transition, status == ERR_OUTCOME_UNKNOWN ? ERR_NOT_LEADER : status,
+                           monotonic_time(f->service->options.env));
     free(f);
     if (c == NULL)
         return;
@@ -98,21 +100,21 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     run_soon(c);
 }
 
-static void replicate(void *data, struct engine_step *step)
+static void replicate(void *data, struct engine_transition *transition)
 {
     struct coordinator *c = data;
-    struct flight *f = memory_zalloc(sizeof(*f));
-    f->step = step;
+    struct pending_write *f = memory_zalloc(sizeof(*f));
+    f->transition = transition;
     f->service = c->service;
     f->coordinator = c;
-    queue_push(&c->flights, &f->node);
-    outbox_add(&c->state->outbox, engine_step_records(step), &f->outbox, on_replicated);
+    queue_push(&c->pending_writes, &f->node);
+    outbox_add(&c->state->outbox, engine_transition_records(transition), &f->outbox, on_replicated);
 }
 
-static void answer(void *data, void *request, int status, const char *message, int64_t epoch)
+static void respond(void *data, void *request, int status, const char *message, int64_t epoch)
 {
     const struct groups_options *o = &((struct coordinator *)data)->service->options;
-    o->answer(o->data, request, status, message, epoch);
+    o->respond(o->data, request, status, message, epoch);
 }
 
 static bool push(void *data, struct engine_connection *connection, const struct engine_push *p)
@@ -126,15 +128,15 @@ static void note(void *data, const struct engine_note *n)
     groups_note(((struct coordinator *)data)->service, n);
 }
 
-/* The loop's clock stands still during a turn. */
-static bool is_late(void *data)
+/* Returns true if the time slice is used up. env_now_ns is the cached start of the loop iteration. */
+static bool should_yield(void *data)
 {
     struct env *env = ((struct coordinator *)data)->service->options.env;
-    return env_clock_ns(env) > env_now_ns(env) + TURN_NS;
+    return env_clock_ns(env) > env_now_ns(env) + TIME_SLICE_NS;
 }
 
 static const struct engine_effects effects = {
-    .replicate = replicate, .answer = answer, .push = push, .note = note, .is_late = is_late};
+    .replicate = replicate, .respond = respond, .push = push, .note = note, .should_yield = should_yield};
 
 /* ---- start, stop ---- */
 
@@ -150,14 +152,14 @@ void coordinator_start(struct group_state *state, uint64_t term)
 {
     if (state->coordinator != NULL && state->coordinator->term == term)
         return;
-    coordinator_stop(state); /* somebody else led in between */
+    coordinator_stop(state); /* Another node may have led since the previous term. */
     struct groups *service = state->service;
     struct coordinator *c = memory_zalloc(sizeof(*c));
     c->service = service;
     c->state = state;
     c->term = term;
-    queue_init(&c->flights);
-    queue_init(&c->forgets);
+    queue_init(&c->pending_writes);
+    queue_init(&c->deletions);
     c->topics_version = UINT64_MAX;
     queue_push(&service->coordinators, &c->node);
     state->coordinator = c;
@@ -181,12 +183,12 @@ void coordinator_stop(struct group_state *state)
     env_task_cancel(env, &c->task);
     classic_coordinator_destroy(c->classic);
     engine_destroy(c->engine);
-    while (!queue_empty(&c->flights)) {
-        struct flight *f = QUEUE_ENTRY(queue_first(&c->flights), struct flight, node);
+    while (!queue_empty(&c->pending_writes)) {
+        struct pending_write *f = QUEUE_ENTRY(queue_first(&c->pending_writes), struct pending_write, node);
         queue_remove(&f->node);
         f->coordinator = NULL;
     }
-    coordinator_detach_forgets(c);
+    coordinator_detach_deletions(c);
     queue_remove(&c->node);
     free(c);
 }
@@ -240,6 +242,7 @@ void groups_connection_lost(struct groups *g, struct engine_connection *connecti
     if (!had_members)
         return;
     QUEUE_FOREACH (node, &g->coordinators) {
-        run_soon(QUEUE_ENTRY(node, struct coordinator, node)); /* its timer may be too late now */
+        /* The grace period may end before the timer fires. */
+        run_soon(QUEUE_ENTRY(node, struct coordinator, node));
     }
 }

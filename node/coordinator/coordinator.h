@@ -1,6 +1,12 @@
-/* The groups that this node coordinates: one coordinator per partition of __consumer_offsets that it leads,
- * which drives that partition's engine (engine.h) with the node's clock, and carries its effects to the log,
- * to requests and to connections. Loop only. */
+/* The consumer group coordinators of one node.
+ *
+ * A node has one struct coordinator for each partition of __consumer_offsets that it leads, and one struct
+ * groups that they all share. A coordinator drives the partition's two group state machines (native/engine.h
+ * and classic/classic.h) with the node's clock, appends their records to the partition's log, and delivers
+ * their responses.
+ *
+ * A coordinator exists for one leader term only. Everything that must outlive it is in the replicated state
+ * (state.h). All functions run on the event loop thread. */
 #ifndef COORDINATOR_COORDINATOR_H
 #define COORDINATOR_COORDINATOR_H
 
@@ -19,16 +25,17 @@ struct groups_options {
     struct logger *logger;
     struct metrics *metrics;
     struct engine_settings engine;
-    uint64_t offsets_retention_ms; /* of a group without members, and of unsubscribed topics */
-    uint64_t expiry_check_ms;      /* 0: never */
-    /* The cluster's topics, or NULL while they are not known; they stay in place until the next call.
-     * `version` changes when they do. */
+    uint64_t offsets_retention_ms; /* Offset retention for empty groups and unsubscribed topics. */
+    uint64_t expiry_check_ms;      /* Interval between expiry passes; 0 disables them. */
+    /* Returns the cluster's topics, or NULL while they are unknown. The result is valid until the next call.
+     * `version` changes whenever the topics change. */
     const struct engine_topics *(*topics)(void *data, uint64_t *version);
     bool (*topic_exists)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
-    /* NULL if this node does not know the topic. Valid until the cluster metadata changes. */
+    /* Returns the topic's name, or NULL if this node does not know the topic. The result is valid until the
+     * cluster metadata changes. */
     const char *(*topic_name)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
-    void (*answer)(void *data, void *request, int status, const char *message, int64_t epoch);
+    void (*respond)(void *data, void *request, int status, const char *message, int64_t epoch);
     struct classic_options classic;
     void *data;
 };
@@ -40,73 +47,77 @@ struct groups_stats {
 };
 
 struct groups *groups_create(const struct groups_options *options);
-void groups_destroy(struct groups *g); /* no partition may have its state machine any more */
+/* All partitions that use the state machine must be closed first. */
+void groups_destroy(struct groups *g);
 /* Returns the state machine to register for OFFSETS_TOPIC. */
 const struct partition_state_machine *groups_state_machine(const struct groups *g);
 const struct groups_stats *groups_stats(const struct groups *g);
 
-/* NULL: this replica does not coordinate, or not yet. */
+/* Returns the partition's coordinator, or NULL if this replica is not a leader that is ready to serve. */
 struct coordinator *coordinator_of(struct partition *p);
-/* Of the Kafka protocol's groups. */
+/* Returns the part of the coordinator that manages Kafka (classic) groups. */
 struct classic_coordinator *coordinator_classic(struct coordinator *c);
 struct engine_time coordinator_time(const struct coordinator *c);
 
-/* See the functions of the same names in engine.h. */
+/* These three functions call their counterparts in engine.h with the current time. */
 void coordinator_join(struct coordinator *c, struct engine_join *join);
 int coordinator_heartbeat(struct coordinator *c, const char *group, const char *member_id, int64_t epoch,
                           struct partition_set *owned);
 void coordinator_leave(struct coordinator *c, const char *group, const char *member_id,
                        const char *instance_id, void *request);
-/* The members behind the connection are without one from now on. */
+/* Marks all members that used the connection as disconnected, which starts their grace period. */
 void groups_connection_lost(struct groups *g, struct engine_connection *connection);
 
-/* Removes a group without members, or only these offsets, whose topics no member may subscribe to. Calls back
- * exactly once, never from inside, with 0 when that is committed; ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP.
- * Many offsets go one batch after the other, the group itself last: after an error some may be gone. Nothing
- * of `group` or `offsets` is referenced after the call. */
+/* A request to delete an empty group (`offsets` is NULL) or selected offsets of a group. No member may
+ * subscribe to the topics of the selected offsets.
+ *
+ * The callback runs exactly once, never from inside the call. Its status is 0 once the deletion is committed,
+ * ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP or a replication error. A large deletion takes several batches and
+ * removes the group itself last, so some offsets may be gone after an error. `group` and `offsets` are
+ * copied. */
 struct group_forget_req {
     void *data;
-    void (*cb)(struct group_forget_req *req, int status); /* private from here */
+    void (*cb)(struct group_forget_req *req, int status); /* The remaining fields are private. */
     struct outbox_req outbox;
     struct env_task task;
     int status;
-    struct coordinator *coordinator; /* NULL: gone */
-    struct queue node;               /* in its forgets */
+    struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
+    struct queue node;               /* Link in coordinator->deletions. */
     char *group;
     struct partition_set offsets;
-    bool whole_group;
-    bool complete; /* the batch under way is the last */
+    bool entire_group;
+    bool complete; /* True if the batch in flight is the last one. */
 };
 void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
                         struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status));
 
-/* ---- questions; the caller has confirmed leadership ---- */
+/* ---- queries; the caller must have confirmed leadership ---- */
 
 enum { GROUP_STATE_EMPTY, GROUP_STATE_RECONCILING, GROUP_STATE_STABLE };
 struct group_info {
     const char *name;
     int state;
-    const char *protocol, *assignor; /* "" when only offsets are committed under the name */
+    const char *protocol, *assignor; /* Empty if the group has only committed offsets. */
     int64_t epoch;
     size_t members;
-    const struct consumer_group *group; /* its members, or NULL */
+    const struct consumer_group *group; /* The native group with its members, or NULL. */
 };
 void coordinator_each_group(const struct coordinator *c,
                             void (*each)(void *data, const struct group_info *info), void *data);
-/* False: there is no such group. */
+/* Fills `info`. Returns false if the group does not exist. */
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
-/* The members of a group, as far as its committed offsets depend on them. */
+/* The subscriptions of a group's members, which decide whether an offset may be deleted. */
 struct group_subscriptions {
-    struct subscriptions topics; /* empty if the group has no members or does not exist */
-    bool stable;                 /* it has members and is not rebalancing */
-    bool not_consumers;          /* its members use another protocol type; `topics` is unknown */
+    struct subscriptions topics; /* Empty if the group has no members or does not exist. */
+    bool stable;                 /* True if the group has members and is not rebalancing. */
+    bool not_consumers;          /* True if the protocol type is not "consumer", so `topics` is unknown. */
 };
-/* Close `out->topics` before the group changes. */
+/* Collects the group's subscriptions. The caller must close `out->topics` before the group changes. */
 void coordinator_subscriptions(const struct coordinator *c, const char *group,
                                struct group_subscriptions *out);
 uint64_t coordinator_heartbeat_age_ms(const struct coordinator *c, const char *group, const char *member_id);
 
-/* Forgets what has expired, besides the regular rounds. */
+/* Runs an expiry pass immediately, in addition to the periodic ones. */
 void coordinator_expire(struct coordinator *c);
 
 #endif

@@ -1,4 +1,4 @@
-/* What coordinator.c, expiry.c, delete.c and groups.c share. */
+/* Private declarations shared by the source files of the coordinator. */
 #ifndef COORDINATOR_COORDINATOR_INTERNAL_H
 #define COORDINATOR_COORDINATOR_INTERNAL_H
 
@@ -11,10 +11,10 @@ struct groups {
     struct partition_state_machine machine;
     struct queue coordinators;
     struct groups_stats stats;
-    size_t classic_bytes; /* of the members of classic groups */
+    size_t classic_bytes; /* Memory used by the members of all classic groups. */
     struct metric counters[GROUPS_METRICS];
     struct metric gauges[GROUPS_GAUGES];
-    uint64_t log_window_ms; /* the second at hand, and its lines */
+    uint64_t log_window_s; /* The second for which log messages are being counted. */
     unsigned log_lines, log_suppressed;
 };
 
@@ -24,26 +24,26 @@ struct coordinator {
     struct engine *engine;
     struct classic_coordinator *classic;
     uint64_t term;
-    struct queue node;    /* in the service's */
-    struct queue flights; /* steps under way */
-    struct queue forgets; /* group_forget_req under way */
+    struct queue node;           /* Link in service->coordinators. */
+    struct queue pending_writes; /* Transitions that are being replicated. */
+    struct queue deletions;      /* Deletion requests in progress. */
     struct env_timer timer, expiry;
     struct env_task task;
-    uint64_t topics_version; /* that the engine knows */
+    uint64_t topics_version; /* Version of the topic list that the engine last saw. */
 };
 
-/* The removal of what is known of a group besides its offsets; nobody may be in it. */
-void coordinator_forget_members(struct coordinator *c, const char *group, struct group_records *records);
+/* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
+void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records);
 /* Returns true if the set includes the topic, or might because this node does not know its name. */
 bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
                                const uint8_t topic_id[TOPIC_ID_SIZE]);
-/* The coordinator stops: removals end with the batch that is under way. */
-void coordinator_detach_forgets(struct coordinator *c);
+/* Detaches the deletion requests from a stopping coordinator. Each ends after its batch in flight. */
+void coordinator_detach_deletions(struct coordinator *c);
 
-/* Counts and logs what has happened to a member. */
+/* Counts and logs a membership change. */
 void groups_note(struct groups *g, const struct engine_note *n);
-/* The same for a classic group. `member_id` "": about the group. */
-void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *what,
+/* Logs an event of a classic group. `member_id` is empty if the event concerns the entire group. */
+void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *message,
                          int32_t generation, size_t members);
 
 #endif

@@ -3,7 +3,7 @@
 #include "node/coordinator/coordinator_internal.h"
 #include <stdlib.h>
 
-static void forget_batch(struct group_forget_req *req);
+static void delete_batch(struct group_forget_req *req);
 
 static void end(struct group_forget_req *req, int status)
 {
@@ -28,10 +28,10 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     else if (req->coordinator == NULL)
         end(req, ERR_NOT_LEADER);
     else
-        forget_batch(req);
+        delete_batch(req);
 }
 
-static void forget_record(const char *group, Flotilla__GroupRecord kind, struct group_records *records)
+static void add_tombstone(const char *group, Flotilla__GroupRecord kind, struct group_records *records)
 {
     Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
     key.group = (char *)(uintptr_t)group;
@@ -39,13 +39,13 @@ static void forget_record(const char *group, Flotilla__GroupRecord kind, struct 
     group_records_add(records, &key, NULL);
 }
 
-void coordinator_forget_members(struct coordinator *c, const char *group, struct group_records *records)
+void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records)
 {
     if (group_table_find(&c->state->groups, group) != NULL)
-        forget_record(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);
+        add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);
     if (classic_table_find(&c->state->classic, group) != NULL) {
-        forget_record(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
-        classic_coordinator_forget_group(c->classic, group);
+        add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
+        classic_coordinator_delete_group(c->classic, group);
     }
 }
 
@@ -69,7 +69,7 @@ static bool is_in_use(const struct group_forget_req *req)
     struct group_subscriptions group;
     if (!has_members(c, req->group))
         return false;
-    if (req->whole_group)
+    if (req->entire_group)
         return true;
     bool subscribed = false;
     coordinator_subscriptions(c, req->group, &group);
@@ -85,8 +85,9 @@ static void end_soon(struct group_forget_req *req, int status)
     env_defer(req->coordinator->service->options.env, &req->task, on_ended);
 }
 
-/* Somebody may have joined since the last one. */
-static void forget_batch(struct group_forget_req *req)
+/* Proposes the next batch of tombstones. Repeats the membership check, because a member may have joined since
+ * the previous batch. */
+static void delete_batch(struct group_forget_req *req)
 {
     struct coordinator *c = req->coordinator;
     struct group_records records;
@@ -95,9 +96,9 @@ static void forget_batch(struct group_forget_req *req)
         return;
     }
     group_records_init(&records);
-    req->complete = offsets_forget(c->state, req->group, req->whole_group ? NULL : &req->offsets, &records);
-    if (req->complete && req->whole_group)
-        coordinator_forget_members(c, req->group, &records);
+    req->complete = offsets_delete(c->state, req->group, req->entire_group ? NULL : &req->offsets, &records);
+    if (req->complete && req->entire_group)
+        coordinator_delete_group_state(c, req->group, &records);
     if (records.count > 0)
         outbox_add(&c->state->outbox, &records, &req->outbox, on_replicated);
     else
@@ -112,20 +113,20 @@ void coordinator_forget(struct coordinator *c, const char *group, const struct p
                                      .cb = cb,
                                      .coordinator = c,
                                      .group = memory_strdup(group),
-                                     .whole_group = offsets == NULL};
+                                     .entire_group = offsets == NULL};
     if (offsets != NULL)
         partition_set_copy(&req->offsets, offsets);
-    queue_push(&c->forgets, &req->node);
+    queue_push(&c->deletions, &req->node);
     if (is_known(c->state, group) || has_members(c, group))
-        forget_batch(req);
+        delete_batch(req);
     else
         end_soon(req, ERR_UNKNOWN_GROUP);
 }
 
-void coordinator_detach_forgets(struct coordinator *c)
+void coordinator_detach_deletions(struct coordinator *c)
 {
-    while (!queue_empty(&c->forgets)) {
-        struct group_forget_req *req = QUEUE_ENTRY(queue_first(&c->forgets), struct group_forget_req, node);
+    while (!queue_empty(&c->deletions)) {
+        struct group_forget_req *req = QUEUE_ENTRY(queue_first(&c->deletions), struct group_forget_req, node);
         queue_remove(&req->node);
         req->coordinator = NULL;
     }

@@ -1,25 +1,28 @@
-/* What a coordinator forgets by itself: groups that have been without members for long, with their offsets,
- * old offsets of topics that a stable group no longer subscribes to (KIP-496), and the offsets of topics that
- * are gone. */
+/* The periodic expiry pass. It deletes groups that have been empty for the retention period, with their
+ * offsets; old offsets of topics that a stable group no longer subscribes to (KIP-496); and the offsets of
+ * deleted topics. */
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* An offset of a topic that this node does not know is of a deleted one when it is older than this: no node's
- * tables are so far behind. */
+/* If an offset is older than this and its topic is unknown, the topic was deleted. No node's cluster metadata
+ * lags this much. */
 enum { ORPHAN_AGE_MS = 10 * 60 * 1000 };
 
 struct expiry {
     struct coordinator *coordinator;
     struct group_records records;
     const char *group;
-    int64_t unused_before_ms; /* what a group without members committed before this goes */
-    int64_t orphan_before_ms; /* likewise what stands for no topic; INT64_MIN: topics are not known */
-    bool in_use;              /* the group has members, or had some not long ago */
-    size_t unused;            /* offsets of this group that are older than the retention */
-    size_t kept; /* offsets of this group; what is too much for one batch waits for the next round */
-    bool has_subscriptions; /* they are decoded only for a group in use that has an old offset */
+    int64_t unused_before_ms; /* Unused offsets that were committed before this time expire. */
+    /* Cutoff for offsets of unknown topics; INT64_MIN while the topic list is unavailable. */
+    int64_t orphan_before_ms;
+    bool in_use;   /* True if the group had members within the retention period. */
+    size_t unused; /* Number of the group's offsets that exceeded the retention. */
+    /* Number of offsets that remain, including expired ones that did not fit into the batch. */
+    size_t kept;
+    /* Subscriptions are decoded lazily, only for a group in use that has an old offset. */
+    bool has_subscriptions;
     struct group_subscriptions subscriptions;
 };
 
@@ -43,19 +46,20 @@ static void expire_entry(void *data, const struct offsets_entry *entry)
     struct expiry *x = data;
     bool unused = entry->commit_time_ms < x->unused_before_ms && (!x->in_use || is_unsubscribed(x, entry));
     x->unused += unused;
-    bool goes = unused || is_orphan(x, entry);
-    if (!goes || !offsets_forget_one(x->group, entry, &x->records))
+    bool expired = unused || is_orphan(x, entry);
+    if (!expired || !offsets_delete_one(x->group, entry, &x->records))
         x->kept++;
 }
 
 static void on_expired(struct outbox_req *req, int status, const char *message)
 {
-    (void)status; /* it is tried again in the next round */
+    (void)status; /* The next pass retries a failed deletion. */
     (void)message;
     free(req);
 }
 
-/* A group counts as empty since its last member left; one that never had members, since its last commit. */
+/* Returns true if the group has members or pending changes, or had members at or after `since_ms`. For a
+ * group that never had members, only the commit times count. */
 static bool is_in_use(const struct coordinator *c, const char *name, int64_t since_ms)
 {
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
@@ -63,23 +67,23 @@ static bool is_in_use(const struct coordinator *c, const char *name, int64_t sin
            (g != NULL && (g->members != NULL || g->empty_since_ms >= since_ms));
 }
 
-static void log_expiry(const struct expiry *x, bool whole_group)
+static void log_expiry(const struct expiry *x, bool entire_group)
 {
     char name[GROUP_NAME_MAX * 4 + 3];
     LOG(x->coordinator->service->options.logger, LOG_INFO,
-        whole_group ? "expiry deletes a consumer group" : "expiry deletes committed offsets",
+        entire_group ? "deleting an expired consumer group" : "deleting expired committed offsets",
         "consumer_group=%s offsets=%zu reason=%s unused_before_ms=%" PRId64,
         logger_quote(name, sizeof(name), x->group), x->records.count,
-        x->unused > 0 || whole_group ? "offsets-retention" : "topic-deleted", x->unused_before_ms);
+        x->unused > 0 || entire_group ? "offsets-retention" : "topic-deleted", x->unused_before_ms);
 }
 
-static void submit(struct expiry *x, bool whole_group)
+static void submit(struct expiry *x, bool entire_group)
 {
     struct coordinator *c = x->coordinator;
-    log_expiry(x, whole_group);
+    log_expiry(x, entire_group);
     c->service->stats.expired_offsets += x->records.count;
-    if (whole_group)
-        coordinator_forget_members(c, x->group, &x->records);
+    if (entire_group)
+        coordinator_delete_group_state(c, x->group, &x->records);
     outbox_add(&c->state->outbox, &x->records, memory_zalloc(sizeof(struct outbox_req)), on_expired);
 }
 
@@ -91,10 +95,10 @@ static void expire_group(void *data, const char *name)
     group_records_init(&x.records);
     offsets_table_each(x.coordinator->state->offsets, name, expire_entry, &x);
     subscriptions_close(&x.subscriptions.topics);
-    bool whole_group = !x.in_use && x.kept == 0;
-    /* What was committed just now is not in the table yet: the next round sees it. */
-    if ((whole_group || x.records.count > 0) && !offsets_commit_under_way(x.coordinator->state, name))
-        submit(&x, whole_group);
+    bool entire_group = !x.in_use && x.kept == 0;
+    /* A commit in flight is not in the table yet, so leave its group to the next pass. */
+    if ((entire_group || x.records.count > 0) && !offsets_commit_in_flight(x.coordinator->state, name))
+        submit(&x, entire_group);
     group_records_close(&x.records);
 }
 
@@ -102,22 +106,22 @@ void coordinator_expire(struct coordinator *c)
 {
     const struct groups_options *o = &c->service->options;
     int64_t now_ms = coordinator_time(c).wall_ms, retention_ms = (int64_t)o->offsets_retention_ms;
-    /* After the time was read: if the clock steps in between, this call detects it. */
+    /* Check the clock after reading it, so a clock step in between is detected. */
     if (!partition_clock_trusted(c->state->partition))
         return;
     int64_t orphan_age_ms = retention_ms < ORPHAN_AGE_MS ? retention_ms : ORPHAN_AGE_MS;
     uint64_t version;
-    const struct expiry round = {
+    const struct expiry pass = {
         .coordinator = c,
         .unused_before_ms = now_ms - retention_ms,
         .orphan_before_ms = o->topics(o->data, &version) != NULL ? now_ms - orphan_age_ms : INT64_MIN,
     };
-    offsets_table_each_group(c->state->offsets, expire_group, (void *)(uintptr_t)&round);
+    offsets_table_each_group(c->state->offsets, expire_group, (void *)(uintptr_t)&pass);
     for (const struct consumer_group *g = c->state->groups.groups; g != NULL; g = g->hh.next)
         if (g->members == NULL && !offsets_table_has_group(c->state->offsets, g->name))
-            expire_group((void *)(uintptr_t)&round, g->name);
+            expire_group((void *)(uintptr_t)&pass, g->name);
     for (const struct classic_entry *e = c->state->classic.entries; e != NULL; e = e->hh.next)
         if (!offsets_table_has_group(c->state->offsets, e->group) &&
             group_table_find(&c->state->groups, e->group) == NULL)
-            expire_group((void *)(uintptr_t)&round, e->group);
+            expire_group((void *)(uintptr_t)&pass, e->group);
 }

@@ -1,4 +1,5 @@
-/* What all of a node's coordinators share: metrics, the log, and answers about groups. */
+/* Implements the parts that all coordinators of a node share: metrics, membership logging and group
+ * queries. */
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "proto/kafka/consumer_protocol.h"
@@ -6,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Lines about members per second; a thousand members that come at once fill no disk. */
+/* Rate limit for membership log messages, so a mass join cannot fill the disk. */
 enum { LOG_LINES_PER_S = 50 };
 
 /* ---- metrics ---- */
@@ -39,8 +40,9 @@ static double read_reconciling(void *data)
     size_t count = 0;
     QUEUE_FOREACH (node, &g->coordinators) {
         const struct coordinator *c = QUEUE_ENTRY(node, struct coordinator, node);
-        for (const struct consumer_group *of = c->state->groups.groups; of != NULL; of = of->hh.next)
-            count += !consumer_group_is_stable(of);
+        for (const struct consumer_group *stored = c->state->groups.groups; stored != NULL;
+             stored = stored->hh.next)
+            count += !consumer_group_is_stable(stored);
     }
     return (double)count;
 }
@@ -52,25 +54,30 @@ static void add_metrics(struct groups *g)
         const char *name, *help, *labels;
         const uint64_t *value;
     } counters[GROUPS_METRICS] = {
-        {"flotilla_group_changes_total", "Changes of groups' members.", "change=\"joined\"", &s->joined},
-        {"flotilla_group_changes_total", "Changes of groups' members.", "change=\"returned\"", &s->returned},
-        {"flotilla_group_changes_total", "Changes of groups' members.", "change=\"replaced\"", &s->replaced},
-        {"flotilla_group_changes_total", "Changes of groups' members.", "change=\"left\"", &s->left},
-        {"flotilla_group_changes_total", "Changes of groups' members.", "change=\"died\"", &s->died},
-        {"flotilla_group_steps_total", "Committed changes of groups' states, as their coordinator.", "",
-         &s->steps},
-        {"flotilla_group_offsets_expired_total", "Committed offsets that were forgotten after their time.",
-         "", &s->expired_offsets},
+        {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"joined\"",
+         &s->joined},
+        {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"returned\"",
+         &s->returned},
+        {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"replaced\"",
+         &s->replaced},
+        {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"left\"", &s->left},
+        {"flotilla_group_changes_total", "Consumer group membership changes.", "change=\"died\"", &s->died},
+        {"flotilla_group_steps_total",
+         "Consumer group state transitions committed by this node as coordinator.", "", &s->steps},
+        {"flotilla_group_offsets_expired_total", "Committed offsets deleted by expiry.", "",
+         &s->expired_offsets},
     };
     for (unsigned i = 0; i < GROUPS_METRICS; i++)
         metrics_add_counter(g->options.metrics, &g->counters[i], counters[i].name, counters[i].help,
                             counters[i].labels, counters[i].value);
     metrics_add_gauge(g->options.metrics, &g->gauges[0], "flotilla_groups",
-                      "Groups with members, or with a past, that this node coordinates.", "", read_groups, g);
+                      "Native consumer groups that this node coordinates, including empty ones.", "",
+                      read_groups, g);
     metrics_add_gauge(g->options.metrics, &g->gauges[1], "flotilla_group_members",
                       "Members of the groups that this node coordinates.", "", read_members, g);
     metrics_add_gauge(g->options.metrics, &g->gauges[2], "flotilla_groups_reconciling",
-                      "Groups whose partitions are not all where they should be.", "", read_reconciling, g);
+                      "Native consumer groups that have not reached their target assignment.", "",
+                      read_reconciling, g);
 }
 
 static void remove_metrics(struct groups *g)
@@ -111,14 +118,14 @@ const struct groups_stats *groups_stats(const struct groups *g)
     return &g->stats;
 }
 
-/* ---- what happens to members ---- */
+/* ---- membership logging ---- */
 
 static const char *const changes[] = {
     [MEMBER_JOINED] = "a member joined",
-    [MEMBER_RETURNED] = "a member is back",
-    [MEMBER_REPLACED] = "a member was replaced by its successor",
+    [MEMBER_RETURNED] = "a member reconnected",
+    [MEMBER_REPLACED] = "a static member was replaced",
     [MEMBER_LEFT] = "a member left",
-    [MEMBER_DIED] = "a member is given up",
+    [MEMBER_DIED] = "a member timed out",
 };
 
 static void count_note(struct groups_stats *s, enum engine_change change)
@@ -133,11 +140,11 @@ static void count_note(struct groups_stats *s, enum engine_change change)
 static bool may_log(struct groups *g)
 {
     uint64_t second = env_now_ms(g->options.env) / 1000;
-    if (second != g->log_window_ms) {
+    if (second != g->log_window_s) {
         if (g->log_suppressed > 0)
-            LOG(g->options.logger, LOG_INFO, "more changes of members than lines", "lines_left_out=%u",
-                g->log_suppressed);
-        g->log_window_ms = second;
+            LOG(g->options.logger, LOG_INFO, "membership log messages suppressed by rate limit",
+                "lines_left_out=%u", g->log_suppressed);
+        g->log_window_s = second;
         g->log_lines = g->log_suppressed = 0;
     }
     if (g->log_lines == LOG_LINES_PER_S) {
@@ -162,18 +169,18 @@ void groups_note(struct groups *g, const struct engine_note *n)
         logger_quote(reason, sizeof(reason), n->reason));
 }
 
-void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *what,
+void groups_note_classic(struct groups *g, const char *group, const char *member_id, const char *message,
                          int32_t generation, size_t members)
 {
     char name[GROUP_NAME_MAX * 4 + 3], member[512];
     if (!may_log(g))
         return;
-    LOG(g->options.logger, LOG_INFO, what, "consumer_group=%s member=%s members=%zu generation=%" PRId32,
+    LOG(g->options.logger, LOG_INFO, message, "consumer_group=%s member=%s members=%zu generation=%" PRId32,
         logger_quote(name, sizeof(name), group), logger_quote(member, sizeof(member), member_id), members,
         generation);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 static struct group_info describe(const char *name, const struct consumer_group *g)
 {
@@ -185,7 +192,7 @@ static struct group_info describe(const char *name, const struct consumer_group 
     info.epoch = g->epoch;
     info.members = consumer_group_size(g);
     if (info.members > 0 && info.assignor[0] == '\0')
-        info.assignor = "sticky"; /* the default */
+        info.assignor = "sticky"; /* An empty name selects the default assignor. */
     if (info.members > 0)
         info.state = consumer_group_is_stable(g) ? GROUP_STATE_STABLE : GROUP_STATE_RECONCILING;
     return info;
@@ -197,7 +204,7 @@ struct listing {
     void *data;
 };
 
-/* Those that have, or had, members come from their tables. */
+/* Lists a group that has only offsets. Other groups are listed from the native or the classic table. */
 static void list_named(void *data, const char *name)
 {
     const struct listing *l = data;

@@ -1,3 +1,4 @@
+/* Builds the outbox's record batches and proposes them to the partition. */
 #include "node/coordinator/outbox.h"
 
 #include "node/base/memory.h"
@@ -5,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A batch that has grown to this is proposed without waiting for the turn's end. */
+/* A batch of this size is proposed before the end of the loop iteration. */
 enum { OUTBOX_BATCH_BYTES = 512 * 1024 };
 
 struct outbox_batch {

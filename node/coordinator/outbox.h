@@ -1,6 +1,8 @@
-/* What a coordinator has to replicate. The records of one loop turn become one batch, in the order in which
- * they were added, and are proposed with acks=all at the turn's end: a hundred members' commits cost one
- * sync. */
+/* The outbox batches the records that a coordinator must replicate.
+ *
+ * It holds one batch under construction and the requests that wait for it. Records added during one loop
+ * iteration keep their order and are proposed together with acks=all at the end of the iteration, so a
+ * hundred offset commits cost one disk sync. */
 #ifndef COORDINATOR_OUTBOX_H
 #define COORDINATOR_OUTBOX_H
 
@@ -8,26 +10,27 @@
 #include "node/partition/partition.h"
 
 struct outbox {
-    struct partition *partition; /* private from here */
+    struct partition *partition; /* The remaining fields are private. */
     struct env *env;
     struct batch_builder builder;
-    struct queue waiting; /* outbox_req of the batch in the making */
+    struct queue waiting; /* Requests whose records are in `builder`. */
     struct env_task flush;
 };
 
 struct outbox_req {
     void *data;
-    struct queue node; /* private from here */
+    struct queue node; /* This and the following fields are private. */
     int status;
     const char *message;
     void (*cb)(struct outbox_req *req, int status, const char *message);
 };
 
 void outbox_init(struct outbox *o, struct partition *p);
-/* Proposes what is gathered. The partition does not have to outlive the callbacks that are still due. */
+/* Proposes any buffered records and frees the outbox. Outstanding callbacks may run after the partition is
+ * destroyed. */
 void outbox_close(struct outbox *o);
-/* All of `records` go into the same batch. Calls back exactly once, never from inside: 0 once they are
- * committed and applied, or partition_produce's error. */
+/* Copies all of `records` into one batch. The callback runs exactly once, never from inside the call, with 0
+ * once the records are committed and applied, or with the error of partition_produce. */
 void outbox_add(struct outbox *o, const struct group_records *records, struct outbox_req *req,
                 void (*cb)(struct outbox_req *req, int status, const char *message));
 

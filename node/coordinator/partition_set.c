@@ -1,3 +1,4 @@
+/* Implements set operations and protobuf conversion for struct partition_set. */
 #include "node/coordinator/partition_set.h"
 
 #include "node/base/memory.h"
@@ -91,7 +92,7 @@ bool partition_set_equal(const struct partition_set *a, const struct partition_s
     return true;
 }
 
-/* Walks both in order; `common` says which of a's items are wanted. */
+/* Copies to `out` the items of `a` that are in `b` (if `common`) or are not in `b` (otherwise). */
 static void select_items(const struct partition_set *a, const struct partition_set *b, bool common,
                          struct partition_set *out)
 {
@@ -124,7 +125,7 @@ void partition_set_add(struct partition_set *a, const struct partition_set *b)
     partition_set_sort(a);
 }
 
-/* ---- messages ---- */
+/* ---- protobuf conversion ---- */
 
 int partition_set_unpack(Flotilla__GroupPartitions *const *from, size_t count, struct partition_set *out)
 {

@@ -1,3 +1,4 @@
+/* Encodes records for __consumer_offsets. */
 #include "node/coordinator/records.h"
 
 #include "node/base/memory.h"

@@ -1,14 +1,15 @@
-/* Records on their way into __consumer_offsets, encoded one after the other. */
+/* A list of encoded records for __consumer_offsets. Their keys and values are stored consecutively in one
+ * buffer. */
 #ifndef COORDINATOR_RECORDS_H
 #define COORDINATOR_RECORDS_H
 
 #include "node/coordinator/native/group_table.h"
 
 struct group_record {
-    size_t at; /* in `bytes`: the key, then the value */
+    size_t at; /* Offset of the key in `bytes`; the value follows the key. */
     size_t key_size;
     size_t value_size;
-    bool removes; /* the value is null */
+    bool removes; /* True for a tombstone (null value). */
 };
 struct group_records {
     struct bytes bytes;
@@ -18,7 +19,7 @@ struct group_records {
 
 void group_records_init(struct group_records *r);
 void group_records_close(struct group_records *r);
-/* `value` NULL: removes the key. */
+/* Encodes and appends a record. A NULL `value` makes it a tombstone. */
 void group_records_add(struct group_records *r, const Flotilla__GroupKey *key, const ProtobufCMessage *value);
 
 #endif

@@ -1,4 +1,5 @@
-/* What one replica of __consumer_offsets derives from its committed records. Internal to this room. */
+/* The state that each replica of __consumer_offsets derives from its committed records. Private to
+ * node/coordinator. */
 #ifndef COORDINATOR_STATE_H
 #define COORDINATOR_STATE_H
 
@@ -7,27 +8,27 @@
 
 struct group_state {
     struct partition *partition;
-    struct groups *service; /* NULL: nobody is coordinated */
+    struct groups *service; /* NULL if the partition runs without a coordinator. */
     struct offsets_table *offsets;
     struct group_table groups;
     struct classic_table classic;
     struct outbox outbox;
-    struct queue commits;            /* offsets_commit_req in the outbox or in the log */
-    struct coordinator *coordinator; /* NULL: not this replica, or not yet */
+    struct queue commits;            /* Offset commits that are in the outbox or being replicated. */
+    struct coordinator *coordinator; /* NULL unless this replica is a ready leader. */
 };
 
-/* offsets_commit.c: some of the group's offsets are about to be in the table. */
-bool offsets_commit_under_way(const struct group_state *state, const char *group);
+/* Returns true if an offset commit of the group is being replicated. Defined in offsets_commit.c. */
+bool offsets_commit_in_flight(const struct group_state *state, const char *group);
 
-/* coordinator.c */
+/* These three functions are defined in coordinator.c. */
 void coordinator_start(struct group_state *state, uint64_t term);
 void coordinator_stop(struct group_state *state);
 struct engine *coordinator_engine(struct coordinator *c);
 
-/* offsets.c: the removal of the group's offsets, of all or (not NULL) of these. A group may have more than
- * fit into a batch. False: `records` has enough for one, and something is left out. */
-bool offsets_forget(const struct group_state *state, const char *group,
+/* Adds tombstones for the group's offsets in `partitions`, or for all of them if it is NULL. Returns false if
+ * `records` reached the batch size limit and some offsets were omitted. Defined in offsets.c. */
+bool offsets_delete(const struct group_state *state, const char *group,
                     const struct partition_set *partitions, struct group_records *records);
-bool offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records);
+bool offsets_delete_one(const char *group, const struct offsets_entry *entry, struct group_records *records);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements subscription sets as hash tables of topic names and patterns. */
 #include "node/coordinator/subscriptions.h"
 #include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
@@ -5,7 +6,7 @@
 #include <stdlib.h>
 
 struct subscribed_name {
-    UT_hash_handle hh; /* its key is the name */
+    UT_hash_handle hh; /* The hash key is the topic name or pattern. */
 };
 
 static bool contains(const struct subscribed_name *set, const void *name, size_t size)

@@ -1,8 +1,8 @@
-/* The topics that members of a consumer group subscribe to, whichever protocol they use. Pure.
+/* The set of topics that the members of a consumer group subscribe to, for both protocols.
  *
- * A set references the members' own memory: build it, query it and close it without changing the group in
+ * A set references the members' memory: build it, query it and close it without changing the group in
  * between. If a subscription cannot be decoded, or there are too many names, the set is unknown and includes
- * every topic, so that no offset of a topic in use is ever deleted. */
+ * every topic, so no offset of a topic in use is ever deleted. */
 #ifndef COORDINATOR_SUBSCRIPTIONS_H
 #define COORDINATOR_SUBSCRIPTIONS_H
 
@@ -10,13 +10,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Distinct names and patterns of one set. They limit its memory and the time of a query. */
+/* Limits on the distinct names and patterns of one set, which cap its memory and query time. */
 enum { SUBSCRIPTIONS_TOPICS_MAX = 32768, SUBSCRIPTIONS_PATTERNS_MAX = 16 };
 
-/* Zeroed: empty. */
+/* A zeroed struct is an empty set. */
 struct subscriptions {
     bool unknown;
-    struct subscribed_name *topics, *patterns; /* private */
+    struct subscribed_name *topics, *patterns; /* Private. */
 };
 
 /* Adds a subscription in Kafka's consumer protocol. */

@@ -1,10 +1,12 @@
+/* Implements the classic state machine's lifecycle, timeouts and transitions, and all requests except
+ * JoinGroup. */
 #include "node/coordinator/classic/classic.h"
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- begin and end ---- */
+/* ---- create, destroy ---- */
 
 static void load_member(struct classic_group *g, const Flotilla__ClassicMember *from, uint64_t now_ms)
 {
@@ -20,7 +22,7 @@ static void load_member(struct classic_group *g, const Flotilla__ClassicMember *
     struct classic_member *m = classic_member_create(g->classic, from->member_id, instance_id);
     classic_member_describe(m, &description);
     classic_member_assign(m, (struct classic_bytes){from->assignment.data, from->assignment.len});
-    m->heard_ms = now_ms;
+    m->last_seen_ms = now_ms;
     m->synced = true;
     classic_group_add(g, m);
 }
@@ -46,31 +48,31 @@ struct classic *classic_create(const struct classic_table *table, const struct c
     c->settings = *settings;
     c->effects = effects;
     c->data = data;
-    queue_init(&c->steps);
+    queue_init(&c->transitions);
     for (const struct classic_entry *e = table->entries; e != NULL; e = e->hh.next)
         load_group(c, e->group, e->value, now_ms);
     return c;
 }
 
-bool classic_node_has_room(const struct classic *c, size_t bytes)
+bool classic_node_has_capacity(const struct classic *c, size_t bytes)
 {
     return *c->settings.node_bytes + bytes <= c->settings.node_bytes_max;
 }
 
-bool classic_table_has_room(const struct classic *c, size_t bytes)
+bool classic_table_has_capacity(const struct classic *c, size_t bytes)
 {
     size_t max = c->settings.table_bytes_max;
-    return max == 0 || c->table->bytes + c->bytes_under_way + bytes <= max;
+    return max == 0 || c->table->bytes + c->in_flight_bytes + bytes <= max;
 }
 
-static void answer_all(struct classic_group *g, int16_t error)
+static void fail_waiting_requests(struct classic_group *g, int16_t error)
 {
     QUEUE_FOREACH (node, &g->members) {
         struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
         if (m->joining)
-            classic_answer_join(g, m, error);
+            classic_fail_join(g, m, error);
         if (m->syncing)
-            classic_answer_sync(g, m, error);
+            classic_respond_sync(g, m, error);
     }
 }
 
@@ -78,18 +80,19 @@ void classic_destroy(struct classic *c)
 {
     struct classic_group *g, *next;
     HASH_ITER (hh, c->groups, g, next) {
-        answer_all(g, KAFKA_ERR_NOT_COORDINATOR);
+        fail_waiting_requests(g, KAFKA_ERR_NOT_COORDINATOR);
         classic_group_destroy(g);
     }
-    while (!queue_empty(&c->steps)) {
-        struct classic_step *step = QUEUE_ENTRY(queue_first(&c->steps), struct classic_step, node);
-        queue_remove(&step->node);
-        step->classic = NULL;
+    while (!queue_empty(&c->transitions)) {
+        struct classic_transition *transition =
+            QUEUE_ENTRY(queue_first(&c->transitions), struct classic_transition, node);
+        queue_remove(&transition->node);
+        transition->classic = NULL;
     }
     free(c);
 }
 
-/* ---- who asks ---- */
+/* ---- member lookup ---- */
 
 static int16_t find_member(const struct classic_group *g, const char *member_id, const char *instance_id,
                            struct classic_member **found)
@@ -116,13 +119,14 @@ static int16_t find_in_generation(const struct classic_group *g, const char *mem
 
 /* ---- SyncGroup ---- */
 
-static void refuse_sync(struct classic *c, void *request, int16_t error)
+static void reject_sync(struct classic *c, void *request, int16_t error)
 {
-    const struct classic_synced answer = {.error = error};
-    c->effects->synced(c->data, request, &answer);
+    const struct classic_synced response = {.error = error};
+    c->effects->synced(c->data, request, &response);
 }
 
-/* Kafka's brokers say no more than this either when it is too much for one group. */
+/* Checks the assignments against the memory limits. Like Kafka, returns only UNKNOWN_SERVER_ERROR if they
+ * exceed the limit for one group. */
 static int16_t check_assignments(const struct classic_group *g, const struct classic_sync *sync)
 {
     size_t size = 0;
@@ -130,12 +134,12 @@ static int16_t check_assignments(const struct classic_group *g, const struct cla
         size += sync->assignments[i].assignment.size;
     if (classic_group_size(g) + size > g->classic->settings.bytes_max)
         return KAFKA_ERR_UNKNOWN_SERVER_ERROR;
-    return classic_node_has_room(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    return classic_node_has_capacity(g->classic, size) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }
 
-static void refuse_assignments(struct classic_group *g, int16_t error, uint64_t now_ms)
+static void reject_assignments(struct classic_group *g, int16_t error, uint64_t now_ms)
 {
-    classic_answer_syncs(g, error);
+    classic_respond_syncs(g, error);
     classic_rebalance(g, "the assignment is too large", now_ms);
 }
 
@@ -143,7 +147,7 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
 {
     int16_t error = check_assignments(g, sync);
     if (error != KAFKA_ERR_NONE) {
-        refuse_assignments(g, error, now_ms);
+        reject_assignments(g, error, now_ms);
         return;
     }
     for (size_t i = 0; i < sync->assignment_count; i++) {
@@ -152,16 +156,16 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
             classic_member_assign(m, sync->assignments[i].assignment);
     }
     if (!classic_group_fits(g)) {
-        refuse_assignments(g, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE, now_ms);
+        reject_assignments(g, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE, now_ms);
         return;
     }
-    struct classic_step *step = classic_step_create(g);
-    step->assigns = true;
+    struct classic_transition *transition = classic_transition_create(g);
+    transition->assigns = true;
     g->persisting = true;
-    classic_group_replicate(g, step);
+    classic_group_replicate(g, transition);
 }
 
-static void settle_syncs(struct classic_group *g)
+static void update_sync_deadline(struct classic_group *g)
 {
     QUEUE_FOREACH (node, &g->members)
         if (!QUEUE_ENTRY(node, struct classic_member, node)->synced)
@@ -169,19 +173,20 @@ static void settle_syncs(struct classic_group *g)
     g->sync_ms = 0;
 }
 
-static void park_sync(struct classic_group *g, struct classic_member *m, const struct classic_sync *sync)
+static void delay_sync(struct classic_group *g, struct classic_member *m, const struct classic_sync *sync)
 {
     if (m->syncing)
-        classic_answer_sync(g, m, KAFKA_ERR_REBALANCE_IN_PROGRESS); /* a retry takes its place */
+        /* The retry replaces the earlier request. */
+        classic_respond_sync(g, m, KAFKA_ERR_REBALANCE_IN_PROGRESS);
     m->syncing = true;
     m->synced = true;
     m->sync_request = sync->request;
-    settle_syncs(g);
+    update_sync_deadline(g);
 }
 
-static bool differs(const char *said, const char *actual)
+static bool differs(const char *requested, const char *actual)
 {
-    return said != NULL && strcmp(said, actual) != 0;
+    return requested != NULL && strcmp(requested, actual) != 0;
 }
 
 static int16_t check_sync(const struct classic_group *g, const struct classic_sync *sync,
@@ -201,13 +206,13 @@ void classic_sync(struct classic *c, const struct classic_sync *sync, uint64_t n
     struct classic_member *m;
     int16_t error = check_sync(g, sync, &m);
     if (error != KAFKA_ERR_NONE) {
-        refuse_sync(c, sync->request, error);
+        reject_sync(c, sync->request, error);
         return;
     }
-    m->heard_ms = now_ms;
-    park_sync(g, m, sync);
+    m->last_seen_ms = now_ms;
+    delay_sync(g, m, sync);
     if (g->state == CLASSIC_STABLE)
-        classic_answer_sync(g, m, KAFKA_ERR_NONE);
+        classic_respond_sync(g, m, KAFKA_ERR_NONE);
     else if (strcmp(m->id, g->leader) == 0 && !g->persisting)
         take_assignments(g, sync, now_ms);
 }
@@ -222,7 +227,7 @@ int16_t classic_heartbeat(struct classic *c, const char *group, const char *memb
     int16_t error = find_in_generation(g, member_id, instance_id, generation, &m);
     if (error != KAFKA_ERR_NONE)
         return error;
-    m->heard_ms = now_ms;
+    m->last_seen_ms = now_ms;
     return g->state == CLASSIC_PREPARING ? KAFKA_ERR_REBALANCE_IN_PROGRESS : KAFKA_ERR_NONE;
 }
 
@@ -247,7 +252,7 @@ int16_t classic_leave(struct classic *c, const char *group, const char *member_i
         error = find_member(g, member_id, instance_id, &m);
     }
     if (error == KAFKA_ERR_NONE)
-        classic_member_gone(g, m, "left", now_ms);
+        classic_member_evict(g, m, "left", now_ms);
     return error;
 }
 
@@ -262,16 +267,16 @@ int16_t classic_check_commit(struct classic *c, const char *group, const char *m
         return g == NULL ? KAFKA_ERR_ILLEGAL_GENERATION : KAFKA_ERR_UNKNOWN_MEMBER_ID;
     }
     if (simple)
-        return KAFKA_ERR_UNKNOWN_MEMBER_ID; /* the group has members, and this is none */
+        return KAFKA_ERR_UNKNOWN_MEMBER_ID; /* Only members may commit to a non-empty group. */
     struct classic_member *m;
     int16_t error = find_in_generation(g, member_id, instance_id, generation, &m);
     if (error != KAFKA_ERR_NONE)
         return error;
-    m->heard_ms = now_ms;
+    m->last_seen_ms = now_ms;
     return g->state == CLASSIC_COMPLETING ? KAFKA_ERR_REBALANCE_IN_PROGRESS : KAFKA_ERR_NONE;
 }
 
-void classic_forget_request(struct classic *c, const char *group, void *request, uint64_t now_ms)
+void classic_cancel_request(struct classic *c, const char *group, void *request, uint64_t now_ms)
 {
     struct classic_group *g = classic_group_find(c, group);
     if (g == NULL)
@@ -280,7 +285,7 @@ void classic_forget_request(struct classic *c, const char *group, void *request,
         struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
         if (m->join_request != request && m->sync_request != request)
             continue;
-        m->heard_ms = now_ms;
+        m->last_seen_ms = now_ms;
         if (m->join_request == request)
             m->join_request = NULL;
         else
@@ -288,9 +293,9 @@ void classic_forget_request(struct classic *c, const char *group, void *request,
     }
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
-/* One that waits for its answer is there, however long that takes. */
+/* Returns true if the member is waiting for a response. Its session does not expire in the meantime. */
 static bool is_waiting(const struct classic_member *m)
 {
     return (m->joining && m->join_request != NULL) || (m->syncing && m->sync_request != NULL);
@@ -316,8 +321,8 @@ static struct classic_member *find_expired(const struct classic_group *g, uint64
     return NULL;
 }
 
-/* Those that have not asked for their assignment in time. */
-static void drop_those_who_did_not_sync(struct classic_group *g, uint64_t now_ms)
+/* Removes a member that has not sent SyncGroup by the deadline. */
+static void remove_unsynced_member(struct classic_group *g, uint64_t now_ms)
 {
     if (g->sync_ms == 0 || now_ms < g->sync_ms)
         return;
@@ -327,8 +332,8 @@ static void drop_those_who_did_not_sync(struct classic_group *g, uint64_t now_ms
         next = node->next;
         if (m->synced || m->joining)
             continue;
-        classic_member_gone(g, m, "did not ask for its assignment in time", now_ms);
-        return; /* that has begun a rebalance, which finds the others */
+        classic_member_evict(g, m, "member removed: no SyncGroup before the rebalance timeout", now_ms);
+        return; /* The removal started a rebalance, which handles any other late members. */
     }
 }
 
@@ -338,32 +343,32 @@ static void run_group(struct classic_group *g, uint64_t now_ms)
     if (g->pending != NULL)
         expire_pending(g, now_ms);
     while ((m = find_expired(g, now_ms)) != NULL)
-        classic_member_gone(g, m, "was not heard of for its session timeout", now_ms);
-    drop_those_who_did_not_sync(g, now_ms);
+        classic_member_evict(g, m, "member removed: session timeout expired", now_ms);
+    remove_unsynced_member(g, now_ms);
     if (g->state == CLASSIC_PREPARING && now_ms >= g->rebalance_ms)
         classic_complete_join(g, now_ms);
 }
 
-static void earlier(uint64_t *next, uint64_t at)
+static void keep_earliest(uint64_t *next, uint64_t at)
 {
     if (at < *next)
         *next = at;
 }
 
-static uint64_t next_of(const struct classic_group *g)
+static uint64_t next_deadline(const struct classic_group *g)
 {
     uint64_t next = UINT64_MAX;
     if (g->state == CLASSIC_PREPARING)
-        earlier(&next, g->rebalance_ms);
+        keep_earliest(&next, g->rebalance_ms);
     if (g->sync_ms > 0)
-        earlier(&next, g->sync_ms);
+        keep_earliest(&next, g->sync_ms);
     QUEUE_FOREACH (node, &g->members) {
         const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
         if (!is_waiting(m))
-            earlier(&next, classic_member_expires_ms(m));
+            keep_earliest(&next, classic_member_expires_ms(m));
     }
     for (const struct classic_pending *p = g->pending; p != NULL; p = p->hh.next)
-        earlier(&next, p->expires_ms);
+        keep_earliest(&next, p->expires_ms);
     return next;
 }
 
@@ -373,92 +378,92 @@ uint64_t classic_run(struct classic *c, uint64_t now_ms)
     uint64_t next = UINT64_MAX;
     HASH_ITER (hh, c->groups, g, following) {
         run_group(g, now_ms);
-        earlier(&next, next_of(g));
+        keep_earliest(&next, next_deadline(g));
         bool unused = g->state == CLASSIC_EMPTY && g->generation == 0 && g->pending == NULL;
-        if (unused) /* only ids have been given out in it */
+        if (unused) /* The group only ever had pending member ids. */
             classic_group_destroy(g);
     }
     return next;
 }
 
-/* ---- steps ---- */
+/* ---- transitions ---- */
 
-const char *classic_step_group(const struct classic_step *step)
+const char *classic_transition_group(const struct classic_transition *transition)
 {
-    return step->group;
+    return transition->group;
 }
 
-const Flotilla__ClassicValue *classic_step_value(const struct classic_step *step)
+const Flotilla__ClassicValue *classic_transition_value(const struct classic_transition *transition)
 {
-    return step->value;
+    return transition->value;
 }
 
-static void assignment_done(struct classic_group *g, const struct classic_step *step, int16_t error,
-                            uint64_t now_ms)
+static void assignment_done(struct classic_group *g, const struct classic_transition *transition,
+                            int16_t error, uint64_t now_ms)
 {
-    if (g->state != CLASSIC_COMPLETING || g->generation != step->generation)
+    if (g->state != CLASSIC_COMPLETING || g->generation != transition->generation)
         return;
     g->persisting = false;
     if (error == KAFKA_ERR_NONE) {
         g->state = CLASSIC_STABLE;
-        classic_answer_syncs(g, KAFKA_ERR_NONE);
+        classic_respond_syncs(g, KAFKA_ERR_NONE);
         return;
     }
-    classic_answer_syncs(g, error);
+    classic_respond_syncs(g, error);
     classic_rebalance(g, "the assignment could not be stored", now_ms);
 }
 
-static void replacement_done(struct classic_group *g, const struct classic_step *step, int16_t error,
-                             uint64_t now_ms)
+static void replacement_done(struct classic_group *g, const struct classic_transition *transition,
+                             int16_t error, uint64_t now_ms)
 {
-    struct classic_member *m = classic_group_member(g, step->replaced);
+    struct classic_member *m = classic_group_member(g, transition->replaced);
     if (m == NULL || !m->joining || g->state != CLASSIC_STABLE)
         return;
     if (error != KAFKA_ERR_NONE) {
-        classic_answer_join(g, m, error);
+        classic_fail_join(g, m, error);
         return;
     }
-    /* A leader would compute an assignment that nobody wants: it is told to leave that, or that another
-     * leads. */
+    /* A restarted leader must not compute a new assignment. Send it skip_assignment or, if its version lacks
+     * that field, the old leader id, so it acts as a follower. */
     bool leads = strcmp(g->leader, m->id) == 0;
     /* The leader needs all subscriptions to watch their topics for new partitions (KIP-814). */
     struct classic_view view = {0};
-    if (leads && step->may_skip_assignment)
+    if (leads && transition->may_skip_assignment)
         classic_look(g->classic, g->name, &view);
-    const struct classic_joined answer = {.generation = g->generation,
-                                          .protocol_type = g->protocol_type,
-                                          .protocol = g->protocol,
-                                          .leader = leads && !step->may_skip_assignment ? step->old_leader
-                                                                                        : g->leader,
-                                          .member_id = m->id,
-                                          .skip_assignment = leads && step->may_skip_assignment,
-                                          .members = view.members,
-                                          .member_count = view.member_count};
-    m->heard_ms = now_ms;
-    classic_answer_joined(g, m, &answer);
+    const struct classic_joined response = {
+        .generation = g->generation,
+        .protocol_type = g->protocol_type,
+        .protocol = g->protocol,
+        .leader = leads && !transition->may_skip_assignment ? transition->old_leader : g->leader,
+        .member_id = m->id,
+        .skip_assignment = leads && transition->may_skip_assignment,
+        .members = view.members,
+        .member_count = view.member_count};
+    m->last_seen_ms = now_ms;
+    classic_respond_join(g, m, &response);
     classic_view_close(&view);
 }
 
-static void free_step(struct classic_step *step)
+static void free_transition(struct classic_transition *transition)
 {
-    flotilla__classic_value__free_unpacked(step->value, NULL);
-    free(step->group);
-    free(step->replaced);
-    free(step->old_leader);
-    free(step);
+    flotilla__classic_value__free_unpacked(transition->value, NULL);
+    free(transition->group);
+    free(transition->replaced);
+    free(transition->old_leader);
+    free(transition);
 }
 
-void classic_step_done(struct classic_step *step, int16_t error, uint64_t now_ms)
+void classic_transition_done(struct classic_transition *transition, int16_t error, uint64_t now_ms)
 {
-    struct classic *c = step->classic;
-    struct classic_group *g = c != NULL ? classic_group_find(c, step->group) : NULL;
+    struct classic *c = transition->classic;
+    struct classic_group *g = c != NULL ? classic_group_find(c, transition->group) : NULL;
     if (c != NULL) {
-        queue_remove(&step->node);
-        c->bytes_under_way -= step->added_bytes;
+        queue_remove(&transition->node);
+        c->in_flight_bytes -= transition->added_bytes;
     }
-    if (g != NULL && step->assigns)
-        assignment_done(g, step, error, now_ms);
-    else if (g != NULL && step->replaced != NULL)
-        replacement_done(g, step, error, now_ms);
-    free_step(step);
+    if (g != NULL && transition->assigns)
+        assignment_done(g, transition, error, now_ms);
+    else if (g != NULL && transition->replaced != NULL)
+        replacement_done(g, transition, error, now_ms);
+    free_transition(transition);
 }

@@ -1,20 +1,21 @@
-/* Classic consumer groups of one __consumer_offsets partition, at their coordinator: Kafka's JoinGroup /
- * SyncGroup protocol as a pure state machine, without I/O and clock.
+/* The state machine for the classic consumer groups of one __consumer_offsets partition. It implements
+ * Kafka's JoinGroup/SyncGroup protocol without I/O or a clock. struct classic holds the groups and their
+ * members.
  *
- *              join                       all have joined,             the leader's assignment
- *              |                          or the time is over          is replicated
- *   EMPTY -----+----> PREPARING ------------------> COMPLETING -------------------> STABLE
- *     ^               ^      |                          |                             |
- *     |  nobody is left      |     a member comes, goes or changes its mind           |
- *     +----------------------+<-------------------------+-----------------------------+
+ *               join                  all members joined,        the leader's assignment
+ *               |                     or the timeout expired     is replicated
+ *    EMPTY -----+----> PREPARING ------------------> COMPLETING -------------------> STABLE
+ *      ^               ^      |                          |                             |
+ *      |  no members remain   |   a member joins, leaves or changes its metadata       |
+ *      +----------------------+<-------------------------+-----------------------------+
  *
- * What a group has agreed on (generation, members, assignment) is a record in the table before a member is
- * told of it, so a new coordinator goes on where the old one was, and no rebalance follows from its taking
- * over.
+ * A transition writes one record with a group's generation, members and assignment. The record is committed
+ * before any member receives its assignment, so a new coordinator continues from the table without a
+ * rebalance.
  *
- * Joins and syncs are answered later, through the effects; the caller keeps their `request` until then, or
- * says that it is lost. Errors are Kafka's codes (proto/kafka/errors.h), as the protocol is Kafka's. Texts
- * and bytes that are passed in are copied. */
+ * JoinGroup and SyncGroup responses are delivered through struct classic_effects. The caller keeps `request`
+ * valid until then, or cancels it. Errors are Kafka error codes (proto/kafka/errors.h). All strings and bytes
+ * passed in are copied. */
 #ifndef COORDINATOR_CLASSIC_CLASSIC_H
 #define COORDINATOR_CLASSIC_CLASSIC_H
 
@@ -22,18 +23,18 @@
 #include <stdint.h>
 
 struct classic;
-struct classic_step;
+struct classic_transition;
 struct engine_topics;
 
 struct classic_settings {
-    uint32_t initial_delay_ms; /* that an empty group waits for more members */
+    uint32_t initial_delay_ms; /* Time that an empty group waits for more members after a join. */
     uint32_t session_min_ms, session_max_ms;
-    uint32_t members_max;   /* of one group */
-    uint32_t groups_max;    /* 0: no bound */
-    size_t bytes_max;       /* that the members of one group say of themselves and are assigned */
-    size_t table_bytes_max; /* that the groups of one coordinator take in its table; 0: no bound */
-    size_t node_bytes_max;  /* that the members of all the node's groups take, */
-    size_t *node_bytes;     /* which are counted here */
+    uint32_t members_max;   /* Maximum number of members per group. */
+    uint32_t groups_max;    /* Maximum number of groups; 0 means unlimited. */
+    size_t bytes_max;       /* Maximum size of one group's member metadata and assignments. */
+    size_t table_bytes_max; /* Maximum size of one coordinator's table; 0 means unlimited. */
+    size_t node_bytes_max;  /* Maximum memory for the members of all groups on this node. */
+    size_t *node_bytes;     /* Node-wide counter to which node_bytes_max applies. */
 };
 
 struct classic_bytes {
@@ -41,7 +42,7 @@ struct classic_bytes {
     size_t size;
 };
 
-enum { CLASSIC_PROTOCOLS_MAX = 32 }; /* of one member */
+enum { CLASSIC_PROTOCOLS_MAX = 32 }; /* Maximum number of protocols per member. */
 
 struct classic_protocol {
     const char *name;
@@ -52,12 +53,12 @@ enum classic_state { CLASSIC_EMPTY, CLASSIC_PREPARING, CLASSIC_COMPLETING, CLASS
 
 struct classic_joined {
     int16_t error;
-    int32_t generation; /* -1 with an error */
+    int32_t generation; /* -1 if `error` is set. */
     const char *protocol_type, *protocol;
     const char *leader;
     const char *member_id;
-    bool skip_assignment; /* a leader that came back under its instance id: the assignment stands */
-    const struct classic_view_member *members; /* for the leader */
+    bool skip_assignment; /* True for a restarted static leader whose assignment remains valid. */
+    const struct classic_view_member *members; /* Set only in the leader's response. */
     size_t member_count;
 };
 
@@ -68,15 +69,15 @@ struct classic_synced {
 };
 
 struct classic_effects {
-    /* Replicate the step's record (acks=all, after what came before), then call classic_step_done exactly
-     * once, never from inside. */
-    void (*replicate)(void *data, struct classic_step *step);
-    void (*joined)(void *data, void *request, const struct classic_joined *answer);
-    void (*synced)(void *data, void *request, const struct classic_synced *answer);
-    /* A line for the log. */
-    void (*note)(void *data, const char *group, const char *member_id, const char *what, int32_t generation,
-                 size_t members);
-    /* A member id that nobody else has: "<prefix>-<uuid>", at most 300 bytes. */
+    /* Replicates the transition's record with acks=all, after all earlier records. Must then call
+     * classic_transition_done exactly once, never from inside this call. */
+    void (*replicate)(void *data, struct classic_transition *transition);
+    void (*joined)(void *data, void *request, const struct classic_joined *response);
+    void (*synced)(void *data, void *request, const struct classic_synced *response);
+    /* Logs a group event. */
+    void (*note)(void *data, const char *group, const char *member_id, const char *message,
+                 int32_t generation, size_t members);
+    /* Generates a unique member id of the form "<prefix>-<uuid>", at most 300 bytes long. */
     void (*new_id)(void *data, const char *prefix, char *out, size_t size);
     /* Returns the wall-clock time in milliseconds since the epoch. */
     int64_t (*wall_ms)(void *data);
@@ -84,27 +85,28 @@ struct classic_effects {
     const struct engine_topics *(*topics)(void *data);
 };
 
-/* This node has just become the coordinator of what is in the table; every member has its session timeout
- * from now. */
+/* Loads the groups in `table` when this node becomes their coordinator. Every member's session timeout
+ * restarts at `now_ms`. */
 struct classic *classic_create(const struct classic_table *table, const struct classic_settings *settings,
                                const struct classic_effects *effects, void *data, uint64_t now_ms);
-/* No longer the coordinator: answers what waits with NOT_COORDINATOR. Steps under way end later, without
- * effect. */
+/* Fails all waiting requests with NOT_COORDINATOR and frees the state machine. Transitions in flight complete
+ * later, without effect. */
 void classic_destroy(struct classic *c);
 
-/* ---- requests; `group` is not empty ---- */
+/* ---- requests; `group` must not be an empty string ---- */
 
 struct classic_join {
     const char *group;
-    const char *member_id;   /* "": new */
-    const char *instance_id; /* NULL: a dynamic member */
+    const char *member_id;   /* Empty for a new member. */
+    const char *instance_id; /* NULL for a dynamic member. */
     const char *client_id, *client_host;
     const char *protocol_type;
     const struct classic_protocol *protocols;
     size_t protocol_count;
     int32_t session_timeout_ms, rebalance_timeout_ms;
-    bool needs_member_id;     /* a newcomer is told its id first, and joins with it (from version 4 on) */
-    bool may_skip_assignment; /* from version 9 on */
+    /* True if a new member must obtain an id and then rejoin with it (version 4 and later). */
+    bool needs_member_id;
+    bool may_skip_assignment; /* True if the client supports skip_assignment (version 9 and later). */
     void *request;
 };
 void classic_join(struct classic *c, const struct classic_join *join, uint64_t now_ms);
@@ -115,9 +117,9 @@ struct classic_assignment {
 };
 struct classic_sync {
     const char *group, *member_id, *instance_id;
-    const char *protocol_type, *protocol; /* NULL: not said */
+    const char *protocol_type, *protocol; /* NULL if the request omits them. */
     int32_t generation;
-    const struct classic_assignment *assignments; /* of the leader */
+    const struct classic_assignment *assignments; /* Sent only by the group leader. */
     size_t assignment_count;
     void *request;
 };
@@ -125,51 +127,53 @@ void classic_sync(struct classic *c, const struct classic_sync *sync, uint64_t n
 
 int16_t classic_heartbeat(struct classic *c, const char *group, const char *member_id,
                           const char *instance_id, int32_t generation, uint64_t now_ms);
-/* By `member_id`, or when that is "" by `instance_id`. */
+/* Removes the member with `member_id`, or with `instance_id` if `member_id` is empty. Returns a Kafka error
+ * code. */
 int16_t classic_leave(struct classic *c, const char *group, const char *member_id, const char *instance_id,
                       uint64_t now_ms);
-/* Whether a commit may be proposed now. */
+/* Returns KAFKA_ERR_NONE if the member may commit offsets now, or the error for its response. */
 int16_t classic_check_commit(struct classic *c, const char *group, const char *member_id,
                              const char *instance_id, int32_t generation, uint64_t now_ms);
-/* The connection behind a parked join or sync is gone. That is not a leave. */
-void classic_forget_request(struct classic *c, const char *group, void *request, uint64_t now_ms);
+/* Cancels a waiting JoinGroup or SyncGroup request whose connection has closed. The member stays in the
+ * group. */
+void classic_cancel_request(struct classic *c, const char *group, void *request, uint64_t now_ms);
 
-/* Does what is due and returns when to call again (UINT64_MAX: not without an event). */
+/* Handles expired deadlines. Returns the time of the next one, or UINT64_MAX if there is none. */
 uint64_t classic_run(struct classic *c, uint64_t now_ms);
 
-/* ---- steps ---- */
+/* ---- transitions ---- */
 
-const char *classic_step_group(const struct classic_step *step);
-const Flotilla__ClassicValue *classic_step_value(const struct classic_step *step);
-/* `error` 0: the record is committed and applied to the table; otherwise it is not, or nobody knows. The step
- * is gone. */
-void classic_step_done(struct classic_step *step, int16_t error, uint64_t now_ms);
+const char *classic_transition_group(const struct classic_transition *transition);
+const Flotilla__ClassicValue *classic_transition_value(const struct classic_transition *transition);
+/* Completes and frees a transition. An `error` of 0 means that its record is committed and applied to the
+ * table. After any other value, the record may or may not be committed. */
+void classic_transition_done(struct classic_transition *transition, int16_t error, uint64_t now_ms);
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 struct classic_view_member {
-    const char *member_id, *instance_id; /* the latter NULL: dynamic */
+    const char *member_id, *instance_id; /* instance_id is NULL for a dynamic member. */
     const char *client_id, *client_host;
     struct classic_bytes subscription, assignment;
-    uint64_t heard_ms; /* by the monotonic clock */
+    uint64_t last_seen_ms; /* Monotonic time of the member's last activity. */
 };
 struct classic_view {
     const char *group;
     enum classic_state state;
-    const char *protocol_type, *protocol; /* "" while there is none */
+    const char *protocol_type, *protocol; /* Empty until they are chosen. */
     int32_t generation;
     struct classic_view_member *members;
     size_t member_count;
 };
-/* False: no such group. The view is valid until the next call about this group; its members are freed with
- * classic_view_close. */
+/* Fills `view`, or returns false if the group does not exist. The view is valid until the next call that
+ * affects the group. Free it with classic_view_close. */
 bool classic_look(const struct classic *c, const char *group, struct classic_view *view);
 void classic_view_close(struct classic_view *view);
-/* Without their members. */
+/* Calls `each` for every group. The views have a member count but no member list. */
 void classic_each(const struct classic *c, void (*each)(void *data, const struct classic_view *view),
                   void *data);
 bool classic_has_members(const struct classic *c, const char *group);
-/* The group, which has no members, has been deleted. */
-void classic_forget_group(struct classic *c, const char *group);
+/* Removes an empty group from memory when it is deleted. */
+void classic_delete_group(struct classic *c, const char *group);
 
 #endif

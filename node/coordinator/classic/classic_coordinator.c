@@ -1,3 +1,4 @@
+/* Drives the classic state machine with timers and replicates its records through the outbox. */
 #include "node/coordinator/classic/classic_coordinator.h"
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
@@ -12,7 +13,7 @@ struct classic_coordinator {
     struct groups *service;
     struct env *env;
     struct classic *classic;
-    struct queue flights; /* steps under way */
+    struct queue pending_writes; /* Transitions that are being replicated. */
     struct env_timer timer;
     struct env_task task;
 };
@@ -46,7 +47,7 @@ static void on_task(struct env_task *task)
     run(container_of(task, struct classic_coordinator, task));
 }
 
-/* Deadlines have changed. */
+/* Recomputes the deadlines at the end of this loop iteration. */
 static void run_soon(struct classic_coordinator *c)
 {
     env_defer(c->env, &c->task, on_task);
@@ -54,72 +55,73 @@ static void run_soon(struct classic_coordinator *c)
 
 /* ---- effects ---- */
 
-/* A step on its way through the log; the coordinator may be gone when it comes back. */
-struct flight {
+/* A transition that is being replicated. It may complete after the coordinator has stopped. */
+struct pending_write {
     struct outbox_req outbox;
     struct queue node;
-    struct classic_step *step;
-    struct classic_coordinator *coordinator; /* NULL: gone */
+    struct classic_transition *transition;
+    struct classic_coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct env *env;
 };
 
-static int16_t step_error(int status)
+static int16_t transition_error(int status)
 {
     if (status == 0)
         return KAFKA_ERR_NONE;
-    /* Whether it is written down the new coordinator will know; members ask that one. */
+    /* If leadership was lost, the write may have committed. Return NOT_COORDINATOR, so members retry on the
+     * new coordinator. */
     bool moved = status == ERR_OUTCOME_UNKNOWN || status == ERR_NOT_LEADER || status == ERR_CANCELED;
     return moved ? KAFKA_ERR_NOT_COORDINATOR : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
 {
-    struct flight *f = container_of(outbox, struct flight, outbox);
+    struct pending_write *f = container_of(outbox, struct pending_write, outbox);
     struct classic_coordinator *c = f->coordinator;
     if (status != 0 && c != NULL)
-        LOG(c->service->options.logger, LOG_DEBUG, "a step of a classic group was not replicated",
+        LOG(c->service->options.logger, LOG_DEBUG, "failed to replicate a classic group transition",
             "error=%s reason=\"%s\"", error_name(status), message != NULL ? message : "");
     queue_remove(&f->node);
-    classic_step_done(f->step, step_error(status), now_ms(f->env));
+    classic_transition_done(f->transition, transition_error(status), now_ms(f->env));
     free(f);
     if (c != NULL)
         run_soon(c);
 }
 
-static void replicate(void *data, struct classic_step *step)
+static void replicate(void *data, struct classic_transition *transition)
 {
     struct classic_coordinator *c = data;
     struct group_records records;
     Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
-    key.group = (char *)(uintptr_t)classic_step_group(step);
+    key.group = (char *)(uintptr_t)classic_transition_group(transition);
     key.record = FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC;
-    struct flight *f = memory_zalloc(sizeof(*f));
-    f->step = step;
+    struct pending_write *f = memory_zalloc(sizeof(*f));
+    f->transition = transition;
     f->coordinator = c;
     f->env = c->env;
-    queue_push(&c->flights, &f->node);
+    queue_push(&c->pending_writes, &f->node);
     group_records_init(&records);
-    group_records_add(&records, &key, &classic_step_value(step)->base);
+    group_records_add(&records, &key, &classic_transition_value(transition)->base);
     outbox_add(&c->state->outbox, &records, &f->outbox, on_replicated);
     group_records_close(&records);
 }
 
-static void joined(void *data, void *request, const struct classic_joined *answer)
+static void joined(void *data, void *request, const struct classic_joined *response)
 {
     const struct groups_options *o = &((struct classic_coordinator *)data)->service->options;
-    o->classic.joined(o->data, request, answer);
+    o->classic.joined(o->data, request, response);
 }
 
-static void synced(void *data, void *request, const struct classic_synced *answer)
+static void synced(void *data, void *request, const struct classic_synced *response)
 {
     const struct groups_options *o = &((struct classic_coordinator *)data)->service->options;
-    o->classic.synced(o->data, request, answer);
+    o->classic.synced(o->data, request, response);
 }
 
-static void note(void *data, const char *group, const char *member_id, const char *what, int32_t generation,
-                 size_t members)
+static void note(void *data, const char *group, const char *member_id, const char *message,
+                 int32_t generation, size_t members)
 {
-    groups_note_classic(((struct classic_coordinator *)data)->service, group, member_id, what, generation,
+    groups_note_classic(((struct classic_coordinator *)data)->service, group, member_id, message, generation,
                         members);
 }
 
@@ -154,7 +156,7 @@ static const struct classic_effects effects = {.replicate = replicate,
                                                .wall_ms = wall_ms,
                                                .topics = topics};
 
-/* ---- begin and end ---- */
+/* ---- create, destroy ---- */
 
 struct classic_coordinator *classic_coordinator_create(struct group_state *state)
 {
@@ -163,7 +165,7 @@ struct classic_coordinator *classic_coordinator_create(struct group_state *state
     c->state = state;
     c->service = service;
     c->env = service->options.env;
-    queue_init(&c->flights);
+    queue_init(&c->pending_writes);
     c->classic =
         classic_create(&state->classic, &service->options.classic.settings, &effects, c, now_ms(c->env));
     run_soon(c);
@@ -175,8 +177,8 @@ void classic_coordinator_destroy(struct classic_coordinator *c)
     env_timer_stop(c->env, &c->timer);
     classic_destroy(c->classic);
     env_task_cancel(c->env, &c->task);
-    while (!queue_empty(&c->flights)) {
-        struct flight *f = QUEUE_ENTRY(queue_first(&c->flights), struct flight, node);
+    while (!queue_empty(&c->pending_writes)) {
+        struct pending_write *f = QUEUE_ENTRY(queue_first(&c->pending_writes), struct pending_write, node);
         queue_remove(&f->node);
         f->coordinator = NULL;
     }
@@ -189,12 +191,12 @@ void classic_coordinator_join(struct classic_coordinator *c, const struct classi
 {
     const struct consumer_group *other = group_table_find(&c->state->groups, join->group);
     if (other != NULL && other->members != NULL) {
-        const struct classic_joined answer = {.error = KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL,
-                                              .generation = -1,
-                                              .protocol = "",
-                                              .leader = "",
-                                              .member_id = join->member_id};
-        joined(c, join->request, &answer);
+        const struct classic_joined response = {.error = KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL,
+                                                .generation = -1,
+                                                .protocol = "",
+                                                .leader = "",
+                                                .member_id = join->member_id};
+        joined(c, join->request, &response);
         return;
     }
     classic_join(c->classic, join, now_ms(c->env));
@@ -228,16 +230,16 @@ int16_t classic_coordinator_check_commit(struct classic_coordinator *c, const ch
     return classic_check_commit(c->classic, group, member_id, instance_id, generation, now_ms(c->env));
 }
 
-/* Its session goes on from here. */
+/* Cancels the request. The member's session timeout starts running again. */
 void classic_coordinator_forget_request(struct classic_coordinator *c, const char *group, void *request)
 {
-    classic_forget_request(c->classic, group, request, now_ms(c->env));
+    classic_cancel_request(c->classic, group, request, now_ms(c->env));
     run_soon(c);
 }
 
-void classic_coordinator_forget_group(struct classic_coordinator *c, const char *group)
+void classic_coordinator_delete_group(struct classic_coordinator *c, const char *group)
 {
-    classic_forget_group(c->classic, group);
+    classic_delete_group(c->classic, group);
 }
 
 const struct classic *classic_coordinator_groups(const struct classic_coordinator *c)

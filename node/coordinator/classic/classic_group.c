@@ -1,3 +1,4 @@
+/* Manages a classic group's member list, selects its protocol and builds its record. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
@@ -97,7 +98,7 @@ static size_t pending_size(const struct classic_pending *p)
     return sizeof(*p) + strlen(p->id);
 }
 
-void classic_group_promise(struct classic_group *g, const char *id, uint64_t expires_ms)
+void classic_group_add_pending(struct classic_group *g, const char *id, uint64_t expires_ms)
 {
     struct classic_pending *p = memory_zalloc(sizeof(*p));
     p->id = memory_strdup(id);
@@ -119,14 +120,14 @@ size_t classic_group_size(const struct classic_group *g)
     size_t size = 0;
     QUEUE_FOREACH (node, &g->members) {
         const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
-        size += m->said_bytes + m->assignment.size;
+        size += m->metadata_bytes + m->assignment.size;
     }
     return size;
 }
 
 /* ---- protocols ---- */
 
-static bool all_know(const struct classic_group *g, const char *protocol)
+static bool all_support(const struct classic_group *g, const char *protocol)
 {
     QUEUE_FOREACH (node, &g->members)
         if (classic_member_metadata(QUEUE_ENTRY(node, struct classic_member, node), protocol) == NULL)
@@ -143,12 +144,13 @@ bool classic_group_accepts(const struct classic_group *g, const struct classic_j
     if (strcmp(g->protocol_type, join->protocol_type) != 0)
         return false;
     for (size_t i = 0; i < join->protocol_count; i++)
-        if (all_know(g, join->protocols[i].name))
+        if (all_support(g, join->protocols[i].name))
             return true;
     return false;
 }
 
-/* Its place in the candidate's list; `count` when none is common. */
+/* Returns the index, in the protocol list of `candidates`, of the member's preferred common protocol. Returns
+ * the length of that list if there is none. */
 static size_t vote_of(const struct classic_member *m, const struct classic_member *candidates,
                       const bool *common)
 {
@@ -160,14 +162,14 @@ static size_t vote_of(const struct classic_member *m, const struct classic_membe
     return count;
 }
 
-/* Each member has one vote, for the first of its protocols that all know. */
+/* Each member votes for the first of its protocols that all members support. */
 const char *classic_group_vote(const struct classic_group *g)
 {
     const struct classic_member *first = QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node);
     size_t votes[CLASSIC_PROTOCOLS_MAX + 1] = {0}, best = 0;
     bool common[CLASSIC_PROTOCOLS_MAX];
     for (size_t i = 0; i < first->protocol_count; i++)
-        common[i] = all_know(g, first->protocols[i].name);
+        common[i] = all_support(g, first->protocols[i].name);
     QUEUE_FOREACH (node, &g->members)
         votes[vote_of(QUEUE_ENTRY(node, struct classic_member, node), first, common)]++;
     for (size_t i = 1; i < first->protocol_count; i++)
@@ -176,7 +178,7 @@ const char *classic_group_vote(const struct classic_group *g)
     return votes[best] > 0 ? first->protocols[best].name : "";
 }
 
-/* ---- the record ---- */
+/* ---- the group's record ---- */
 
 static ProtobufCBinaryData binary(const struct owned_bytes *b)
 {
@@ -236,24 +238,24 @@ bool classic_group_fits(const struct classic_group *g)
     Flotilla__ClassicValue *value = describe(g);
     size_t more = classic_table_growth(g->classic->table, g->name, value);
     flotilla__classic_value__free_unpacked(value, NULL);
-    return more == 0 || classic_table_has_room(g->classic, more);
+    return more == 0 || classic_table_has_capacity(g->classic, more);
 }
 
-struct classic_step *classic_step_create(struct classic_group *g)
+struct classic_transition *classic_transition_create(struct classic_group *g)
 {
-    struct classic_step *step = memory_zalloc(sizeof(*step));
-    step->classic = g->classic;
-    step->group = memory_strdup(g->name);
-    step->generation = g->generation;
-    return step;
+    struct classic_transition *transition = memory_zalloc(sizeof(*transition));
+    transition->classic = g->classic;
+    transition->group = memory_strdup(g->name);
+    transition->generation = g->generation;
+    return transition;
 }
 
-void classic_group_replicate(struct classic_group *g, struct classic_step *step)
+void classic_group_replicate(struct classic_group *g, struct classic_transition *transition)
 {
     struct classic *c = g->classic;
-    step->value = describe(g);
-    step->added_bytes = classic_table_growth(c->table, g->name, step->value);
-    c->bytes_under_way += step->added_bytes;
-    queue_push(&c->steps, &step->node);
-    c->effects->replicate(c->data, step);
+    transition->value = describe(g);
+    transition->added_bytes = classic_table_growth(c->table, g->name, transition->value);
+    c->in_flight_bytes += transition->added_bytes;
+    queue_push(&c->transitions, &transition->node);
+    c->effects->replicate(c->data, transition);
 }

@@ -1,4 +1,4 @@
-/* What the files of classic.h share. */
+/* Private types and functions of the classic group state machine (classic.h). */
 #ifndef COORDINATOR_CLASSIC_CLASSIC_INTERNAL_H
 #define COORDINATOR_CLASSIC_CLASSIC_INTERNAL_H
 
@@ -17,27 +17,27 @@ struct owned_protocol {
 };
 
 struct classic_member {
-    struct queue node;  /* in the group, in order of joining */
-    size_t *node_bytes; /* has `held_bytes` of it */
+    struct queue node;  /* Link in the group's member list, in join order. */
+    size_t *node_bytes; /* Node-wide memory counter, which includes `held_bytes`. */
     size_t held_bytes;
     char *id;
-    char *instance_id; /* NULL: dynamic */
+    char *instance_id; /* NULL for a dynamic member. */
     char *client_id, *client_host;
     uint32_t session_timeout_ms, rebalance_timeout_ms;
     struct owned_protocol *protocols;
     size_t protocol_count;
-    size_t said_bytes; /* classic_join_size of its last join */
+    size_t metadata_bytes; /* classic_join_size of the member's latest JoinGroup. */
     struct owned_bytes assignment;
-    uint64_t heard_ms;
-    bool joining; /* waits for the rebalance; `join_request` NULL: its connection is gone */
+    uint64_t last_seen_ms;
+    bool joining; /* True while a JoinGroup is waiting. join_request is NULL if its connection closed. */
     void *join_request;
-    bool syncing; /* likewise for the assignment */
+    bool syncing; /* True while a SyncGroup is waiting. sync_request is NULL if its connection closed. */
     void *sync_request;
-    bool synced; /* in this generation */
+    bool synced; /* True if the member has sent SyncGroup in this generation. */
     UT_hash_handle by_id, by_instance;
 };
 
-/* An id that has been given out and not been used yet. */
+/* A member id that was issued with MEMBER_ID_REQUIRED and has not been used to join yet. */
 struct classic_pending {
     char *id;
     uint64_t expires_ms;
@@ -49,29 +49,29 @@ struct classic_group {
     char *name;
     enum classic_state state;
     int32_t generation;
-    char *protocol_type; /* "" */
-    char *protocol;      /* "" */
-    char *leader;        /* "" */
+    char *protocol_type; /* Empty until the first member joins. */
+    char *protocol;      /* Empty until a protocol is chosen. */
+    char *leader;        /* Empty until a leader is chosen. */
     struct queue members;
     size_t member_count;
-    struct classic_member *by_id, *by_instance; /* the latter without dynamic members */
+    struct classic_member *by_id, *by_instance; /* by_instance holds only static members. */
     struct classic_pending *pending;
-    uint64_t rebalance_ms;     /* PREPARING: when it is over */
-    uint64_t extends_until_ms; /* of an initial delay: the latest; 0: none */
-    uint64_t sync_ms;          /* COMPLETING, STABLE: who has not synced then is out; 0: all have */
-    bool persisting;           /* the leader's assignment is on its way */
+    uint64_t rebalance_ms;     /* Deadline for joining while the group is PREPARING. */
+    uint64_t extends_until_ms; /* Latest end of the initial rebalance delay; 0 outside that delay. */
+    uint64_t sync_ms;          /* Deadline for sending SyncGroup; 0 once all members have sent it. */
+    bool persisting;           /* True while the leader's assignment is being replicated. */
     UT_hash_handle hh;
 };
 
-struct classic_step {
+struct classic_transition {
     struct queue node;
-    struct classic *classic; /* NULL: the coordinator has moved */
+    struct classic *classic; /* NULL after the coordinator has stopped. */
     char *group;
-    bool assigns; /* the leader's assignment of `generation` */
+    bool assigns; /* True if the record stores the leader's assignment for `generation`. */
     int32_t generation;
     Flotilla__ClassicValue *value;
-    size_t added_bytes; /* to the table */
-    char *replaced;     /* member whose join waits for this step, under its new id; or NULL */
+    size_t added_bytes; /* Number of bytes that the record adds to the table. */
+    char *replaced;     /* New id of the restarted static member whose join awaits this record, or NULL. */
     bool may_skip_assignment;
     char *old_leader;
 };
@@ -82,14 +82,14 @@ struct classic {
     const struct classic_effects *effects;
     void *data;
     struct classic_group *groups;
-    struct queue steps;
-    size_t bytes_under_way; /* that they will add to the table */
+    struct queue transitions;
+    size_t in_flight_bytes; /* Number of bytes that transitions in flight will add to the table. */
 };
 
 /* ---- classic.c ---- */
 
-bool classic_node_has_room(const struct classic *c, size_t bytes);
-bool classic_table_has_room(const struct classic *c, size_t bytes);
+bool classic_node_has_capacity(const struct classic *c, size_t bytes);
+bool classic_table_has_capacity(const struct classic *c, size_t bytes);
 
 /* ---- classic_member.c ---- */
 
@@ -99,10 +99,10 @@ void classic_member_destroy(struct classic_member *m);
 void classic_member_describe(struct classic_member *m, const struct classic_join *join);
 void classic_member_assign(struct classic_member *m, struct classic_bytes assignment);
 size_t classic_join_size(const struct classic_join *join);
-/* Whether the join says what the member has said before. */
+/* Returns true if `join` has the same protocols and metadata as the member's previous join. */
 bool classic_member_is_same(const struct classic_member *m, const struct classic_join *join);
 const struct owned_bytes *classic_member_metadata(const struct classic_member *m, const char *protocol);
-/* Counts while it is not waiting for an answer. */
+/* Returns the time at which the member's session expires, unless it is waiting for a response. */
 uint64_t classic_member_expires_ms(const struct classic_member *m);
 struct classic_bytes owned_bytes_view(const struct owned_bytes *b);
 
@@ -115,47 +115,48 @@ struct classic_member *classic_group_member(const struct classic_group *g, const
 struct classic_member *classic_group_instance(const struct classic_group *g, const char *instance_id);
 void classic_group_add(struct classic_group *g, struct classic_member *m);
 void classic_group_rename(struct classic_group *g, struct classic_member *m, const char *id);
-/* Also destroys it; its join or sync has been answered. */
+/* Removes and frees a member. It must have no waiting JoinGroup or SyncGroup request. */
 void classic_group_remove(struct classic_group *g, struct classic_member *m);
 struct classic_pending *classic_group_pending(const struct classic_group *g, const char *id);
-void classic_group_promise(struct classic_group *g, const char *id, uint64_t expires_ms);
+void classic_group_add_pending(struct classic_group *g, const char *id, uint64_t expires_ms);
 void classic_group_drop_pending(struct classic_group *g, struct classic_pending *p);
-/* What its members have said and were assigned. */
+/* Returns the total size of the members' metadata and assignments in bytes. */
 size_t classic_group_size(const struct classic_group *g);
 void classic_text_set(char **text, const char *value);
 /* Returns the protocol that the members, at least one, would choose now; "" if they have none in common. */
 const char *classic_group_vote(const struct classic_group *g);
-/* Whether each member, and the join, knows a common protocol. */
+/* Returns true if `join` has the group's protocol type and a protocol that all members support. */
 bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join);
 
-/* Whether the table has room for the group's record as it stands now. */
+/* Returns true if a record of the group's current state fits within the table's size limit. */
 bool classic_group_fits(const struct classic_group *g);
-/* The group's record as it stands now. */
-void classic_group_replicate(struct classic_group *g, struct classic_step *step);
-struct classic_step *classic_step_create(struct classic_group *g);
+/* Stores the group's current state in the transition and starts replicating it. */
+void classic_group_replicate(struct classic_group *g, struct classic_transition *transition);
+struct classic_transition *classic_transition_create(struct classic_group *g);
 
 /* ---- classic_restart.c ---- */
 
-/* Returns true if the assignment of static member `m` is still right for its new process, which sent `join`.
- */
+/* Returns true if the assignment of static member `m` remains valid for its new process, which sent
+ * `join`. */
 bool classic_restart_keeps_assignment(const struct classic_group *g, const struct classic_member *m,
                                       const struct classic_join *join);
 
 /* ---- classic_rebalance.c ---- */
 
-/* Something about the members has changed. */
-void classic_rebalance(struct classic_group *g, const char *why, uint64_t now_ms);
-/* Everybody may be there now. */
+/* Starts a rebalance after a membership change, or continues the current one. */
+void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms);
+/* Completes the join phase if all members have joined and the initial delay has ended. */
 void classic_try_complete(struct classic_group *g, uint64_t now_ms);
-/* The time is over. */
+/* Ends the join phase and removes the dynamic members that have not joined. */
 void classic_complete_join(struct classic_group *g, uint64_t now_ms);
-void classic_member_gone(struct classic_group *g, struct classic_member *m, const char *why, uint64_t now_ms);
-void classic_answer_join(struct classic_group *g, struct classic_member *m, int16_t error);
-void classic_answer_joined(struct classic_group *g, struct classic_member *m,
-                           const struct classic_joined *answer);
-void classic_answer_sync(struct classic_group *g, struct classic_member *m, int16_t error);
-void classic_answer_syncs(struct classic_group *g, int16_t error);
-/* Without parking: the request is turned away. */
-void classic_refuse_join(struct classic *c, void *request, int16_t error, const char *member_id);
+void classic_member_evict(struct classic_group *g, struct classic_member *m, const char *reason,
+                          uint64_t now_ms);
+void classic_fail_join(struct classic_group *g, struct classic_member *m, int16_t error);
+void classic_respond_join(struct classic_group *g, struct classic_member *m,
+                          const struct classic_joined *response);
+void classic_respond_sync(struct classic_group *g, struct classic_member *m, int16_t error);
+void classic_respond_syncs(struct classic_group *g, int16_t error);
+/* Sends an error response to a JoinGroup request immediately. */
+void classic_reject_join(struct classic *c, void *request, int16_t error, const char *member_id);
 
 #endif

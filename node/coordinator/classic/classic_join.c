@@ -1,4 +1,4 @@
-/* Who may join, and as whom. */
+/* Handles JoinGroup: validates the request, then adds, updates or replaces a member. */
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include <stdlib.h>
@@ -6,7 +6,9 @@
 
 enum {
     MEMBER_ID_SIZE = 320,
-    PROTOCOL_TYPE_MAX = 255, /* a group keeps it beyond its members, whose bytes are what is counted */
+    /* The protocol type outlives the members and is not counted in their size, so it needs a separate
+     * limit. */
+    PROTOCOL_TYPE_MAX = 255,
 };
 
 struct joining {
@@ -16,9 +18,9 @@ struct joining {
     uint64_t now_ms;
 };
 
-static void refuse(const struct joining *j, int16_t error)
+static void reject(const struct joining *j, int16_t error)
 {
-    classic_refuse_join(j->classic, j->join->request, error, j->join->member_id);
+    classic_reject_join(j->classic, j->join->request, error, j->join->member_id);
 }
 
 static void new_id(const struct joining *j, char *id)
@@ -27,20 +29,21 @@ static void new_id(const struct joining *j, char *id)
     j->classic->effects->new_id(j->classic->data, prefix, id, MEMBER_ID_SIZE);
 }
 
-static void give_id(const struct joining *j)
+static void issue_member_id(const struct joining *j)
 {
     char id[MEMBER_ID_SIZE];
     new_id(j, id);
-    classic_group_promise(j->group, id, j->now_ms + (uint64_t)j->join->session_timeout_ms);
-    classic_refuse_join(j->classic, j->join->request, KAFKA_ERR_MEMBER_ID_REQUIRED, id);
+    classic_group_add_pending(j->group, id, j->now_ms + (uint64_t)j->join->session_timeout_ms);
+    classic_reject_join(j->classic, j->join->request, KAFKA_ERR_MEMBER_ID_REQUIRED, id);
 }
 
-/* ---- newcomers ---- */
+/* ---- new members ---- */
 
-static void park(const struct joining *j, struct classic_member *m)
+static void delay_join(const struct joining *j, struct classic_member *m)
 {
     if (m->joining)
-        classic_answer_join(j->group, m, KAFKA_ERR_REBALANCE_IN_PROGRESS); /* a retry takes its place */
+        /* The retry replaces the earlier request. */
+        classic_fail_join(j->group, m, KAFKA_ERR_REBALANCE_IN_PROGRESS);
     m->joining = true;
     m->join_request = j->join->request;
 }
@@ -52,10 +55,10 @@ static void add(const struct joining *j, const char *id)
     if (g->member_count == 0)
         classic_text_set(&g->protocol_type, j->join->protocol_type);
     classic_member_describe(m, j->join);
-    m->heard_ms = j->now_ms;
+    m->last_seen_ms = j->now_ms;
     classic_group_add(g, m);
-    park(j, m);
-    classic_rebalance(g, "a member joins", j->now_ms);
+    delay_join(j, m);
+    classic_rebalance(g, "rebalancing: a member joined", j->now_ms);
 }
 
 static void add_new(const struct joining *j)
@@ -65,31 +68,32 @@ static void add_new(const struct joining *j)
     add(j, id);
 }
 
-/* ---- members that join again ---- */
+/* ---- rejoining members ---- */
 
-static void rejoin_changed(const struct joining *j, struct classic_member *m, const char *why)
+static void rejoin_changed(const struct joining *j, struct classic_member *m, const char *reason)
 {
     classic_member_describe(m, j->join);
-    park(j, m);
-    classic_rebalance(j->group, why, j->now_ms);
+    delay_join(j, m);
+    classic_rebalance(j->group, reason, j->now_ms);
 }
 
-/* The generation stands: the answer of the last rebalance has been lost, or the member only asks. */
-static void answer_current(const struct joining *j, struct classic_member *m)
+/* Responds with the current generation, without a rebalance. The member may have missed the previous
+ * response. */
+static void respond_current(const struct joining *j, struct classic_member *m)
 {
     const struct classic_group *g = j->group;
     struct classic_view view;
     bool leads = strcmp(m->id, g->leader) == 0;
     classic_look(j->classic, g->name, &view);
-    const struct classic_joined answer = {.generation = g->generation,
-                                          .protocol_type = g->protocol_type,
-                                          .protocol = g->protocol,
-                                          .leader = g->leader,
-                                          .member_id = m->id,
-                                          .members = leads ? view.members : NULL,
-                                          .member_count = leads ? view.member_count : 0};
-    m->heard_ms = j->now_ms;
-    j->classic->effects->joined(j->classic->data, j->join->request, &answer);
+    const struct classic_joined response = {.generation = g->generation,
+                                            .protocol_type = g->protocol_type,
+                                            .protocol = g->protocol,
+                                            .leader = g->leader,
+                                            .member_id = m->id,
+                                            .members = leads ? view.members : NULL,
+                                            .member_count = leads ? view.member_count : 0};
+    m->last_seen_ms = j->now_ms;
+    j->classic->effects->joined(j->classic->data, j->join->request, &response);
     classic_view_close(&view);
 }
 
@@ -99,59 +103,61 @@ static void rejoin(const struct joining *j, struct classic_member *m)
     bool same = classic_member_is_same(m, j->join);
     switch (g->state) {
     case CLASSIC_PREPARING:
-        rejoin_changed(j, m, "a member joins again");
+        rejoin_changed(j, m, "rebalancing: a member rejoined");
         break;
     case CLASSIC_COMPLETING:
         if (same)
-            answer_current(j, m);
+            respond_current(j, m);
         else
-            rejoin_changed(j, m, "a member has changed its mind");
+            rejoin_changed(j, m, "rebalancing: a member changed its protocols or subscription");
         break;
     default:
         if (same && strcmp(m->id, g->leader) != 0)
-            answer_current(j, m);
+            respond_current(j, m);
         else
-            rejoin_changed(j, m, same ? "the leader asks for it" : "a member has changed its mind");
+            rejoin_changed(j, m,
+                           same ? "rebalancing: the group leader rejoined"
+                                : "rebalancing: a member changed its protocols or subscription");
     }
 }
 
 /* ---- static members ---- */
 
-/* The old process, should it still be there, must not go on. */
+/* Fails the waiting requests of the old process, in case it is still running. */
 static void fence(struct classic_group *g, struct classic_member *m)
 {
     if (m->joining)
-        classic_answer_join(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
+        classic_fail_join(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
     if (m->syncing)
-        classic_answer_sync(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
+        classic_respond_sync(g, m, KAFKA_ERR_FENCED_INSTANCE_ID);
 }
 
-/* The same instance in a new process: it takes over the member under a new id. */
+/* Lets a restarted static member take over its previous entry under a new member id. */
 static void replace(const struct joining *j, struct classic_member *m)
 {
     struct classic_group *g = j->group;
     char id[MEMBER_ID_SIZE];
     bool leads = strcmp(m->id, g->leader) == 0;
-    bool stands = classic_restart_keeps_assignment(g, m, j->join);
+    bool keeps_assignment = classic_restart_keeps_assignment(g, m, j->join);
     char *old_leader = memory_strdup(g->leader);
     new_id(j, id);
     fence(g, m);
     classic_group_rename(g, m, id);
     if (leads)
         classic_text_set(&g->leader, id);
-    m->heard_ms = j->now_ms;
+    m->last_seen_ms = j->now_ms;
     classic_member_describe(m, j->join);
-    park(j, m);
-    if (!stands || strcmp(classic_group_vote(g), g->protocol) != 0) {
+    delay_join(j, m);
+    if (!keeps_assignment || strcmp(classic_group_vote(g), g->protocol) != 0) {
         free(old_leader);
         classic_rebalance(g, "a static member restarted and the assignment is out of date", j->now_ms);
         return;
     }
-    struct classic_step *step = classic_step_create(g);
-    step->replaced = memory_strdup(id);
-    step->may_skip_assignment = j->join->may_skip_assignment;
-    step->old_leader = old_leader;
-    classic_group_replicate(g, step);
+    struct classic_transition *transition = classic_transition_create(g);
+    transition->replaced = memory_strdup(id);
+    transition->may_skip_assignment = j->join->may_skip_assignment;
+    transition->old_leader = old_leader;
+    classic_group_replicate(g, transition);
 }
 
 /* ---- the request ---- */
@@ -164,7 +170,7 @@ static void join_unnamed(const struct joining *j)
     if (m != NULL)
         replace(j, m);
     else if (join->instance_id == NULL && join->needs_member_id)
-        give_id(j);
+        issue_member_id(j);
     else
         add_new(j);
 }
@@ -178,19 +184,20 @@ static void join_named(const struct joining *j)
     struct classic_member *instance =
         join->instance_id != NULL ? classic_group_instance(g, join->instance_id) : NULL;
     if (instance != NULL && instance != m) {
-        refuse(j, KAFKA_ERR_FENCED_INSTANCE_ID);
+        reject(j, KAFKA_ERR_FENCED_INSTANCE_ID);
     } else if (m != NULL && (join->instance_id == NULL || instance != NULL)) {
         rejoin(j, m);
     } else if (pending != NULL && join->instance_id == NULL) {
         classic_group_drop_pending(g, pending);
         add(j, join->member_id);
     } else {
-        refuse(j, KAFKA_ERR_UNKNOWN_MEMBER_ID);
+        reject(j, KAFKA_ERR_UNKNOWN_MEMBER_ID);
     }
 }
 
-/* As a member, under an id that it was given on asking, or as the instance that it takes over from. */
-static bool has_place(const struct joining *j)
+/* Returns true if the request already counts toward the member limit: it comes from a member, uses a pending
+ * id, or replaces a static member. */
+static bool is_known_member(const struct joining *j)
 {
     const struct classic_group *g = j->group;
     const struct classic_join *join = j->join;
@@ -199,18 +206,20 @@ static bool has_place(const struct joining *j)
            (join->instance_id != NULL && classic_group_instance(g, join->instance_id) != NULL);
 }
 
-/* Of a member's protocols the table keeps one, and that is looked at with the next assignment. Its client id
- * is written without one when a static member is replaced. */
-static bool table_has_room(const struct joining *j, const struct classic_member *m)
+/* Returns true if the join fits within the table's size limit. For an existing member only a longer client id
+ * counts, because replacing a static member stores it without a new assignment. The protocol metadata is
+ * checked with the next assignment. */
+static bool table_has_capacity(const struct joining *j, const struct classic_member *m)
 {
     if (m == NULL)
-        return classic_table_has_room(j->classic, classic_join_size(j->join));
+        return classic_table_has_capacity(j->classic, classic_join_size(j->join));
     size_t now = strlen(j->join->client_id), before = strlen(m->client_id);
-    return now <= before || classic_table_has_room(j->classic, now - before);
+    return now <= before || classic_table_has_capacity(j->classic, now - before);
 }
 
-/* Who says no more than before may always come back. */
-static int16_t check_room(const struct joining *j)
+/* Checks the memory limits and returns a Kafka error code. A member whose metadata has not grown may always
+ * rejoin. */
+static int16_t check_capacity(const struct joining *j)
 {
     const struct classic_settings *settings = &j->classic->settings;
     const struct classic_group *g = j->group;
@@ -220,12 +229,13 @@ static int16_t check_room(const struct joining *j)
         m = join->member_id[0] == '\0' && join->instance_id != NULL
                 ? classic_group_instance(g, join->instance_id)
                 : classic_group_member(g, join->member_id);
-    size_t now = classic_join_size(join), before = m != NULL ? m->said_bytes : 0;
+    size_t now = classic_join_size(join), before = m != NULL ? m->metadata_bytes : 0;
     size_t others = g != NULL ? classic_group_size(g) - before : 0;
     if (now > before && others + now > settings->bytes_max)
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
-    bool node_has_room = now <= before || classic_node_has_room(j->classic, now - before);
-    return node_has_room && table_has_room(j, m) ? KAFKA_ERR_NONE : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    bool node_has_capacity = now <= before || classic_node_has_capacity(j->classic, now - before);
+    return node_has_capacity && table_has_capacity(j, m) ? KAFKA_ERR_NONE
+                                                         : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
 }
 
 static int16_t check(const struct joining *j)
@@ -246,9 +256,9 @@ static int16_t check(const struct joining *j)
         return KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL;
     if (j->group != NULL &&
         j->group->member_count + HASH_COUNT(j->group->pending) >= (size_t)settings->members_max &&
-        !has_place(j))
+        !is_known_member(j))
         return KAFKA_ERR_GROUP_MAX_SIZE_REACHED;
-    return check_room(j);
+    return check_capacity(j);
 }
 
 void classic_join(struct classic *c, const struct classic_join *join, uint64_t now_ms)
@@ -256,12 +266,12 @@ void classic_join(struct classic *c, const struct classic_join *join, uint64_t n
     struct joining j = {c, classic_group_find(c, join->group), join, now_ms};
     int16_t error = check(&j);
     if (error == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
-        c->effects->note(c->data, join->group, join->member_id,
-                         "no room for a member: the Kafka groups of this node or partition keep too much",
-                         j.group != NULL ? j.group->generation : 0,
-                         j.group != NULL ? j.group->member_count : 0);
+        c->effects->note(
+            c->data, join->group, join->member_id,
+            "join rejected: the Kafka groups of this node or partition are at their memory limit",
+            j.group != NULL ? j.group->generation : 0, j.group != NULL ? j.group->member_count : 0);
     if (error != KAFKA_ERR_NONE) {
-        refuse(&j, error);
+        reject(&j, error);
         return;
     }
     if (j.group == NULL)

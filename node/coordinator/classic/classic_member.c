@@ -1,3 +1,4 @@
+/* Stores the metadata and assignment of a classic group member and accounts for their memory. */
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include <stdlib.h>
@@ -77,20 +78,20 @@ void classic_member_describe(struct classic_member *m, const struct classic_join
     m->rebalance_timeout_ms =
         (uint32_t)(join->rebalance_timeout_ms > 0 ? join->rebalance_timeout_ms : join->session_timeout_ms);
     drop_protocols(m);
-    m->said_bytes = classic_join_size(join);
+    m->metadata_bytes = classic_join_size(join);
     m->protocols = memory_zalloc((join->protocol_count + 1) * sizeof(m->protocols[0]));
     m->protocol_count = join->protocol_count;
     for (size_t i = 0; i < join->protocol_count; i++) {
         m->protocols[i].name = memory_strdup(join->protocols[i].name);
         owned_bytes_set(&m->protocols[i].metadata, join->protocols[i].metadata);
     }
-    hold(m, sizeof(*m) + m->said_bytes + m->assignment.size);
+    hold(m, sizeof(*m) + m->metadata_bytes + m->assignment.size);
 }
 
 void classic_member_assign(struct classic_member *m, struct classic_bytes assignment)
 {
     owned_bytes_set(&m->assignment, assignment);
-    hold(m, sizeof(*m) + m->said_bytes + m->assignment.size);
+    hold(m, sizeof(*m) + m->metadata_bytes + m->assignment.size);
 }
 
 static bool bytes_equal(const struct owned_bytes *a, struct classic_bytes b)
@@ -119,5 +120,5 @@ const struct owned_bytes *classic_member_metadata(const struct classic_member *m
 
 uint64_t classic_member_expires_ms(const struct classic_member *m)
 {
-    return m->heard_ms + m->session_timeout_ms;
+    return m->last_seen_ms + m->session_timeout_ms;
 }

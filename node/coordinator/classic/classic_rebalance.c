@@ -1,74 +1,74 @@
-/* How a group comes to its next generation. */
+/* Implements the rebalance, which moves a classic group to its next generation. */
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-void classic_refuse_join(struct classic *c, void *request, int16_t error, const char *member_id)
+void classic_reject_join(struct classic *c, void *request, int16_t error, const char *member_id)
 {
-    const struct classic_joined answer = {.error = error,
-                                          .generation = -1,
-                                          .protocol_type = NULL,
-                                          .protocol = "",
-                                          .leader = "",
-                                          .member_id = member_id};
-    c->effects->joined(c->data, request, &answer);
+    const struct classic_joined response = {.error = error,
+                                            .generation = -1,
+                                            .protocol_type = NULL,
+                                            .protocol = "",
+                                            .leader = "",
+                                            .member_id = member_id};
+    c->effects->joined(c->data, request, &response);
 }
 
-void classic_answer_joined(struct classic_group *g, struct classic_member *m,
-                           const struct classic_joined *answer)
+void classic_respond_join(struct classic_group *g, struct classic_member *m,
+                          const struct classic_joined *response)
 {
     struct classic *c = g->classic;
     void *request = m->join_request;
     m->joining = false;
     m->join_request = NULL;
     if (request != NULL)
-        c->effects->joined(c->data, request, answer);
+        c->effects->joined(c->data, request, response);
 }
 
-void classic_answer_join(struct classic_group *g, struct classic_member *m, int16_t error)
+void classic_fail_join(struct classic_group *g, struct classic_member *m, int16_t error)
 {
     void *request = m->join_request;
     m->joining = false;
     m->join_request = NULL;
     if (request != NULL)
-        classic_refuse_join(g->classic, request, error, m->id);
+        classic_reject_join(g->classic, request, error, m->id);
 }
 
-void classic_answer_sync(struct classic_group *g, struct classic_member *m, int16_t error)
+void classic_respond_sync(struct classic_group *g, struct classic_member *m, int16_t error)
 {
     struct classic *c = g->classic;
     void *request = m->sync_request;
-    struct classic_synced answer = {.error = error};
+    struct classic_synced response = {.error = error};
     m->syncing = false;
     m->sync_request = NULL;
     if (error == KAFKA_ERR_NONE) {
-        answer.protocol_type = g->protocol_type;
-        answer.protocol = g->protocol;
-        answer.assignment = owned_bytes_view(&m->assignment);
+        response.protocol_type = g->protocol_type;
+        response.protocol = g->protocol;
+        response.assignment = owned_bytes_view(&m->assignment);
     }
     if (request != NULL)
-        c->effects->synced(c->data, request, &answer);
+        c->effects->synced(c->data, request, &response);
 }
 
-void classic_answer_syncs(struct classic_group *g, int16_t error)
+void classic_respond_syncs(struct classic_group *g, int16_t error)
 {
     QUEUE_FOREACH (node, &g->members) {
         struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
         if (m->syncing)
-            classic_answer_sync(g, m, error);
+            classic_respond_sync(g, m, error);
     }
 }
 
-static void note(const struct classic_group *g, const char *member_id, const char *what)
+static void note(const struct classic_group *g, const char *member_id, const char *message)
 {
     const struct classic *c = g->classic;
-    c->effects->note(c->data, g->name, member_id, what, g->generation, g->member_count);
+    c->effects->note(c->data, g->name, member_id, message, g->generation, g->member_count);
 }
 
-/* ---- into PREPARING ---- */
+/* ---- starting a rebalance ---- */
 
 static uint64_t longest_rebalance_ms(const struct classic_group *g)
 {
@@ -87,11 +87,11 @@ static void drop_assignments(struct classic_group *g)
         classic_member_assign(QUEUE_ENTRY(node, struct classic_member, node), (struct classic_bytes){0});
 }
 
-void classic_rebalance(struct classic_group *g, const char *why, uint64_t now_ms)
+void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms)
 {
     const struct classic_settings *settings = &g->classic->settings;
     if (g->state == CLASSIC_PREPARING) {
-        /* An initial delay goes on while members keep coming. */
+        /* Each new member extends the initial delay, up to the rebalance timeout. */
         uint64_t later = now_ms + settings->initial_delay_ms;
         if (g->extends_until_ms > 0)
             g->rebalance_ms = later < g->extends_until_ms ? later : g->extends_until_ms;
@@ -101,18 +101,18 @@ void classic_rebalance(struct classic_group *g, const char *why, uint64_t now_ms
     bool first = g->state == CLASSIC_EMPTY;
     if (g->state == CLASSIC_COMPLETING) {
         drop_assignments(g);
-        classic_answer_syncs(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
+        classic_respond_syncs(g, KAFKA_ERR_REBALANCE_IN_PROGRESS);
     }
     g->state = CLASSIC_PREPARING;
     g->persisting = false;
     g->sync_ms = 0;
     g->extends_until_ms = first ? now_ms + longest_rebalance_ms(g) : 0;
     g->rebalance_ms = now_ms + (first ? settings->initial_delay_ms : longest_rebalance_ms(g));
-    note(g, "", why);
+    note(g, "", reason);
     classic_try_complete(g, now_ms);
 }
 
-/* ---- out of it ---- */
+/* ---- completing the join phase ---- */
 
 static bool all_joined(const struct classic_group *g)
 {
@@ -131,15 +131,15 @@ void classic_try_complete(struct classic_group *g, uint64_t now_ms)
         classic_complete_join(g, now_ms);
 }
 
-/* A static member may be away for as long as its session lasts. */
-static void drop_those_who_did_not_join(struct classic_group *g)
+/* Removes the dynamic members that have not rejoined. Static members stay until their session expires. */
+static void remove_unjoined_members(struct classic_group *g)
 {
     for (struct queue *node = queue_first(&g->members), *next; node != &g->members; node = next) {
         struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
         next = node->next;
         if (m->joining || m->instance_id != NULL)
             continue;
-        note(g, m->id, "did not join the rebalance in time");
+        note(g, m->id, "member removed: no JoinGroup before the rebalance timeout");
         classic_group_remove(g, m);
     }
 }
@@ -162,7 +162,7 @@ static void become_empty(struct classic_group *g)
     classic_text_set(&g->protocol, "");
     classic_text_set(&g->leader, "");
     note(g, "", "the group is empty");
-    classic_group_replicate(g, classic_step_create(g));
+    classic_group_replicate(g, classic_transition_create(g));
 }
 
 static struct classic_view_member *list_members(const struct classic_group *g)
@@ -181,7 +181,7 @@ static struct classic_view_member *list_members(const struct classic_group *g)
     return list;
 }
 
-static void tell_generation(struct classic_group *g, uint64_t now_ms)
+static void send_generation(struct classic_group *g, uint64_t now_ms)
 {
     struct classic_view_member *members = list_members(g);
     for (struct queue *node = queue_first(&g->members), *next; node != &g->members; node = next) {
@@ -191,22 +191,22 @@ static void tell_generation(struct classic_group *g, uint64_t now_ms)
         m->synced = false;
         if (!m->joining)
             continue;
-        m->heard_ms = now_ms;
-        const struct classic_joined answer = {.generation = g->generation,
-                                              .protocol_type = g->protocol_type,
-                                              .protocol = g->protocol,
-                                              .leader = g->leader,
-                                              .member_id = m->id,
-                                              .members = leads ? members : NULL,
-                                              .member_count = leads ? g->member_count : 0};
-        classic_answer_joined(g, m, &answer);
+        m->last_seen_ms = now_ms;
+        const struct classic_joined response = {.generation = g->generation,
+                                                .protocol_type = g->protocol_type,
+                                                .protocol = g->protocol,
+                                                .leader = g->leader,
+                                                .member_id = m->id,
+                                                .members = leads ? members : NULL,
+                                                .member_count = leads ? g->member_count : 0};
+        classic_respond_join(g, m, &response);
     }
     free(members);
 }
 
 void classic_complete_join(struct classic_group *g, uint64_t now_ms)
 {
-    drop_those_who_did_not_join(g);
+    remove_unjoined_members(g);
     if (g->member_count == 0) {
         become_empty(g);
         return;
@@ -214,7 +214,7 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
     struct classic_member *leader = classic_group_member(g, g->leader);
     if (leader == NULL || !leader->joining)
         leader = first_joined(g);
-    if (leader == NULL) { /* static members, all of them away */
+    if (leader == NULL) { /* Only absent static members remain, so keep waiting. */
         g->rebalance_ms = now_ms + longest_rebalance_ms(g);
         return;
     }
@@ -225,22 +225,23 @@ void classic_complete_join(struct classic_group *g, uint64_t now_ms)
     g->state = CLASSIC_COMPLETING;
     g->extends_until_ms = 0;
     g->sync_ms = now_ms + longest_rebalance_ms(g);
-    note(g, g->leader, "a new generation begins");
-    tell_generation(g, now_ms);
+    note(g, g->leader, "new group generation started");
+    send_generation(g, now_ms);
 }
 
-/* ---- members that go ---- */
+/* ---- departing members ---- */
 
-void classic_member_gone(struct classic_group *g, struct classic_member *m, const char *why, uint64_t now_ms)
+void classic_member_evict(struct classic_group *g, struct classic_member *m, const char *reason,
+                          uint64_t now_ms)
 {
-    note(g, m->id, why);
+    note(g, m->id, reason);
     if (m->joining)
-        classic_answer_join(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
+        classic_fail_join(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
     if (m->syncing)
-        classic_answer_sync(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
+        classic_respond_sync(g, m, KAFKA_ERR_UNKNOWN_MEMBER_ID);
     classic_group_remove(g, m);
     if (g->state == CLASSIC_PREPARING)
         classic_try_complete(g, now_ms);
     else
-        classic_rebalance(g, "a member is gone", now_ms);
+        classic_rebalance(g, "rebalancing: a member left or was removed", now_ms);
 }

@@ -16,8 +16,8 @@ static bool same_bytes(struct classic_bytes a, struct classic_bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-/* A restarted consumer sends other bytes for the same topics: it owns no partitions, and has neither a
- * generation nor its assignor's user data. */
+/* Compares the topic names of two subscriptions. The raw bytes differ after a restart, because the consumer
+ * has no owned partitions, generation or assignor user data. */
 static bool same_topics(struct classic_bytes a, struct classic_bytes b)
 {
     struct subscriptions before = {0}, after = {0};
@@ -31,14 +31,14 @@ static bool same_topics(struct classic_bytes a, struct classic_bytes b)
 
 /* ---- partitions without an owner ---- */
 
-/* Limits the time of one comparison. Partitions beyond it count as not assigned. */
+/* Limits the duration of one comparison. Partitions beyond the limit count as unassigned. */
 enum { ASSIGNED_MAX = 100000 };
 
 struct assigned {
     struct named_partition {
         struct kafka_string topic;
         uint32_t partition;
-    } * items; /* sized for all that the assignments can hold, up to ASSIGNED_MAX */
+    } * items; /* Large enough for all assigned partitions, up to ASSIGNED_MAX. */
     size_t count;
 };
 

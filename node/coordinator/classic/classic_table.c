@@ -1,3 +1,4 @@
+/* Applies records and snapshots to the table of classic groups. */
 #include "node/coordinator/classic/classic_table.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
@@ -11,10 +12,11 @@ static struct classic_entry *find(const struct classic_table *t, const char *gro
     return e;
 }
 
-/* At most, besides their texts. */
+/* Maximum encoding overhead of a group and of a member, excluding strings. */
 enum { GROUP_BYTES = 48, MEMBER_BYTES = 48 };
 
-/* The same in every generation, whoever leads: each id counts as the leader's too. */
+/* Returns the maximum encoded size of a group. Every member id is counted twice, so the result does not
+ * depend on which member is the leader. */
 static size_t entry_bytes(const char *group, const Flotilla__ClassicValue *value)
 {
     size_t bytes = GROUP_BYTES + strlen(group) + strlen(value->protocol_type) + strlen(value->protocol);

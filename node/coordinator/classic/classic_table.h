@@ -1,5 +1,6 @@
-/* The classic consumer groups of one __consumer_offsets partition, as their records say: what a new
- * coordinator goes on from. Pure; the same on every replica, because committed records alone change it. */
+/* The replicated state of the classic consumer groups of one __consumer_offsets partition: a hash table from
+ * group name to the group's latest record. Only committed records change it, so it is identical on every
+ * replica, and a new coordinator starts from it. */
 #ifndef COORDINATOR_CLASSIC_CLASSIC_TABLE_H
 #define COORDINATOR_CLASSIC_CLASSIC_TABLE_H
 
@@ -14,26 +15,26 @@ struct classic_entry {
     UT_hash_handle hh;
 };
 
-/* All zero is an empty one. */
+/* A zeroed struct is an empty table. */
 struct classic_table {
     struct classic_entry *entries;
-    size_t bytes; /* that it takes in a snapshot, at most */
+    size_t bytes; /* Maximum size of the table in a snapshot. */
 };
 
 void classic_table_clear(struct classic_table *t);
-/* One record; `value` NULL removes the group. ERR_CORRUPT changes nothing. */
+/* Applies one record; a NULL `value` deletes the group. Returns 0, or ERR_CORRUPT with the table
+ * unchanged. */
 int classic_table_apply(struct classic_table *t, const char *group, const void *value, size_t size);
-/* NULL: no such group. */
+/* Returns the group's record, or NULL if the group does not exist. */
 const Flotilla__ClassicValue *classic_table_find(const struct classic_table *t, const char *group);
-/* What this value would add to the table's bytes; 0 when the group's takes as much already. */
+/* Returns the number of bytes by which storing `value` would grow the table, or 0 if it would not grow. */
 size_t classic_table_growth(const struct classic_table *t, const char *group,
                             const Flotilla__ClassicValue *value);
 
-/* The snapshot: entries that reference the table, in no particular order. The array is the caller's to free.
- */
+/* Returns unordered snapshot entries that point into the table. Free them with classic_table_free_packed. */
 Flotilla__ClassicEntry **classic_table_pack(const struct classic_table *t, size_t *count);
 void classic_table_free_packed(Flotilla__ClassicEntry **packed, size_t count);
-/* Into an empty table. ERR_CORRUPT leaves it empty. */
+/* Restores a snapshot into an empty table. Returns 0, or ERR_CORRUPT with the table empty. */
 int classic_table_unpack(struct classic_table *t, Flotilla__ClassicEntry *const *packed, size_t count);
 
 #endif

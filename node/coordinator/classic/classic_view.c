@@ -1,4 +1,4 @@
-/* What classic groups look like from outside. */
+/* Provides read-only views of classic groups, and removes deleted groups from memory. */
 #include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include <stdlib.h>
@@ -20,7 +20,7 @@ static void view_member(const struct classic_group *g, const struct classic_memb
     out->instance_id = m->instance_id;
     out->client_id = m->client_id;
     out->client_host = m->client_host;
-    out->heard_ms = m->heard_ms;
+    out->last_seen_ms = m->last_seen_ms;
     if (metadata != NULL)
         out->subscription = owned_bytes_view(metadata);
     out->assignment = owned_bytes_view(&m->assignment);
@@ -61,7 +61,7 @@ bool classic_has_members(const struct classic *c, const char *group)
     return g != NULL && (g->member_count > 0 || g->pending != NULL);
 }
 
-void classic_forget_group(struct classic *c, const char *group)
+void classic_delete_group(struct classic *c, const char *group)
 {
     struct classic_group *g = classic_group_find(c, group);
     if (g != NULL && g->member_count == 0)

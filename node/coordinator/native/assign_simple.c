@@ -1,4 +1,4 @@
-/* The assignors that look at nothing but names and numbers: range and round-robin. */
+/* Implements the range and round-robin assignors, which ignore the current owners and racks. */
 #include "node/coordinator/native/assignor.h"
 
 #include "node/base/memory.h"
@@ -45,8 +45,8 @@ static bool subscribes(const struct assign_member *m, uint32_t topic)
            bsearch(&topic, m->topics, m->topic_count, sizeof(topic), compare_numbers) != NULL;
 }
 
-static void deal_range(struct assign_problem *p, const struct assign_topic *topic, const uint32_t *members,
-                       uint32_t count)
+static void assign_topic_ranges(struct assign_problem *p, const struct assign_topic *topic,
+                                const uint32_t *members, uint32_t count)
 {
     uint32_t share = topic->count / count, extra = topic->count % count, next = topic->first;
     for (uint32_t i = 0; i < count; i++)
@@ -64,9 +64,9 @@ void assign_range(struct assign_problem *p)
             if (subscribes(&p->members[order[i].member], t))
                 subscribers[count++] = order[i].member;
         if (count > 0)
-            deal_range(p, &p->topics[t], subscribers, count);
+            assign_topic_ranges(p, &p->topics[t], subscribers, count);
         for (uint32_t i = 0; count == 0 && i < p->topics[t].count; i++)
-            p->owner[p->topics[t].first + i] = ASSIGN_NOBODY;
+            p->owner[p->topics[t].first + i] = ASSIGN_NONE;
     }
     free(subscribers);
     free(order);
@@ -79,8 +79,8 @@ void assign_round_robin(struct assign_problem *p)
     for (uint32_t t = 0; t < p->topic_count; t++) {
         for (uint32_t i = 0; i < p->topics[t].count; i++) {
             int32_t *owner = &p->owner[p->topics[t].first + i];
-            *owner = ASSIGN_NOBODY;
-            for (size_t tried = 0; tried < p->member_count && *owner == ASSIGN_NOBODY; tried++) {
+            *owner = ASSIGN_NONE;
+            for (size_t tried = 0; tried < p->member_count && *owner == ASSIGN_NONE; tried++) {
                 uint32_t member = order[next++ % p->member_count].member;
                 if (subscribes(&p->members[member], t))
                     *owner = (int32_t)member;

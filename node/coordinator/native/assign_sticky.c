@@ -1,7 +1,10 @@
-/* The sticky assignor, in three steps: each member is cut down to its fair share of each topic; what is free
- * then is dealt to those below theirs; and as long as two members' totals differ by more than one, the larger
- * gives an extra partition to the smaller. Fair shares of a topic differ by at most one, and no step breaks
- * that again. */
+/* The sticky assignor works in three phases:
+ *
+ * - Reduce each member to its fair share of each topic.
+ * - Give the unowned partitions to members that are below their share.
+ * - While two members' totals differ by more than one, move a partition from the larger to the smaller.
+ *
+ * Shares of one topic differ by at most one partition, and the third phase preserves that. */
 #include "node/coordinator/native/assignor.h"
 
 #include "node/base/memory.h"
@@ -10,17 +13,17 @@
 
 struct sticky {
     struct assign_problem *problem;
-    uint32_t *held;  /* topic x member: most look at all members of one topic */
-    uint32_t *load;  /* of each member, in all topics */
-    uint32_t *least; /* by member: it has nothing of the topics before this one */
-    size_t *passed;  /* by member: its topics before the one at hand */
-    bool all_want_all;
-    /* The topic at hand. */
+    uint32_t *held;  /* Partition counts by topic, then member, because most loops scan one topic. */
+    uint32_t *load;  /* Number of partitions per member, over all topics. */
+    uint32_t *least; /* Per member, a topic index below which it owns no partitions. */
+    size_t *passed;  /* Per member, the number of its subscribed topics already processed. */
+    bool all_subscribe_to_all;
+    /* The following fields describe the topic being processed. */
     uint32_t *subscribers;
     uint32_t subscriber_count;
-    uint32_t *quota;   /* by member, of those who own some */
-    uint64_t *by_load; /* loads and members, to be sorted */
-    bool *settled;     /* by member: levelling */
+    uint32_t *quota;   /* Per current owner, the number of partitions that it may keep. */
+    uint64_t *by_load; /* Sort keys of the form load << 32 | member. */
+    bool *settled;     /* Per member, true if it can gain nothing more in this balancing pass. */
 };
 
 static uint32_t *held(const struct sticky *s, uint32_t member, uint32_t topic)
@@ -33,7 +36,7 @@ static void take(struct sticky *s, uint32_t topic, uint32_t partition)
     int32_t *owner = &s->problem->owner[s->problem->topics[topic].first + partition];
     (*held(s, (uint32_t)*owner, topic))--;
     s->load[*owner]--;
-    *owner = ASSIGN_NOBODY;
+    *owner = ASSIGN_NONE;
 }
 
 static void give(struct sticky *s, uint32_t topic, uint32_t partition, uint32_t member)
@@ -60,9 +63,9 @@ static bool has_racks(const struct assign_problem *p)
     return false;
 }
 
-/* ---- where it starts from ---- */
+/* ---- initial state ---- */
 
-/* Of the first of the member's topics that is not before `topic`. */
+/* Returns the index of the member's first subscribed topic that is not less than `topic`. */
 static size_t position_of(const struct assign_member *m, uint32_t topic)
 {
     size_t low = 0, high = m->topic_count;
@@ -88,15 +91,15 @@ static void count_held(struct sticky *s)
     for (uint32_t t = 0; t < p->topic_count; t++) {
         for (uint32_t i = 0; i < p->topics[t].count; i++) {
             int32_t *owner = &p->owner[p->topics[t].first + i];
-            if (*owner != ASSIGN_NOBODY && !subscribes(&p->members[*owner], t))
-                *owner = ASSIGN_NOBODY;
-            if (*owner != ASSIGN_NOBODY)
+            if (*owner != ASSIGN_NONE && !subscribes(&p->members[*owner], t))
+                *owner = ASSIGN_NONE;
+            if (*owner != ASSIGN_NONE)
                 give(s, t, i, (uint32_t)*owner);
         }
     }
 }
 
-static bool all_want_all(const struct assign_problem *p)
+static bool all_subscribe_to_all(const struct assign_problem *p)
 {
     for (size_t i = 0; i < p->member_count; i++)
         if (p->members[i].topic_count < p->topic_count)
@@ -104,11 +107,11 @@ static bool all_want_all(const struct assign_problem *p)
     return true;
 }
 
-/* For one topic after the other. */
+/* Collects the subscribers of `topic`. Must be called for each topic in ascending order. */
 static void find_subscribers(struct sticky *s, uint32_t topic)
 {
-    if (s->all_want_all && topic > 0)
-        return; /* as for the first */
+    if (s->all_subscribe_to_all && topic > 0)
+        return; /* The list is the same as for the first topic. */
     s->subscriber_count = 0;
     for (uint32_t i = 0; i < s->problem->member_count; i++) {
         const struct assign_member *m = &s->problem->members[i];
@@ -119,7 +122,7 @@ static void find_subscribers(struct sticky *s, uint32_t topic)
     }
 }
 
-/* ---- first step: nobody has too much of a topic ---- */
+/* ---- phase 1: remove partitions above the fair share ---- */
 
 static int compare_numbers(const void *a, const void *b)
 {
@@ -127,18 +130,19 @@ static int compare_numbers(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
-/* Of those who have one more than the fair share now, the least loaded keep it. */
+/* Sets each owner's quota. Among the members above the fair share, the least loaded keep one extra
+ * partition. */
 static void set_quotas(struct sticky *s, uint32_t topic)
 {
     const struct assign_topic *t = &s->problem->topics[topic];
     const int32_t *owners = &s->problem->owner[t->first];
     uint32_t share = t->count / s->subscriber_count, extras = t->count % s->subscriber_count, count = 0;
     for (uint32_t i = 0; i < t->count; i++)
-        if (owners[i] != ASSIGN_NOBODY)
+        if (owners[i] != ASSIGN_NONE)
             s->quota[owners[i]] = share;
     for (uint32_t i = 0; i < t->count; i++) {
         uint32_t m = (uint32_t)owners[i];
-        if (owners[i] == ASSIGN_NOBODY || s->quota[m] > share || *held(s, m, topic) <= share)
+        if (owners[i] == ASSIGN_NONE || s->quota[m] > share || *held(s, m, topic) <= share)
             continue;
         s->quota[m]++;
         s->by_load[count++] = (uint64_t)s->load[m] << 32 | m;
@@ -149,28 +153,29 @@ static void set_quotas(struct sticky *s, uint32_t topic)
         s->quota[(uint32_t)s->by_load[i]]--;
 }
 
-static void cut(struct sticky *s, uint32_t topic, bool far_only)
+static void trim_to_quota(struct sticky *s, uint32_t topic, bool far_only)
 {
     const struct assign_problem *p = s->problem;
     for (uint32_t i = p->topics[topic].count; i-- > 0;) {
         int32_t owner = p->owner[p->topics[topic].first + i];
-        if (owner == ASSIGN_NOBODY || *held(s, (uint32_t)owner, topic) <= s->quota[owner])
+        if (owner == ASSIGN_NONE || *held(s, (uint32_t)owner, topic) <= s->quota[owner])
             continue;
         if (!far_only || !is_near(s, topic, i, (uint32_t)owner))
             take(s, topic, i);
     }
 }
 
-/* ---- second step: everything has an owner ---- */
+/* ---- phase 2: assign unowned partitions ---- */
 
-/* The least loaded subscriber that has `below` or less; `near`: only one with a replica in its rack. */
+/* Returns the least loaded subscriber with fewer than `below` partitions of the topic, or ASSIGN_NONE. If
+ * `near` is set, considers only members whose rack has a replica of the partition. */
 static int32_t least_loaded(const struct sticky *s, uint32_t topic, uint32_t partition, uint32_t below,
                             bool near)
 {
-    int32_t best = ASSIGN_NOBODY;
+    int32_t best = ASSIGN_NONE;
     for (uint32_t i = 0; i < s->subscriber_count; i++) {
         uint32_t m = s->subscribers[i];
-        if (*held(s, m, topic) >= below || (best != ASSIGN_NOBODY && s->load[m] >= s->load[best]))
+        if (*held(s, m, topic) >= below || (best != ASSIGN_NONE && s->load[m] >= s->load[best]))
             continue;
         if (!near || is_near(s, topic, partition, m))
             best = (int32_t)m;
@@ -178,14 +183,14 @@ static int32_t least_loaded(const struct sticky *s, uint32_t topic, uint32_t par
     return best;
 }
 
-static void deal(struct sticky *s, uint32_t topic, uint32_t below, bool near)
+static void assign_free(struct sticky *s, uint32_t topic, uint32_t below, bool near)
 {
     const struct assign_problem *p = s->problem;
     for (uint32_t i = 0; i < p->topics[topic].count && below > 0; i++) {
-        if (p->owner[p->topics[topic].first + i] != ASSIGN_NOBODY)
+        if (p->owner[p->topics[topic].first + i] != ASSIGN_NONE)
             continue;
         int32_t m = least_loaded(s, topic, i, below, near);
-        if (m != ASSIGN_NOBODY)
+        if (m != ASSIGN_NONE)
             give(s, topic, i, (uint32_t)m);
     }
 }
@@ -198,17 +203,17 @@ static void spread_topic(struct sticky *s, uint32_t topic, bool racks)
     uint32_t share = s->problem->topics[topic].count / s->subscriber_count;
     set_quotas(s, topic);
     if (racks)
-        cut(s, topic, true);
-    cut(s, topic, false);
+        trim_to_quota(s, topic, true);
+    trim_to_quota(s, topic, false);
     if (racks)
-        deal(s, topic, share, true);
-    deal(s, topic, share, false);
-    deal(s, topic, share + 1, false);
+        assign_free(s, topic, share, true);
+    assign_free(s, topic, share, false);
+    assign_free(s, topic, share + 1, false);
 }
 
-/* ---- third step: totals ---- */
+/* ---- phase 3: balance the totals ---- */
 
-/* Which of the topic's partitions `from` gives to `to`: one near to `to`, if there is. */
+/* Returns the partition to move from `from` to `to`, preferring one with a replica in the rack of `to`. */
 static uint32_t choose(const struct sticky *s, uint32_t topic, uint32_t from, uint32_t to)
 {
     const struct assign_problem *p = s->problem;
@@ -223,7 +228,8 @@ static uint32_t choose(const struct sticky *s, uint32_t topic, uint32_t from, ui
     return chosen;
 }
 
-/* A topic of which `from` has more than its subscriber `to`. False: there is none. */
+/* Finds a topic that `to` subscribes to and of which `from` owns more partitions. Returns false if there is
+ * none. */
 static bool find_surplus(struct sticky *s, uint32_t from, uint32_t to, uint32_t *topic)
 {
     const struct assign_member *m = &s->problem->members[to];
@@ -239,18 +245,19 @@ static bool find_surplus(struct sticky *s, uint32_t from, uint32_t to, uint32_t 
     return false;
 }
 
-/* Of those who have two more than `to`, and something for it, the most loaded gives it one. */
-static bool relieve(struct sticky *s, uint32_t to)
+/* Moves one partition to `to` from the most loaded member that has at least two more and a suitable
+ * partition. Returns false if there is no such member. */
+static bool move_one_to(struct sticky *s, uint32_t to)
 {
-    int32_t from = ASSIGN_NOBODY;
-    uint32_t topic = 0, to_beat = s->load[to] + 1;
+    int32_t from = ASSIGN_NONE;
+    uint32_t topic = 0, max_load = s->load[to] + 1;
     for (uint32_t m = 0; m < s->problem->member_count; m++) {
-        if (s->load[m] > to_beat && find_surplus(s, m, to, &topic)) {
+        if (s->load[m] > max_load && find_surplus(s, m, to, &topic)) {
             from = (int32_t)m;
-            to_beat = s->load[m];
+            max_load = s->load[m];
         }
     }
-    if (from == ASSIGN_NOBODY)
+    if (from == ASSIGN_NONE)
         return false;
     uint32_t partition = choose(s, topic, (uint32_t)from, to);
     take(s, topic, partition);
@@ -258,23 +265,23 @@ static bool relieve(struct sticky *s, uint32_t to)
     return true;
 }
 
-/* The least loaded member that could still be relieved of being so. */
-static int32_t neediest(const struct sticky *s)
+/* Returns the least loaded member that may still gain a partition, or ASSIGN_NONE. */
+static int32_t least_loaded_unsettled(const struct sticky *s)
 {
-    int32_t best = ASSIGN_NOBODY;
+    int32_t best = ASSIGN_NONE;
     for (uint32_t m = 0; m < s->problem->member_count; m++)
-        if (!s->settled[m] && (best == ASSIGN_NOBODY || s->load[m] < s->load[best]))
+        if (!s->settled[m] && (best == ASSIGN_NONE || s->load[m] < s->load[best]))
             best = (int32_t)m;
     return best;
 }
 
-static bool level_round(struct sticky *s)
+static bool balance_pass(struct sticky *s)
 {
     bool moved = false;
     int32_t to;
     memset(s->settled, 0, s->problem->member_count * sizeof(s->settled[0]));
-    while ((to = neediest(s)) != ASSIGN_NOBODY) {
-        if (relieve(s, (uint32_t)to))
+    while ((to = least_loaded_unsettled(s)) != ASSIGN_NONE) {
+        if (move_one_to(s, (uint32_t)to))
             moved = true;
         else
             s->settled[to] = true;
@@ -282,10 +289,10 @@ static bool level_round(struct sticky *s)
     return moved;
 }
 
-/* Each move makes the sum of the totals' squares smaller, so this ends. */
-static void level(struct sticky *s)
+/* Balances the totals. The loop terminates because every move reduces the sum of their squares. */
+static void balance(struct sticky *s)
 {
-    while (level_round(s)) {
+    while (balance_pass(s)) {
     }
 }
 
@@ -294,7 +301,7 @@ void assign_sticky(struct assign_problem *p)
     size_t members = p->member_count + 1;
     struct sticky s = {
         .problem = p,
-        .all_want_all = all_want_all(p),
+        .all_subscribe_to_all = all_subscribe_to_all(p),
         .held = memory_zalloc(members * (p->topic_count + 1) * sizeof(uint32_t)),
         .load = memory_zalloc(members * sizeof(uint32_t)),
         .least = memory_zalloc(members * sizeof(uint32_t)),
@@ -308,7 +315,7 @@ void assign_sticky(struct assign_problem *p)
     count_held(&s);
     for (uint32_t t = 0; t < p->topic_count; t++)
         spread_topic(&s, t, racks);
-    level(&s);
+    balance(&s);
     free(s.held);
     free(s.load);
     free(s.least);

@@ -1,10 +1,12 @@
-/* Who of a group's members gets which partition. Pure: the same problem has the same answer on every node.
+/* Partition assignors for native consumer groups. An assignor reads a struct assign_problem and writes the
+ * owner of each partition into it. It is deterministic, so the same input gives the same result on every
+ * node.
  *
- * sticky       each topic is spread evenly over its subscribers (never more than one partition apart), the
- * extra partitions so that the members' totals are even too; of what a member has it keeps all that this
- *              allows; among equals, a replica in the member's rack counts
- * range        each topic in pieces of neighbours, members in order of their names
- * round-robin  all partitions dealt out one by one */
+ * - sticky: Spreads each topic evenly over its subscribers (at most one partition apart) and places the
+ *   remainders to even out the members' totals. Within those rules it keeps the current owners, and it breaks
+ *   ties in favor of members whose rack has a replica.
+ * - range: Splits each topic into contiguous ranges and assigns them in order of member name.
+ * - round-robin: Assigns all partitions to the members in rotation. */
 #ifndef COORDINATOR_NATIVE_ASSIGNOR_H
 #define COORDINATOR_NATIVE_ASSIGNOR_H
 
@@ -13,25 +15,25 @@
 #include <stdint.h>
 
 struct assign_topic {
-    uint32_t first; /* number of its partition 0 among all partitions of the problem */
+    uint32_t first; /* Index of the topic's partition 0 in assign_problem.owner. */
     uint32_t count;
 };
 struct assign_member {
-    const char *name;       /* its order for range and round-robin */
-    const char *rack;       /* or "" */
-    const uint32_t *topics; /* subscribed, ascending */
+    const char *name;       /* Sort key for the range and round-robin assignors. */
+    const char *rack;       /* Empty if the member has no rack. */
+    const uint32_t *topics; /* Indexes of the subscribed topics, in ascending order. */
     size_t topic_count;
 };
-enum { ASSIGN_NOBODY = -1 };
+enum { ASSIGN_NONE = -1 };
 struct assign_problem {
     const struct assign_topic *topics;
     size_t topic_count;
-    const struct assign_member *members; /* in order of joining */
+    const struct assign_member *members; /* Members in join order. */
     size_t member_count;
     uint32_t partition_count;
-    int32_t
-        *owner; /* in: who has each partition now; out: who is to have it; ASSIGN_NOBODY: nobody subscribes */
-    /* Whether a replica of the partition stands in the rack. May be NULL. */
+    /* Member index or ASSIGN_NONE per partition: the current owner on input, the new owner on output. */
+    int32_t *owner;
+    /* Returns true if the partition has a replica in the rack. May be NULL. */
     bool (*in_rack)(void *data, uint32_t topic, uint32_t partition, const char *rack);
     void *data;
 };
@@ -39,7 +41,7 @@ struct assign_problem {
 typedef void assign_function(struct assign_problem *p);
 assign_function assign_sticky, assign_range, assign_round_robin;
 
-/* "sticky", also for "", "range", "round-robin"; NULL when unknown. */
+/* Returns the assignor named "sticky" (or ""), "range" or "round-robin", or NULL for any other name. */
 assign_function *assignor_find(const char *name);
 
 #endif

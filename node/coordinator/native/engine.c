@@ -1,4 +1,4 @@
-/* The engine's life, its events, and whose step is due. */
+/* Implements the engine's lifecycle, event queue and scheduling of transitions. */
 #include "node/coordinator/native/engine.h"
 
 #include "node/base/memory.h"
@@ -34,7 +34,7 @@ static struct engine_group *group_find_or_create(struct engine *e, const char *n
 static void group_free(struct engine_group *g)
 {
     queue_remove(&g->due_node);
-    patterns_forget(g);
+    patterns_clear(g);
     HASH_DEL(g->engine->groups, g);
     free(g->name);
     free(g);
@@ -42,10 +42,10 @@ static void group_free(struct engine_group *g)
 
 static bool group_is_idle(const struct engine_group *g)
 {
-    return g->step == NULL && queue_empty(&g->events) && queue_empty(&g->due_node);
+    return g->transition == NULL && queue_empty(&g->events) && queue_empty(&g->due_node);
 }
 
-/* The group's next step is due at `at_ms`, or earlier if it was already. */
+/* Schedules the group's next transition for `at_ms`, unless it is already due earlier. */
 static void engine_group_due(struct engine_group *g, uint64_t at_ms)
 {
     if (!queue_empty(&g->due_node)) {
@@ -72,7 +72,7 @@ static void load_group(struct engine *e, const struct consumer_group *from, stru
         if (m->value == NULL)
             continue;
         struct session *s = session_find_or_create(g, m->id);
-        session_lose(s, m->value->session_timeout_ms, time.now_ms);
+        session_disconnect(s, m->value->session_timeout_ms, time.now_ms);
         s->revoking_since_ms = time.now_ms;
         s->revoking_epoch = m->share.revoked_epoch;
         engine_watch_deadline(e, s->lost_ms + s->grace_ms);
@@ -114,7 +114,7 @@ static void fail_events(struct engine *e, struct queue *events, int status)
 {
     while (!queue_empty(events)) {
         struct event *event = QUEUE_ENTRY(queue_first(events), struct event, node);
-        e->effects.answer(e->data, event->request, status, NULL, 0);
+        e->effects.respond(e->data, event->request, status, NULL, 0);
         event_free(event);
     }
 }
@@ -134,9 +134,9 @@ static void end_group(struct engine_group *g)
 {
     struct engine *e = g->engine;
     struct session *s, *next;
-    if (g->step != NULL) {
-        fail_events(e, &g->step->events, ERR_NOT_LEADER);
-        g->step->engine = NULL;
+    if (g->transition != NULL) {
+        fail_events(e, &g->transition->events, ERR_NOT_LEADER);
+        g->transition->engine = NULL;
     }
     fail_events(e, &g->events, ERR_NOT_LEADER);
     HASH_ITER (hh, g->sessions, s, next) {
@@ -183,8 +183,7 @@ static void fill_timeouts(const struct engine_settings *settings, Flotilla__Memb
 
 void engine_join(struct engine *e, struct engine_join *join, struct engine_time time)
 {
-    struct event *event =
-        add_event(e, join->group, EVENT_JOIN, join->request, time.now_ms + ENGINE_GATHER_MS);
+    struct event *event = add_event(e, join->group, EVENT_JOIN, join->request, time.now_ms + ENGINE_BATCH_MS);
     event->member_id = memory_strdup(join->member_id);
     event->epoch = join->epoch;
     event->mixed = join->mixed;
@@ -210,9 +209,10 @@ static const struct consumer_member *find_member(const struct engine *e, const c
     return g != NULL ? consumer_group_member(g, member_id) : NULL;
 }
 
-/* A report counts when the member knew of the last revocation: see member_share. */
-static void take_report(struct session *s, const struct consumer_member *m, int64_t epoch,
-                        struct partition_set *owned, uint64_t now_ms)
+/* Records which revoked partitions the member still holds. Ignores a report that predates the latest
+ * revocation (see struct member_share). */
+static void record_owned(struct session *s, const struct consumer_member *m, int64_t epoch,
+                         struct partition_set *owned, uint64_t now_ms)
 {
     if (m->share.revoking.count > 0 && epoch >= m->share.revoked_epoch) {
         partition_set_close(&s->still_held);
@@ -236,9 +236,9 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
             partition_set_close(owned);
         return status;
     }
-    s->heard_ms = time.now_ms;
+    s->last_seen_ms = time.now_ms;
     if (owned != NULL)
-        take_report(s, m, epoch, owned, time.now_ms);
+        record_owned(s, m, epoch, owned, time.now_ms);
     session_push(s, m, s->pushed_stable || consumer_group_is_stable(group_table_find(e->table, group)));
     return 0;
 }
@@ -246,7 +246,7 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
 void engine_topics_changed(struct engine *e)
 {
     for (struct engine_group *g = e->groups; g != NULL; g = g->hh.next) {
-        patterns_forget(g);
+        patterns_clear(g);
         g->retarget = true;
         engine_group_due(g, 0);
     }
@@ -254,14 +254,14 @@ void engine_topics_changed(struct engine *e)
 
 /* ---- running ---- */
 
-/* Groups with a dead member are due; returns the next time that one can be dead. */
-static uint64_t look_for_dead(struct engine_group *g, uint64_t now_ms)
+/* Schedules a transition if a member of the group has timed out. Returns the next member deadline. */
+static uint64_t check_group_deadlines(struct engine_group *g, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
-    const struct consumer_group *of = group_table_find(g->engine->table, g->name);
-    for (const struct session *s = g->sessions; s != NULL && of != NULL; s = s->hh.next) {
+    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
+    for (const struct session *s = g->sessions; s != NULL && stored != NULL; s = s->hh.next) {
         const char *reason;
-        const struct consumer_member *m = consumer_group_member(of, s->member_id);
+        const struct consumer_member *m = consumer_group_member(stored, s->member_id);
         uint64_t deadline_ms = m != NULL ? session_deadline(s, m, &reason) : UINT64_MAX;
         if (deadline_ms <= now_ms) {
             engine_group_due(g, now_ms);
@@ -279,7 +279,7 @@ static void check_deadlines(struct engine *e, uint64_t now_ms)
         return;
     e->next_deadline_ms = UINT64_MAX;
     for (struct engine_group *g = e->groups; g != NULL; g = g->hh.next)
-        engine_watch_deadline(e, look_for_dead(g, now_ms));
+        engine_watch_deadline(e, check_group_deadlines(g, now_ms));
 }
 
 static uint64_t later(uint64_t then_ms, uint64_t by_ms, uint64_t now_ms)
@@ -287,13 +287,13 @@ static uint64_t later(uint64_t then_ms, uint64_t by_ms, uint64_t now_ms)
     return then_ms + by_ms < now_ms ? then_ms + by_ms : now_ms;
 }
 
-/* A node that stood still (a stopped process, a paused machine) has not heard anybody; what was sent
- * meanwhile waits in its sockets. */
-static void forgive(struct engine *e, uint64_t stalled_ms, uint64_t now_ms)
+/* Extends all member deadlines after the node was paused (a stopped process or a suspended machine).
+ * Heartbeats sent in the meantime are still unread in the sockets. */
+static void extend_deadlines(struct engine *e, uint64_t stalled_ms, uint64_t now_ms)
 {
     for (struct engine_group *g = e->groups; g != NULL; g = g->hh.next) {
         for (struct session *s = g->sessions; s != NULL; s = s->hh.next) {
-            s->heard_ms = later(s->heard_ms, stalled_ms, now_ms);
+            s->last_seen_ms = later(s->last_seen_ms, stalled_ms, now_ms);
             s->lost_ms = later(s->lost_ms, stalled_ms, now_ms);
             s->revoking_since_ms = later(s->revoking_since_ms, stalled_ms, now_ms);
         }
@@ -308,33 +308,34 @@ static bool has_members(const struct engine *e)
     return false;
 }
 
-static void start_step(struct engine_group *g, const struct engine_topics *topics, struct engine_time time)
+static void start_transition(struct engine_group *g, const struct engine_topics *topics,
+                             struct engine_time time)
 {
     struct engine *e = g->engine;
-    struct engine_step *step = engine_step_build(g, topics, time);
-    g->step = step;
-    e->bytes_under_way += step->added_bytes;
-    if (step->records.count > 0)
-        e->effects.replicate(e->data, step);
+    struct engine_transition *transition = engine_transition_build(g, topics, time);
+    g->transition = transition;
+    e->in_flight_bytes += transition->added_bytes;
+    if (transition->records.count > 0)
+        e->effects.replicate(e->data, transition);
     else
-        engine_step_done(step, 0, time);
+        engine_transition_done(transition, 0, time);
 }
 
-/* When it gets late, those that have not had their turn are the first next time. */
+/* Starts the due transitions. If the time slice ends, the skipped groups go first in the next call. */
 static void run_due(struct engine *e, const struct engine_topics *topics, struct engine_time time)
 {
     struct queue due;
-    bool is_late = false;
+    bool should_yield = false;
     queue_move(&e->due, &due);
-    while (!queue_empty(&due) && !is_late) {
+    while (!queue_empty(&due) && !should_yield) {
         struct engine_group *g = QUEUE_ENTRY(queue_first(&due), struct engine_group, due_node);
-        bool is_due = g->step == NULL && g->due_ms <= time.now_ms;
+        bool is_due = g->transition == NULL && g->due_ms <= time.now_ms;
         queue_remove(&g->due_node);
-        if (is_due && patterns_look_up(g, topics))
-            start_step(g, topics, time);
+        if (is_due && patterns_match_topics(g, topics))
+            start_transition(g, topics, time);
         else
             queue_push(&e->due, &g->due_node);
-        is_late = is_due && e->effects.is_late(e->data);
+        should_yield = is_due && e->effects.should_yield(e->data);
     }
     while (!queue_empty(&due)) {
         struct queue *last = queue_last(&due);
@@ -345,10 +346,10 @@ static void run_due(struct engine *e, const struct engine_topics *topics, struct
 
 static uint64_t next_due(const struct engine *e, uint64_t now_ms)
 {
-    uint64_t next_ms = has_members(e) ? now_ms + ENGINE_LOOK_MS : UINT64_MAX;
+    uint64_t next_ms = has_members(e) ? now_ms + ENGINE_POLL_MS : UINT64_MAX;
     QUEUE_FOREACH (node, &e->due) {
         const struct engine_group *g = QUEUE_ENTRY(node, struct engine_group, due_node);
-        if (g->step == NULL && g->due_ms < next_ms)
+        if (g->transition == NULL && g->due_ms < next_ms)
             next_ms = g->due_ms;
     }
     return e->next_deadline_ms < next_ms ? e->next_deadline_ms : next_ms;
@@ -357,7 +358,7 @@ static uint64_t next_due(const struct engine *e, uint64_t now_ms)
 uint64_t engine_run(struct engine *e, const struct engine_topics *topics, struct engine_time time)
 {
     if (e->expected_ms != UINT64_MAX && time.now_ms > e->expected_ms + ENGINE_STALL_MS)
-        forgive(e, time.now_ms - e->expected_ms, time.now_ms);
+        extend_deadlines(e, time.now_ms - e->expected_ms, time.now_ms);
     check_deadlines(e, time.now_ms);
     if (topics != NULL)
         run_due(e, topics, time);
@@ -365,26 +366,26 @@ uint64_t engine_run(struct engine *e, const struct engine_topics *topics, struct
     return e->expected_ms;
 }
 
-/* ---- the end of a step ---- */
+/* ---- completing a transition ---- */
 
-const struct group_records *engine_step_records(const struct engine_step *step)
+const struct group_records *engine_transition_records(const struct engine_transition *transition)
 {
-    return &step->records;
+    return &transition->records;
 }
 
 static void note(const struct engine_group *g, enum engine_change change, const char *member_id,
                  const char *instance_id, const char *reason)
 {
     const struct engine *e = g->engine;
-    const struct consumer_group *of = group_table_find(e->table, g->name);
+    const struct consumer_group *stored = group_table_find(e->table, g->name);
     const struct engine_note n = {
         .change = change,
         .group = g->name,
         .member_id = member_id,
         .instance_id = instance_id != NULL ? instance_id : "",
         .reason = reason,
-        .members = of != NULL ? consumer_group_size(of) : 0,
-        .epoch = of != NULL ? of->epoch : 0,
+        .members = stored != NULL ? consumer_group_size(stored) : 0,
+        .epoch = stored != NULL ? stored->epoch : 0,
     };
     e->effects.note(e->data, &n);
 }
@@ -401,43 +402,43 @@ static int64_t admit(struct engine_group *g, struct event *event, struct engine_
 {
     const struct consumer_member *m = find_member(g->engine, g->name, event->member_id);
     if (m == NULL) {
-        event->status = ERR_FENCED_MEMBER; /* somebody took its place in the same step */
+        event->status = ERR_FENCED_MEMBER; /* Another member replaced it in the same transition. */
         return 0;
     }
     struct session *s = session_find_or_create(g, event->member_id);
-    s->heard_ms = time.now_ms;
+    s->last_seen_ms = time.now_ms;
     if (event->connection != NULL)
         session_bind(s, event->connection, time);
     else
-        session_lose(s, m->value->grace_ms, time.now_ms);
+        session_disconnect(s, m->value->grace_ms, time.now_ms);
     const char *reason;
     engine_watch_deadline(g->engine, session_deadline(s, m, &reason));
     return m->share.epoch;
 }
 
-/* One that leaves by itself needs no telling. */
-static void dismiss(struct engine_group *g, const struct event *event)
+/* Frees the session of a member that left on request, without pushing a notification. */
+static void end_session(struct engine_group *g, const struct event *event)
 {
     struct session *s = session_find(g, event->member_id);
     if (s != NULL)
         session_free(s);
 }
 
-static void answer_event(struct engine_group *g, struct event *event, struct engine_time time)
+static void complete_event(struct engine_group *g, struct event *event, struct engine_time time)
 {
     const struct engine *e = g->engine;
     int64_t epoch = 0;
     if (event->status == 0 && event->kind == EVENT_JOIN)
         epoch = admit(g, event, time);
     if (event->status == 0 && event->kind == EVENT_LEAVE)
-        dismiss(g, event);
+        end_session(g, event);
     if (event->status == 0)
         note_event(g, event);
-    e->effects.answer(e->data, event->request, event->status, event->message, epoch);
+    e->effects.respond(e->data, event->request, event->status, event->message, epoch);
     event_free(event);
 }
 
-static void count_revocation(struct session *s, const struct consumer_member *m, uint64_t now_ms)
+static void start_revocation_timer(struct session *s, const struct consumer_member *m, uint64_t now_ms)
 {
     if (m->share.revoking.count == 0 || s->revoking_epoch == m->share.revoked_epoch)
         return;
@@ -446,68 +447,68 @@ static void count_revocation(struct session *s, const struct consumer_member *m,
     engine_watch_deadline(s->group->engine, now_ms + m->value->revocation_timeout_ms);
 }
 
-static const char *reason_of(const struct engine_step *step, const char *member_id)
+static const char *reason_of(const struct engine_transition *transition, const char *member_id)
 {
-    for (size_t i = 0; i < step->dead_count; i++)
-        if (strcmp(step->dead[i], member_id) == 0)
-            return step->reasons[i];
-    return "its place has been taken, or it was removed";
+    for (size_t i = 0; i < transition->dead_count; i++)
+        if (strcmp(transition->dead[i], member_id) == 0)
+            return transition->reasons[i];
+    return "the member was replaced or removed";
 }
 
-/* Brings what the members know in line with the table. */
-static void tell_members(const struct engine_step *step, uint64_t now_ms)
+/* Pushes the committed assignments to the members, and fences the members that were removed. */
+static void notify_members(const struct engine_transition *transition, uint64_t now_ms)
 {
-    struct engine_group *g = step->group;
-    const struct consumer_group *of = group_table_find(g->engine->table, g->name);
-    bool stable = of == NULL || consumer_group_is_stable(of);
+    struct engine_group *g = transition->group;
+    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
+    bool stable = stored == NULL || consumer_group_is_stable(stored);
     struct session *s, *next;
     HASH_ITER (hh, g->sessions, s, next) {
-        const struct consumer_member *m = of != NULL ? consumer_group_member(of, s->member_id) : NULL;
+        const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, s->member_id) : NULL;
         if (m == NULL) {
-            session_push_end(s, ERR_FENCED_MEMBER, reason_of(step, s->member_id));
+            session_push_end(s, ERR_FENCED_MEMBER, reason_of(transition, s->member_id));
             session_free(s);
             continue;
         }
-        count_revocation(s, m, now_ms);
+        start_revocation_timer(s, m, now_ms);
         session_push(s, m, stable);
         if (!stable)
             s->pushed_stable = false;
     }
 }
 
-static void finish(struct engine_step *step, struct engine_time time)
+static void finish(struct engine_transition *transition, struct engine_time time)
 {
-    struct engine_group *g = step->group;
-    for (size_t i = 0; i < step->dead_count; i++)
-        note(g, MEMBER_DIED, step->dead[i], NULL, step->reasons[i]);
-    while (!queue_empty(&step->events))
-        answer_event(g, QUEUE_ENTRY(queue_first(&step->events), struct event, node), time);
-    tell_members(step, time.now_ms);
+    struct engine_group *g = transition->group;
+    for (size_t i = 0; i < transition->dead_count; i++)
+        note(g, MEMBER_DIED, transition->dead[i], NULL, transition->reasons[i]);
+    while (!queue_empty(&transition->events))
+        complete_event(g, QUEUE_ENTRY(queue_first(&transition->events), struct event, node), time);
+    notify_members(transition, time.now_ms);
 }
 
-void engine_step_done(struct engine_step *step, int status, struct engine_time time)
+void engine_transition_done(struct engine_transition *transition, int status, struct engine_time time)
 {
-    struct engine_group *g = step->group;
-    if (step->engine == NULL) {
-        engine_step_free(step);
+    struct engine_group *g = transition->group;
+    if (transition->engine == NULL) {
+        engine_transition_free(transition);
         return;
     }
-    g->step = NULL;
-    g->engine->bytes_under_way -= step->added_bytes;
+    g->transition = NULL;
+    g->engine->in_flight_bytes -= transition->added_bytes;
     if (status == 0) {
-        finish(step, time);
+        finish(transition, time);
     } else {
-        fail_events(g->engine, &step->events, status);
+        fail_events(g->engine, &transition->events, status);
         g->retarget = true;
         engine_group_due(g, time.now_ms + ENGINE_RETRY_MS);
     }
-    engine_step_free(step);
+    engine_transition_free(transition);
     call_waiters(g);
     if (group_is_idle(g) && g->sessions == NULL && queue_empty(&g->waiters))
         group_free(g);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 static int check_owner(const struct consumer_member *m, const struct topic_partition *partitions,
                        size_t count)
@@ -524,21 +525,21 @@ int engine_check_commit(struct engine *e, const char *group, const char *member_
                         struct engine_waiter *waiter, void (*cb)(struct engine_waiter *w))
 {
     struct engine_group *g = engine_group_find(e, group);
-    if (g != NULL && g->step != NULL) {
+    if (g != NULL && g->transition != NULL) {
         waiter->cb = cb;
         queue_push(&g->waiters, &waiter->node);
         return ENGINE_WAIT;
     }
-    const struct consumer_group *of = group_table_find(e->table, group);
+    const struct consumer_group *stored = group_table_find(e->table, group);
     if (member_id[0] == '\0')
-        return of != NULL && of->members != NULL ? ERR_GROUP_NOT_EMPTY : 0;
-    const struct consumer_member *m = of != NULL ? consumer_group_member(of, member_id) : NULL;
+        return stored != NULL && stored->members != NULL ? ERR_GROUP_NOT_EMPTY : 0;
+    const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, member_id) : NULL;
     if (m == NULL)
         return ERR_UNKNOWN_MEMBER;
     struct session *s = g != NULL ? session_find(g, member_id) : NULL;
     if (s != NULL)
-        s->heard_ms = time.now_ms;
-    /* Of an earlier life, in which it read what others have had since. */
+        s->last_seen_ms = time.now_ms;
+    /* The commit is from an earlier membership, and other members may have owned the partitions since. */
     if (epoch < m->value->joined_epoch)
         return ERR_FENCED_MEMBER;
     return check_owner(m, partitions, count);
@@ -557,7 +558,7 @@ uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, cons
     const struct session *s = g != NULL ? session_find(g, member_id) : NULL;
     if (s == NULL)
         return 0;
-    uint64_t since_ms = s->heard_ms > 0 ? s->heard_ms : s->lost_ms;
+    uint64_t since_ms = s->last_seen_ms > 0 ? s->last_seen_ms : s->lost_ms;
     return time.now_ms > since_ms ? time.now_ms - since_ms : 0;
 }
 

@@ -1,19 +1,21 @@
-/* The coordinator of the groups of one __consumer_offsets partition, as a pure state machine: no I/O, no
- * clock.
+/* The engine is the state machine for the native consumer groups of one __consumer_offsets partition. It
+ * performs no I/O and reads no clock.
  *
- *   joins, heartbeats, lost connections, new topics --> engine --> records --> the log --> group_table
- *                                                         |                                   |
- *                               answers and pushes <------+<------------ committed -----------+
+ *    joins, heartbeats, lost connections, new topics --> engine --> records --> the log --> group_table
+ *                                                          |                                   |
+ *                              responses and pushes <------+<------------ committed -----------+
  *
- * What must survive is in the table, which committed records alone change; the engine itself knows only who
- * is connected and when it was heard last. Per group one step is under way at a time: it takes all that has
- * come in since the last one, turns it into records, and gives answers and pushes once they are committed. So
- * nobody is ever told what a new coordinator would not know.
+ * Durable state is in the group_table, which only committed records change. The engine itself tracks only
+ * each member's connection and last heartbeat.
  *
- * Reconciliation is incremental (KIP-848's idea): an assignor says what each member is to have in the end
- * (target); what a member has beyond its target is being revoked, and remains its own until it reports that
- * it has let go, or is dead; what nobody owns goes to the member whose target it is; everything else stays
- * where it is. */
+ * Each group has at most one transition in flight. A transition converts all events since the previous one
+ * into records. Responses and pushes are sent after the records commit, so clients never see state that a new
+ * coordinator would lack.
+ *
+ * Reconciliation is incremental, as in KIP-848. An assignor computes a target assignment for each member.
+ * Partitions outside a member's target are revoked, but the member owns them until it reports their release
+ * or times out. An unowned partition goes to the member whose target contains it. All other partitions stay
+ * with their owners. */
 #ifndef COORDINATOR_NATIVE_ENGINE_H
 #define COORDINATOR_NATIVE_ENGINE_H
 
@@ -24,58 +26,60 @@
 #define ENGINE_PROTOCOL "flotilla"
 
 struct engine;
-struct engine_step;
+struct engine_transition;
 
 struct engine_settings {
-    uint32_t session_timeout_ms; /* what a member gets that names none of its own */
+    uint32_t session_timeout_ms; /* The three timeouts are defaults for members that specify none. */
     uint32_t grace_ms;
     uint32_t revocation_timeout_ms;
-    uint32_t members_max;   /* of one group */
-    uint32_t groups_max;    /* 0: no bound */
-    size_t table_bytes_max; /* joins that add to the table are refused beyond it; 0: no bound */
+    uint32_t members_max; /* Maximum number of members per group. */
+    uint32_t groups_max;  /* Maximum number of groups; 0 means unlimited. */
+    /* Joins that would grow the table beyond this are rejected; 0 means unlimited. */
+    size_t table_bytes_max;
 };
 
 struct engine_time {
-    uint64_t now_ms; /* monotonic */
+    uint64_t now_ms; /* Monotonic clock. */
     int64_t wall_ms;
 };
 
-/* The cluster's topics, in order of their names. */
+/* A topic of the cluster. struct engine_topics lists them sorted by name. */
 struct engine_topic {
     const char *name;
     const uint8_t *id;
     uint32_t partition_count;
-    bool internal; /* no pattern stands for it */
+    bool internal; /* Patterns never match internal topics. */
 };
 struct engine_topics {
     const struct engine_topic *items;
     size_t count;
-    /* Whether a replica stands in the rack; may be NULL. */
+    /* Returns true if the partition has a replica in the rack. May be NULL. */
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
     void *data;
 };
 
-/* A client's connection, embedded in its owner's. One may serve members of many groups and engines. */
+/* The engine's state for a client connection, embedded in the frontend's connection. One connection may serve
+ * members of many groups and engines. */
 struct engine_connection {
-    struct queue sessions; /* private from here */
+    struct queue sessions; /* Both fields are private. */
     struct queue joins;
 };
 
 struct engine_push {
-    int status; /* 0, ERR_FENCED_MEMBER, ERR_NOT_LEADER: the coordinator has moved */
+    int status; /* 0, ERR_FENCED_MEMBER, or ERR_NOT_LEADER if the coordinator has moved. */
     const char *message;
     const char *group;
     const char *member_id;
     int64_t epoch;
-    const struct partition_set *assigned; /* NULL with an error */
+    const struct partition_set *assigned; /* NULL if `status` is an error. */
     bool stable;
 };
 
-/* For the log: what has happened to a member. */
+/* Kinds of membership change, for logs and metrics. */
 enum engine_change {
     MEMBER_JOINED,
-    MEMBER_RETURNED, /* under the id that it had */
-    MEMBER_REPLACED, /* by another with its instance id */
+    MEMBER_RETURNED, /* The member rejoined with its existing id. */
+    MEMBER_REPLACED, /* A new member with the same instance id replaced it. */
     MEMBER_LEFT,
     MEMBER_DIED,
 };
@@ -84,83 +88,93 @@ struct engine_note {
     const char *group;
     const char *member_id;
     const char *instance_id;
-    const char *reason; /* of a death, else "" */
-    size_t members;     /* now */
+    const char *reason; /* Cause of MEMBER_DIED; otherwise empty. */
+    size_t members;     /* Number of members after the change. */
     int64_t epoch;
 };
 
 struct engine_effects {
-    /* Replicate the step's records (acks=all, after what came before), then call engine_step_done exactly
-     * once, never from inside. */
-    void (*replicate)(void *data, struct engine_step *step);
-    /* The answer to a join or leave. */
-    void (*answer)(void *data, void *request, int status, const char *message, int64_t epoch);
-    /* False: the connection is full; it is tried again with the member's next heartbeat. */
+    /* Replicates the transition's records with acks=all, after all earlier records. Must then call
+     * engine_transition_done exactly once, never from inside this call. */
+    void (*replicate)(void *data, struct engine_transition *transition);
+    /* Sends the response to a join or leave request. */
+    void (*respond)(void *data, void *request, int status, const char *message, int64_t epoch);
+    /* Pushes an assignment to a member. Returns false if the connection's buffer is full; the engine then
+     * retries at the member's next heartbeat. */
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
     void (*note)(void *data, const struct engine_note *note);
-    /* Others wait for the loop: engine_run leaves what it can for its next call, which it wants soon. */
-    bool (*is_late)(void *data);
+    /* Returns true if the engine has used up its time slice. engine_run then defers the remaining work and
+     * asks to be called again soon. */
+    bool (*should_yield)(void *data);
 };
 
-/* The coordinator has just become ready: every member of the table has until its session timeout to come
- * back. */
+/* Creates the engine when this node becomes the coordinator. Every member in the table has one session
+ * timeout to reconnect. */
 struct engine *engine_create(const struct group_table *table, const struct engine_settings *settings,
                              const struct engine_effects *effects, void *data, struct engine_time time);
-/* No longer the coordinator: answers what waits with ERR_NOT_LEADER and tells the members that it has moved.
- * A step under way ends later, without effect. */
+/* Fails all waiting requests with ERR_NOT_LEADER, notifies the members that the coordinator has moved, and
+ * frees the engine. Transitions in flight complete later, without effect. */
 void engine_destroy(struct engine *e);
 
-/* ---- events; what they ask for happens in engine_run ---- */
+/* ---- events; engine_run processes them ---- */
 
 struct engine_join {
     const char *group;
     const char *member_id;
     int64_t epoch;
-    Flotilla__MemberValue *value;         /* taken over; timeouts of 0 get the node's */
-    struct partition_set owned;           /* taken over */
-    struct engine_connection *connection; /* where pushes go */
-    bool mixed;                           /* the group has members of another protocol: refused */
-    void *request;                        /* for the answer */
+    /* The engine takes ownership, and replaces zero timeouts with its defaults. */
+    Flotilla__MemberValue *value;
+    struct partition_set owned;           /* The engine takes ownership. */
+    struct engine_connection *connection; /* Connection on which assignments are pushed. */
+    bool mixed;    /* True if the group has classic members, in which case the join is rejected. */
+    void *request; /* Passed to the `respond` callback. */
 };
 void engine_join(struct engine *e, struct engine_join *join, struct engine_time time);
-/* 0, ERR_UNKNOWN_MEMBER, ERR_FENCED_MEMBER. `owned` NULL: not reported; otherwise taken over. */
+/* Records a heartbeat. `owned` is NULL if the member did not report its partitions; otherwise the engine
+ * takes ownership of it. Returns 0, ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */
 int engine_heartbeat(struct engine *e, const char *group, const char *member_id, int64_t epoch,
                      struct partition_set *owned, struct engine_time time);
-/* By `member_id`, or when that is "" by `instance_id`. */
+/* Queues the removal of the member with `member_id`, or with `instance_id` if `member_id` is empty. */
 void engine_leave(struct engine *e, const char *group, const char *member_id, const char *instance_id,
                   void *request, struct engine_time time);
 void engine_connection_init(struct engine_connection *c);
-/* The members behind it have their grace from now on. */
+/* Starts the grace period of every member that used the connection. */
 void engine_connection_lost(struct engine_connection *c, struct engine_time time);
 void engine_topics_changed(struct engine *e);
 
-/* Does what is due and returns when to call again (UINT64_MAX: no need to, without an event). When that comes
- * much later, the node stood still, and the members get the time back. `topics` NULL: not known yet; nothing
- * is decided without them. */
+/* Runs the transitions that are due. Returns the time of the next call, or UINT64_MAX if none is needed
+ * before another event. If the call comes much later than requested, the node was paused, and member
+ * deadlines are extended accordingly. No transition starts while `topics` is NULL. */
 uint64_t engine_run(struct engine *e, const struct engine_topics *topics, struct engine_time time);
 
-const struct group_records *engine_step_records(const struct engine_step *step);
-/* 0: the records are committed and applied to the table. Otherwise they are not, or nobody knows, and the
- * step's requests are answered with the error. Then engine_run. */
-void engine_step_done(struct engine_step *step, int status, struct engine_time time);
+const struct group_records *engine_transition_records(const struct engine_transition *transition);
+/* Completes and frees a transition; call engine_run afterwards. A status of 0 means that the records are
+ * committed and applied to the table. After an error they may or may not be committed, and the transition's
+ * requests fail with that error. */
+void engine_transition_done(struct engine_transition *transition, int status, struct engine_time time);
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 enum { ENGINE_WAIT = 1 };
 struct engine_waiter {
     struct queue node;
     void (*cb)(struct engine_waiter *w);
 };
-/* Whether a commit of these partitions' offsets may be proposed now; `member_id` "": of no member. `epoch` is
- * the member's own, of the life in which it read them. 0, ERR_UNKNOWN_MEMBER, ERR_FENCED_MEMBER (not its own,
- * or read in an earlier life), ERR_GROUP_NOT_EMPTY; or ENGINE_WAIT: who owns what is just changing, and `cb`
- * says when to ask again, also at the engine's end. A commit is as good as a heartbeat. */
+/* Checks whether offsets for these partitions may be committed now, and counts the commit as a heartbeat.
+ * `member_id` is empty for a non-member. `epoch` is the member epoch at which the records were read. Returns:
+ *
+ * - 0 if the commit may be proposed.
+ * - ERR_UNKNOWN_MEMBER if the member is not in the group.
+ * - ERR_FENCED_MEMBER if the member does not own a partition, or `epoch` predates its current membership.
+ * - ERR_GROUP_NOT_EMPTY if a non-member commits to a group with members.
+ * - ENGINE_WAIT if a transition is in flight. Check again when `cb` runs, which also happens when the engine
+ *   is destroyed. */
 int engine_check_commit(struct engine *e, const char *group, const char *member_id, int64_t epoch,
                         const struct topic_partition *partitions, size_t count, struct engine_time time,
                         struct engine_waiter *waiter, void (*cb)(struct engine_waiter *w));
-/* Nothing waits and no step is under way. */
+/* Returns true if the group has no queued events and no transition due or in flight. */
 bool engine_is_idle(const struct engine *e, const char *group);
-/* Since the member was heard last; 0 for an unknown one. */
+/* Returns the time since the member's last heartbeat, or 0 for an unknown member. */
 uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, const char *member_id,
                                  struct engine_time time);
 size_t engine_member_count(const struct engine *e);

@@ -1,34 +1,34 @@
-/* What engine.c, engine_session.c, engine_transition.c and engine_target.c share. */
+/* Private types and functions shared by the engine*.c files. */
 #ifndef COORDINATOR_NATIVE_ENGINE_INTERNAL_H
 #define COORDINATOR_NATIVE_ENGINE_INTERNAL_H
 
 #include "node/coordinator/native/engine.h"
 
 enum {
-    /* Joins within this time become one step. */
-    ENGINE_GATHER_MS = 3,
-    /* engine_run is called this often while there are members, */
-    ENGINE_LOOK_MS = 100,
-    /* and when it is later than this, the node itself stood still, not its members. */
+    /* Joins within this interval are batched into one transition. */
+    ENGINE_BATCH_MS = 3,
+    /* Interval between calls of engine_run while any group has members. */
+    ENGINE_POLL_MS = 100,
+    /* A call that is late by more than this means that the node was paused. */
     ENGINE_STALL_MS = 1000,
-    /* After a step that failed, or with nothing to do about a death yet. */
+    /* Delay before retrying a failed transition or rechecking a timed-out member. */
     ENGINE_RETRY_MS = 100,
 };
 
-/* A member of the table, as far as only this coordinator knows it. */
+/* The volatile state of a member, which only the current coordinator has. */
 struct session {
-    struct queue node; /* in its connection's */
+    struct queue node; /* Link in connection->sessions. */
     struct engine_group *group;
-    struct engine_connection *connection; /* NULL: lost */
+    struct engine_connection *connection; /* NULL while the member is disconnected. */
     char *member_id;
-    uint64_t heard_ms;
-    uint64_t lost_ms;  /* without a connection: since when */
-    uint64_t grace_ms; /* and how long it may be */
+    uint64_t last_seen_ms;
+    uint64_t lost_ms;  /* Time at which the connection was lost. */
+    uint64_t grace_ms; /* Time for which the member may stay disconnected. */
     uint64_t revoking_since_ms;
-    int64_t revoking_epoch; /* the revoked_epoch that this counts from */
-    bool reported;          /* since the last revocation */
+    int64_t revoking_epoch; /* The revoked_epoch to which revoking_since_ms refers. */
+    bool reported;          /* True once the member has reported its partitions after a revocation. */
     int64_t reported_epoch;
-    struct partition_set still_held; /* of what was being revoked then */
+    struct partition_set still_held; /* Revoked partitions that the member held at its last report. */
     int64_t pushed_epoch;
     bool pushed_stable;
     UT_hash_handle hh;
@@ -36,10 +36,10 @@ struct session {
 
 enum event_kind { EVENT_JOIN, EVENT_LEAVE };
 
-/* What somebody waits to be answered. */
+/* A join or leave request that awaits its response. */
 struct event {
     struct queue node;
-    struct queue by_connection; /* of a join */
+    struct queue by_connection; /* Link in connection->joins; unused for a leave. */
     enum event_kind kind;
     void *request;
     struct engine_connection *connection;
@@ -49,10 +49,10 @@ struct event {
     bool mixed;
     Flotilla__MemberValue *value;
     struct partition_set owned;
-    int status; /* the answer, once the step is done */
+    int status; /* Result to send when the transition completes. */
     const char *message;
     enum engine_change change;
-    char *replaced; /* id of the member whose place it took */
+    char *replaced; /* Id of the member that this join replaced, or NULL. */
 };
 
 struct pattern;
@@ -60,14 +60,14 @@ struct pattern;
 struct engine_group {
     struct engine *engine;
     char *name;
-    struct session *sessions; /* by member id */
+    struct session *sessions; /* Hash table keyed by member id. */
     struct queue events;
-    struct engine_step *step; /* under way */
+    struct engine_transition *transition; /* The transition in flight, or NULL. */
     struct queue waiters;
-    struct queue due_node; /* in the engine's due list, or alone */
+    struct queue due_node; /* Link in engine->due; unlinked if nothing is due. */
     uint64_t due_ms;
     bool retarget;
-    struct pattern *patterns; /* of its members */
+    struct pattern *patterns; /* Cached matches of the members' topic patterns. */
     UT_hash_handle hh;
 };
 
@@ -78,20 +78,20 @@ struct engine {
     void *data;
     struct engine_group *groups;
     struct queue due;
-    size_t bytes_under_way;    /* that steps will add to the table */
-    uint64_t next_deadline_ms; /* no member can be dead before */
-    uint64_t expected_ms;      /* when engine_run should be called again */
+    size_t in_flight_bytes;    /* Number of bytes that transitions in flight will add to the table. */
+    uint64_t next_deadline_ms; /* No member can time out before this time. */
+    uint64_t expected_ms;      /* Time at which engine_run should next be called. */
 };
 
-struct engine_step {
-    struct engine *engine; /* NULL: it is gone */
+struct engine_transition {
+    struct engine *engine; /* NULL after the engine was destroyed. */
     struct engine_group *group;
     struct group_records records;
     struct queue events;
-    char **dead; /* ids, and why */
+    char **dead; /* Ids of the members that timed out; `reasons` has the causes. */
     const char **reasons;
     size_t dead_count;
-    size_t added_bytes; /* to the table, at most */
+    size_t added_bytes; /* Maximum number of bytes that the records add to the table. */
 };
 
 /* ---- engine.c ---- */
@@ -104,54 +104,58 @@ struct session *session_find(const struct engine_group *g, const char *member_id
 struct session *session_find_or_create(struct engine_group *g, const char *member_id);
 void session_free(struct session *s);
 void session_bind(struct session *s, struct engine_connection *c, struct engine_time time);
-void session_lose(struct session *s, uint64_t grace_ms, uint64_t now_ms);
-/* When the member is to be given up, and why. */
+void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms);
+/* Returns the time at which the member times out, and stores the cause in `reason`. */
 uint64_t session_deadline(const struct session *s, const struct consumer_member *m, const char **reason);
-/* Sends what it has not been told yet. */
+/* Pushes the member's assignment, unless it has already been sent. */
 void session_push(struct session *s, const struct consumer_member *m, bool stable);
 void session_push_end(struct session *s, int status, const char *message);
 
 /* ---- engine_transition.c ---- */
 
-/* From the table, the events and the sessions to records. NULL: nothing has changed. */
-struct engine_step *engine_step_build(struct engine_group *g, const struct engine_topics *topics,
-                                      struct engine_time time);
-void engine_step_free(struct engine_step *step);
+/* Builds the group's next transition from the table, the queued events and the sessions. The transition has
+ * no records if nothing changed. */
+struct engine_transition *engine_transition_build(struct engine_group *g, const struct engine_topics *topics,
+                                                  struct engine_time time);
+void engine_transition_free(struct engine_transition *transition);
 
-/* A group in the making. */
+/* A draft is a working copy of a group, from which a transition's records are derived. */
 struct draft_member {
     const char *id;
     const Flotilla__MemberValue *value;
-    const struct consumer_member *was; /* NULL: new */
-    struct session *session;           /* or NULL */
-    bool described;                    /* its description is new */
-    const struct partition_set *held;  /* all that a new process can have at hand; NULL: what it was given */
+    const struct consumer_member *previous; /* The member's committed state; NULL for a new member. */
+    struct session *session;                /* May be NULL. */
+    bool described;                         /* True if `value` comes from a join in this transition. */
+    /* Partitions that a restarted static member reported as owned; otherwise NULL. */
+    const struct partition_set *held;
     struct member_share share;
 };
 struct draft {
     struct engine_group *group;
-    const struct consumer_group *was; /* NULL: none */
-    struct draft_member *members;     /* in order of joining */
+    const struct consumer_group *previous; /* The group's committed state; NULL for a new group. */
+    struct draft_member *members;          /* Members in join order. */
     size_t count, capacity;
-    int64_t epoch; /* the new one */
+    int64_t epoch; /* The epoch that the group has if the transition changes ownership. */
     size_t added_bytes;
     bool retarget;
 };
 
 /* ---- engine_target.c ---- */
 
-/* What each member is to have. */
+/* Recomputes the target assignment of every member. */
 void draft_retarget(struct draft *d, const struct engine_topics *topics);
 
 /* ---- engine_pattern.c ---- */
 
 bool topic_pattern_matches(const char *pattern, const char *name);
-/* Finds the topics of all patterns that the group's next step needs. False: there is more to do. */
-bool patterns_look_up(struct engine_group *g, const struct engine_topics *topics);
-/* Of a pattern that has been looked up. */
+/* Matches all patterns needed for the group's next transition against the topics. Returns false if the time
+ * slice ended first. */
+bool patterns_match_topics(struct engine_group *g, const struct engine_topics *topics);
+/* Returns true if the pattern matches the topic with this index. patterns_match_topics must have
+ * completed. */
 bool pattern_has_topic(const struct pattern *p, size_t topic);
 const struct pattern *pattern_find(const struct engine_group *g, const char *text);
-/* The topics are others now, or the group ends. */
-void patterns_forget(struct engine_group *g);
+/* Discards the cached matches when the topics change or the group is freed. */
+void patterns_clear(struct engine_group *g);
 
 #endif

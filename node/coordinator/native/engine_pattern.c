@@ -1,6 +1,6 @@
-/* Which topics the patterns of a group's members stand for. Hundreds of different ones over ten thousand
- * topics take seconds: they are looked up ahead of the group's step, in as many turns of the loop as it
- * takes, and kept until the topics change. */
+/* Matches the members' subscription patterns against the topic list. Hundreds of patterns over ten thousand
+ * topics take seconds, so the work is spread over several loop iterations before the group's transition, and
+ * the results are cached until the topics change. */
 #include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include <stdlib.h>
@@ -8,13 +8,13 @@
 
 struct pattern {
     char *text;
-    size_t looked_at;  /* so many topics */
-    uint64_t *matches; /* a bit for each topic */
+    size_t checked_count; /* Number of topics checked so far. */
+    uint64_t *matches;    /* Bitmap with one bit per topic. */
     bool is_needed;
     UT_hash_handle hh;
 };
 
-/* `*` stands for any number of characters, `?` for one. */
+/* Returns true if `name` matches the pattern, in which `*` matches any sequence and `?` one character. */
 bool topic_pattern_matches(const char *pattern, const char *name)
 {
     const char *star = NULL, *resume = NULL;
@@ -71,41 +71,42 @@ static void destroy(struct engine_group *g, struct pattern *p)
     free(p);
 }
 
-void patterns_forget(struct engine_group *g)
+void patterns_clear(struct engine_group *g)
 {
     while (g->patterns != NULL)
         destroy(g, g->patterns);
 }
 
-static bool look_up(struct engine_group *g, const char *text, const struct engine_topics *topics)
+static bool match_topics(struct engine_group *g, const char *text, const struct engine_topics *topics)
 {
-    enum { TOPICS_AT_ONCE = 64 }; /* a millisecond at the worst */
+    enum { TOPICS_PER_YIELD_CHECK = 64 }; /* Matching this many takes at most a millisecond. */
     if (text[0] == '\0')
         return true;
     struct pattern *p = find(g, text);
     if (p == NULL)
         p = create(g, text, topics->count);
     p->is_needed = true;
-    while (p->looked_at < topics->count) {
-        size_t i = p->looked_at++;
+    while (p->checked_count < topics->count) {
+        size_t i = p->checked_count++;
         if (!topics->items[i].internal && topic_pattern_matches(text, topics->items[i].name))
             p->matches[i / 64] |= (uint64_t)1 << i % 64;
-        if (p->looked_at % TOPICS_AT_ONCE == 0 && g->engine->effects.is_late(g->engine->data))
+        if (p->checked_count % TOPICS_PER_YIELD_CHECK == 0 &&
+            g->engine->effects.should_yield(g->engine->data))
             return false;
     }
     return true;
 }
 
-bool patterns_look_up(struct engine_group *g, const struct engine_topics *topics)
+bool patterns_match_topics(struct engine_group *g, const struct engine_topics *topics)
 {
-    const struct consumer_group *of = group_table_find(g->engine->table, g->name);
+    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
     struct pattern *p, *next;
-    for (const struct consumer_member *m = of != NULL ? of->members : NULL; m != NULL; m = m->hh.next)
-        if (m->value != NULL && !look_up(g, m->value->pattern, topics))
+    for (const struct consumer_member *m = stored != NULL ? stored->members : NULL; m != NULL; m = m->hh.next)
+        if (m->value != NULL && !match_topics(g, m->value->pattern, topics))
             return false;
     QUEUE_FOREACH (node, &g->events) {
         const struct event *event = QUEUE_ENTRY(node, struct event, node);
-        if (event->value != NULL && !look_up(g, event->value->pattern, topics))
+        if (event->value != NULL && !match_topics(g, event->value->pattern, topics))
             return false;
     }
     HASH_ITER (hh, g->patterns, p, next) {

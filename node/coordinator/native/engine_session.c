@@ -1,4 +1,4 @@
-/* Members as their coordinator sees them: connected or not, heard when, told what. */
+/* Tracks each member's session: its connection, its deadlines and the last assignment pushed to it. */
 #include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
@@ -41,11 +41,11 @@ void session_bind(struct session *s, struct engine_connection *c, struct engine_
     queue_remove(&s->node);
     s->connection = c;
     queue_push(&c->sessions, &s->node);
-    s->heard_ms = time.now_ms;
+    s->last_seen_ms = time.now_ms;
     s->pushed_epoch = -1;
 }
 
-void session_lose(struct session *s, uint64_t grace_ms, uint64_t now_ms)
+void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms)
 {
     queue_remove(&s->node);
     s->connection = NULL;
@@ -60,15 +60,15 @@ uint64_t session_deadline(const struct session *s, const struct consumer_member 
         *reason = "its connection was lost";
         deadline_ms = s->lost_ms + s->grace_ms;
     } else {
-        *reason = "no heartbeat came in time";
-        deadline_ms = s->heard_ms + m->value->session_timeout_ms;
+        *reason = "its session timed out without a heartbeat";
+        deadline_ms = s->last_seen_ms + m->value->session_timeout_ms;
     }
     if (m->share.revoking.count == 0 || s->revoking_epoch != m->share.revoked_epoch)
         return deadline_ms;
     uint64_t revoked_ms = s->revoking_since_ms + m->value->revocation_timeout_ms;
     if (revoked_ms >= deadline_ms)
         return deadline_ms;
-    *reason = "it did not let go of revoked partitions in time";
+    *reason = "it did not release revoked partitions in time";
     return revoked_ms;
 }
 
@@ -114,7 +114,8 @@ void engine_connection_init(struct engine_connection *c)
     queue_init(&c->joins);
 }
 
-/* A static member may be back any moment, without anybody having noticed. */
+/* Returns how long the member may stay disconnected. A static member gets its full session timeout, so it can
+ * restart without a rebalance. */
 static uint64_t grace_of(const struct session *s)
 {
     const struct consumer_group *g = group_table_find(s->group->engine->table, s->group->name);
@@ -133,7 +134,7 @@ void engine_connection_lost(struct engine_connection *c, struct engine_time time
     }
     while (!queue_empty(&c->sessions)) {
         struct session *s = QUEUE_ENTRY(queue_first(&c->sessions), struct session, node);
-        session_lose(s, grace_of(s), time.now_ms);
+        session_disconnect(s, grace_of(s), time.now_ms);
         engine_watch_deadline(s->group->engine, s->lost_ms + s->grace_ms);
     }
 }

@@ -1,5 +1,4 @@
-/* What each member of a group is to have in the end: its subscriptions as a problem for the group's assignor.
- */
+/* Computes a group's target assignment by converting its subscriptions into input for its assignor. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/coordinator/native/assignor.h"
@@ -21,14 +20,15 @@ static const struct engine_topic *find_topic(const struct engine_topics *topics,
                : bsearch(name, topics->items, topics->count, sizeof(topics->items[0]), compare_name);
 }
 
-/* The first mark from there on, or `count`. Of ten thousand topics a group wants a few. */
+/* Returns the first marked index at or after `from`, or `count`. Uses memchr because a group typically
+ * subscribes to few of many topics. */
 static uint32_t next_marked(const bool *marks, size_t from, size_t count)
 {
     const bool *mark = memchr(marks + from, true, count - from);
     return (uint32_t)(mark != NULL ? (size_t)(mark - marks) : count);
 }
 
-/* Marks the topics of one member. */
+/* Marks the topics that one member subscribes to. */
 static void mark_subscribed(const struct engine_group *g, const struct engine_topics *topics,
                             const Flotilla__MemberValue *value, bool *subscribed)
 {
@@ -43,15 +43,15 @@ static void mark_subscribed(const struct engine_group *g, const struct engine_to
         subscribed[i] |= pattern_has_topic(pattern, i);
 }
 
-/* ---- the problem ---- */
+/* ---- assignor input ---- */
 
 struct target {
     struct draft *draft;
     const struct engine_topics *topics;
-    uint32_t *chosen;                  /* problem's topic -> topic */
-    uint32_t *number;                  /* topic -> problem's topic */
-    const struct engine_topic **by_id; /* of the chosen, in order of their ids */
-    uint32_t **subscriptions;          /* of each member; NULL: the same as the one's before it */
+    uint32_t *chosen;                  /* Maps an assignor topic index to an index in `topics`. */
+    uint32_t *number;                  /* Maps an index in `topics` to an assignor topic index. */
+    const struct engine_topic **by_id; /* The subscribed topics, sorted by id. */
+    uint32_t **subscriptions;          /* Topic indexes per member; NULL if equal to the previous member's. */
     struct assign_topic *assign_topics;
     struct assign_member *members;
     struct assign_problem problem;
@@ -78,7 +78,7 @@ static bool same_subscriptions(const Flotilla__MemberValue *a, const Flotilla__M
     return true;
 }
 
-/* One member's, as indexes of topics. */
+/* Converts one member's subscription into topic indexes. */
 static void find_subscriptions(struct target *t, size_t member, bool *subscribed, bool *used)
 {
     struct assign_member *m = &t->members[member];
@@ -97,8 +97,8 @@ static void find_subscriptions(struct target *t, size_t member, bool *subscribed
     m->topics = t->subscriptions[member];
 }
 
-/* `used` tells which topics anybody wants. The members of a group are mostly processes of one program: what a
- * thousand of them want of ten thousand topics is found once. */
+/* Finds each member's topics and marks them in `used`. Members usually have identical subscriptions, so the
+ * previous member's result is reused when possible. */
 static void collect_subscriptions(struct target *t, bool *used)
 {
     bool *subscribed = memory_zalloc(t->topics->count + 1);
@@ -115,7 +115,7 @@ static void collect_subscriptions(struct target *t, bool *used)
     free(subscribed);
 }
 
-/* Only topics that somebody wants are part of the problem. */
+/* Adds the topics that have a subscriber to the assignor's input. */
 static void choose_topics(struct target *t, const bool *used)
 {
     struct assign_problem *p = &t->problem;
@@ -143,18 +143,18 @@ static bool in_rack(void *data, uint32_t topic, uint32_t partition, const char *
 
 static void target_init(struct target *t, struct draft *d, const struct engine_topics *topics)
 {
-    size_t topic_room = topics->count + 1, member_room = d->count + 1;
+    size_t topic_capacity = topics->count + 1, member_capacity = d->count + 1;
     *t = (struct target){
         .draft = d,
         .topics = topics,
-        .chosen = memory_alloc(topic_room * sizeof(uint32_t)),
-        .number = memory_alloc(topic_room * sizeof(uint32_t)),
-        .by_id = memory_alloc(topic_room * sizeof(struct engine_topic *)),
-        .subscriptions = memory_zalloc(member_room * sizeof(uint32_t *)),
-        .assign_topics = memory_alloc(topic_room * sizeof(struct assign_topic)),
-        .members = memory_zalloc(member_room * sizeof(struct assign_member)),
+        .chosen = memory_alloc(topic_capacity * sizeof(uint32_t)),
+        .number = memory_alloc(topic_capacity * sizeof(uint32_t)),
+        .by_id = memory_alloc(topic_capacity * sizeof(struct engine_topic *)),
+        .subscriptions = memory_zalloc(member_capacity * sizeof(uint32_t *)),
+        .assign_topics = memory_alloc(topic_capacity * sizeof(struct assign_topic)),
+        .members = memory_zalloc(member_capacity * sizeof(struct assign_member)),
     };
-    bool *used = memory_zalloc(topic_room);
+    bool *used = memory_zalloc(topic_capacity);
     collect_subscriptions(t, used);
     choose_topics(t, used);
     free(used);
@@ -179,7 +179,7 @@ static void target_close(struct target *t)
     free(t->problem.owner);
 }
 
-/* ---- from targets to owners and back ---- */
+/* ---- converting between targets and the owner array ---- */
 
 static int32_t *owner_of(struct target *t, const struct topic_partition *p)
 {
@@ -196,7 +196,7 @@ static int32_t *owner_of(struct target *t, const struct topic_partition *p)
 static void load_owners(struct target *t)
 {
     for (uint32_t i = 0; i < t->problem.partition_count; i++)
-        t->problem.owner[i] = ASSIGN_NOBODY;
+        t->problem.owner[i] = ASSIGN_NONE;
     for (size_t i = 0; i < t->draft->count; i++) {
         const struct partition_set *target = &t->draft->members[i].share.target;
         for (size_t j = 0; j < target->count; j++) {
@@ -211,12 +211,13 @@ static void store_targets(struct target *t)
 {
     for (size_t i = 0; i < t->draft->count; i++)
         partition_set_close(&t->draft->members[i].share.target);
-    for (size_t n = 0; n < t->problem.topic_count; n++) { /* as sets are sorted */
+    /* Append in topic id order, the order of a partition set. */
+    for (size_t n = 0; n < t->problem.topic_count; n++) {
         const uint8_t *id = t->by_id[n]->id;
         uint32_t topic = t->number[t->by_id[n] - t->topics->items];
         for (uint32_t i = 0; i < t->assign_topics[topic].count; i++) {
             int32_t owner = t->problem.owner[t->assign_topics[topic].first + i];
-            if (owner != ASSIGN_NOBODY)
+            if (owner != ASSIGN_NONE)
                 partition_set_append(&t->draft->members[owner].share.target, id, i);
         }
     }
@@ -233,7 +234,7 @@ void draft_retarget(struct draft *d, const struct engine_topics *topics)
     load_owners(&t);
     assign_function *assign = assignor_find(d->members[0].value->assignor);
     if (assign == NULL)
-        assign = assign_sticky; /* of a newer version */
+        assign = assign_sticky; /* The name was stored by a newer version. */
     assign(&t.problem);
     store_targets(&t);
     target_close(&t);

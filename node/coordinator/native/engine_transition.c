@@ -1,5 +1,5 @@
-/* One step of a group: a draft of the table's state, changed by what has come in, reconciled, and written
- * down as the records that lead there. */
+/* Builds one transition of a group: copies the committed state into a draft, applies the queued events,
+ * reconciles partition ownership, and encodes the differences as records. */
 #include "node/base/memory.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/coordinator/native/engine_internal.h"
@@ -38,14 +38,17 @@ static int compare_sequence(const void *a, const void *b)
 
 static void draft_begin(struct draft *d, struct engine_group *g)
 {
-    const struct consumer_group *was = group_table_find(g->engine->table, g->name);
-    *d = (struct draft){
-        .group = g, .was = was, .epoch = (was != NULL ? was->epoch : 0) + 1, .retarget = g->retarget};
-    for (const struct consumer_member *m = was != NULL ? was->members : NULL; m != NULL; m = m->hh.next) {
+    const struct consumer_group *previous = group_table_find(g->engine->table, g->name);
+    *d = (struct draft){.group = g,
+                        .previous = previous,
+                        .epoch = (previous != NULL ? previous->epoch : 0) + 1,
+                        .retarget = g->retarget};
+    for (const struct consumer_member *m = previous != NULL ? previous->members : NULL; m != NULL;
+         m = m->hh.next) {
         if (m->value == NULL)
             continue;
         struct draft_member *to = draft_add(d, m->id, m->value);
-        to->was = m;
+        to->previous = m;
         to->session = session_find(g, m->id);
         share_copy(&to->share, &m->share);
     }
@@ -92,13 +95,13 @@ static size_t growth(size_t before, size_t after)
 
 /* ---- events ---- */
 
-static void refuse(struct event *event, int status, const char *message)
+static void reject(struct event *event, int status, const char *message)
 {
     event->status = status;
     event->message = message;
 }
 
-/* It keeps what it says it still has of what is being revoked; the rest it has let go. */
+/* Releases the revoked partitions that the member no longer reports as owned. */
 static void keep_owned(struct draft_member *m, const struct partition_set *owned)
 {
     struct partition_set kept = {0};
@@ -106,8 +109,8 @@ static void keep_owned(struct draft_member *m, const struct partition_set *owned
     partition_set_move(&m->share.revoking, &kept);
 }
 
-/* What it says it owns counts as far as it has `seen` pushes: one that is still on its way may give it more.
- */
+/* Updates a member from a join. Its list of owned partitions counts only if epoch `seen` includes the latest
+ * revocation, because a push still in flight may give it more partitions. */
 static void describe(struct draft *d, struct draft_member *m, struct event *event, uint64_t sequence,
                      int64_t seen)
 {
@@ -140,22 +143,23 @@ static void join_again(struct draft *d, struct draft_member *m, struct draft_mem
     describe(d, m, event, m->value->sequence, event->epoch);
 }
 
-/* The newcomer is the old member come back: it gets what that had, and nobody else notices. */
-static void take_place(struct draft *d, struct draft_member *m, struct event *event)
+/* Lets a restarted static member inherit its predecessor's partitions, without affecting other members. */
+static void replace_static_member(struct draft *d, struct draft_member *m, struct event *event)
 {
     uint64_t sequence = m->value->sequence;
     event->change = MEMBER_JOINED;
     event->replaced = memory_strdup(m->id);
-    m->was = NULL;
+    m->previous = NULL;
     m->session = NULL;
     m->held = &event->owned;
     event->value->joined_epoch = d->epoch;
-    describe(d, m, event, sequence, INT64_MAX); /* nothing pushed to the old one reaches it */
+    describe(d, m, event, sequence, INT64_MAX); /* Pushes to the old process cannot reach it. */
 }
 
 static bool other_protocol(const struct draft *d)
 {
-    return d->was != NULL && d->was->members != NULL && strcmp(d->was->protocol, ENGINE_PROTOCOL) != 0;
+    return d->previous != NULL && d->previous->members != NULL &&
+           strcmp(d->previous->protocol, ENGINE_PROTOCOL) != 0;
 }
 
 static bool engine_is_full(const struct engine *e)
@@ -163,14 +167,16 @@ static bool engine_is_full(const struct engine *e)
     return e->settings.groups_max != 0 && HASH_COUNT(e->table->groups) >= e->settings.groups_max;
 }
 
-/* Who says no more than the member whose place it has, or takes, may always come. */
-static bool has_room(const struct draft *d, const struct draft_member *place, const struct event *event)
+/* Returns true if the join fits within the table's size limit. A join that is no larger than the member entry
+ * it updates or replaces always fits. */
+static bool has_capacity(const struct draft *d, const struct draft_member *existing,
+                         const struct event *event)
 {
     const struct engine *e = d->group->engine;
-    size_t more =
-        growth(member_value_bytes(place != NULL ? place->value : NULL), member_value_bytes(event->value));
+    size_t more = growth(member_value_bytes(existing != NULL ? existing->value : NULL),
+                         member_value_bytes(event->value));
     return more == 0 || e->settings.table_bytes_max == 0 ||
-           e->table->bytes + e->bytes_under_way + d->added_bytes + more <= e->settings.table_bytes_max;
+           e->table->bytes + e->in_flight_bytes + d->added_bytes + more <= e->settings.table_bytes_max;
 }
 
 static void on_join(struct draft *d, struct event *event)
@@ -178,21 +184,21 @@ static void on_join(struct draft *d, struct event *event)
     struct draft_member *m = draft_find(d, event->member_id);
     struct draft_member *same_instance = draft_find_instance(d, event->value->instance_id);
     if (event->mixed || other_protocol(d)) {
-        refuse(event, ERR_MIXED_PROTOCOLS, NULL);
+        reject(event, ERR_MIXED_PROTOCOLS, NULL);
     } else if (m == NULL && event->epoch > 0) {
-        refuse(event, ERR_UNKNOWN_MEMBER, NULL);
-    } else if (!has_room(d, m != NULL ? m : same_instance, event)) {
-        refuse(event, ERR_GROUP_FULL,
-               "the group's coordinator has no room for more members: stop consumers and delete groups that "
-               "nobody needs, or subscribe by pattern");
+        reject(event, ERR_UNKNOWN_MEMBER, NULL);
+    } else if (!has_capacity(d, m != NULL ? m : same_instance, event)) {
+        reject(event, ERR_GROUP_FULL,
+               "the group's coordinator is at its size limit for members: stop consumers and delete unused "
+               "groups, or subscribe by pattern");
     } else if (m != NULL) {
         join_again(d, m, same_instance, event);
     } else if (same_instance != NULL) {
-        take_place(d, same_instance, event);
-    } else if (d->was == NULL && engine_is_full(d->group->engine)) {
-        refuse(event, ERR_INVALID_GROUP, GROUPS_FULL_MESSAGE);
+        replace_static_member(d, same_instance, event);
+    } else if (d->previous == NULL && engine_is_full(d->group->engine)) {
+        reject(event, ERR_INVALID_GROUP, GROUPS_FULL_MESSAGE);
     } else if (d->count >= d->group->engine->settings.members_max) {
-        refuse(event, ERR_GROUP_FULL, NULL);
+        reject(event, ERR_GROUP_FULL, NULL);
     } else {
         uint64_t sequence = next_sequence(d);
         event->change = MEMBER_JOINED;
@@ -206,19 +212,19 @@ static void on_leave(struct draft *d, struct event *event)
     struct draft_member *m = event->member_id[0] != '\0' ? draft_find(d, event->member_id)
                                                          : draft_find_instance(d, event->instance_id);
     if (m == NULL || other_protocol(d)) {
-        refuse(event, ERR_UNKNOWN_MEMBER, NULL);
+        reject(event, ERR_UNKNOWN_MEMBER, NULL);
         return;
     }
     event->change = MEMBER_LEFT;
     draft_remove(d, m);
 }
 
-static void take_events(struct draft *d, struct engine_step *step)
+static void take_events(struct draft *d, struct engine_transition *transition)
 {
     while (!queue_empty(&d->group->events)) {
         struct event *event = QUEUE_ENTRY(queue_first(&d->group->events), struct event, node);
         queue_remove(&event->node);
-        queue_push(&step->events, &event->node);
+        queue_push(&transition->events, &event->node);
         if (event->kind == EVENT_JOIN)
             on_join(d, event);
         else
@@ -226,35 +232,37 @@ static void take_events(struct draft *d, struct engine_step *step)
     }
 }
 
-/* ---- the dead, and what has been let go ---- */
+/* ---- timed-out members and released partitions ---- */
 
-static void bury(struct engine_step *step, const struct draft_member *m, const char *reason)
+static void record_dead_member(struct engine_transition *transition, const struct draft_member *m,
+                               const char *reason)
 {
-    size_t n = step->dead_count++;
-    step->dead = memory_realloc(step->dead, step->dead_count * sizeof(step->dead[0]));
-    step->reasons = memory_realloc(step->reasons, step->dead_count * sizeof(step->reasons[0]));
-    step->dead[n] = memory_strdup(m->id);
-    step->reasons[n] = reason;
+    size_t n = transition->dead_count++;
+    transition->dead = memory_realloc(transition->dead, transition->dead_count * sizeof(transition->dead[0]));
+    transition->reasons =
+        memory_realloc(transition->reasons, transition->dead_count * sizeof(transition->reasons[0]));
+    transition->dead[n] = memory_strdup(m->id);
+    transition->reasons[n] = reason;
 }
 
 static bool is_dead(const struct draft_member *m, uint64_t now_ms, const char **reason)
 {
-    return !m->described && m->was != NULL && m->session != NULL &&
-           session_deadline(m->session, m->was, reason) <= now_ms;
+    return !m->described && m->previous != NULL && m->session != NULL &&
+           session_deadline(m->session, m->previous, reason) <= now_ms;
 }
 
-static void remove_dead(struct draft *d, struct engine_step *step, uint64_t now_ms)
+static void remove_dead(struct draft *d, struct engine_transition *transition, uint64_t now_ms)
 {
     for (size_t i = d->count; i-- > 0;) {
         const char *reason;
         if (!is_dead(&d->members[i], now_ms, &reason))
             continue;
-        bury(step, &d->members[i], reason);
+        record_dead_member(transition, &d->members[i], reason);
         draft_remove(d, &d->members[i]);
     }
 }
 
-static void take_reports(struct draft *d)
+static void apply_reports(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++) {
         struct draft_member *m = &d->members[i];
@@ -266,7 +274,8 @@ static void take_reports(struct draft *d)
 
 /* ---- reconciliation ---- */
 
-/* What is beyond the target is being revoked, unless the target has changed back meanwhile. */
+/* Revokes the partitions outside the member's target, and restores revoked ones that are in the target
+ * again. */
 static void revoke(struct draft *d, struct draft_member *m)
 {
     struct member_share *s = &m->share;
@@ -276,9 +285,9 @@ static void revoke(struct draft *d, struct draft_member *m)
     partition_set_common(&s->revoking, &s->target, &back);
     partition_set_minus(&s->revoking, &s->target, &revoking);
     if (m->held != NULL) {
-        struct partition_set at_hand = {0};
-        partition_set_common(&gone, m->held, &at_hand);
-        partition_set_move(&gone, &at_hand);
+        struct partition_set still_owned = {0};
+        partition_set_common(&gone, m->held, &still_owned);
+        partition_set_move(&gone, &still_owned);
     }
     if (gone.count > 0)
         s->revoked_epoch = d->epoch;
@@ -302,8 +311,8 @@ static void collect_owned(const struct draft *d, struct partition_set *owned)
     partition_set_sort(owned);
 }
 
-/* What nobody owns goes to whose target it is. */
-static void hand_out(struct draft *d)
+/* Assigns each unowned partition to the member whose target contains it. */
+static void assign_unowned(struct draft *d)
 {
     struct partition_set owned = {0};
     collect_owned(d, &owned);
@@ -326,7 +335,7 @@ static void reconcile(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++)
         revoke(d, &d->members[i]);
-    hand_out(d);
+    assign_unowned(d);
 }
 
 /* ---- records ---- */
@@ -340,17 +349,17 @@ static Flotilla__GroupKey key_of(const struct draft *d, Flotilla__GroupRecord re
     return key;
 }
 
-/* Whether what the member may own has changed; only then does it hear of it. */
+/* Returns true if the member's assigned or revoking set changed. Only such a change advances its epoch. */
 static bool share_moved(const struct draft_member *m)
 {
-    return m->was == NULL || !partition_set_equal(&m->share.assigned, &m->was->share.assigned) ||
-           !partition_set_equal(&m->share.revoking, &m->was->share.revoking);
+    return m->previous == NULL || !partition_set_equal(&m->share.assigned, &m->previous->share.assigned) ||
+           !partition_set_equal(&m->share.revoking, &m->previous->share.revoking);
 }
 
 static bool write_removals(struct draft *d, struct group_records *records)
 {
     size_t before = records->count;
-    for (const struct consumer_member *m = d->was != NULL ? d->was->members : NULL; m != NULL;
+    for (const struct consumer_member *m = d->previous != NULL ? d->previous->members : NULL; m != NULL;
          m = m->hh.next) {
         if (draft_find(d, m->id) != NULL)
             continue;
@@ -362,20 +371,21 @@ static bool write_removals(struct draft *d, struct group_records *records)
 
 static void write_group(struct draft *d, bool moved, int64_t wall_ms, struct group_records *records)
 {
-    const char *assignor = d->count > 0     ? d->members[0].value->assignor
-                           : d->was != NULL ? d->was->assignor
-                                            : "";
-    bool was_empty = d->was != NULL && d->was->empty_since_ms > 0;
-    if (!moved && d->was != NULL && strcmp(assignor, d->was->assignor) == 0 && was_empty == (d->count == 0))
+    const char *assignor = d->count > 0          ? d->members[0].value->assignor
+                           : d->previous != NULL ? d->previous->assignor
+                                                 : "";
+    bool was_empty = d->previous != NULL && d->previous->empty_since_ms > 0;
+    if (!moved && d->previous != NULL && strcmp(assignor, d->previous->assignor) == 0 &&
+        was_empty == (d->count == 0))
         return;
     Flotilla__GroupKey key = key_of(d, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, "");
     Flotilla__GroupValue value = FLOTILLA__GROUP_VALUE__INIT;
     value.protocol = (char *)(uintptr_t)ENGINE_PROTOCOL;
     value.assignor = (char *)(uintptr_t)assignor;
-    value.epoch = moved ? d->epoch : d->was != NULL ? d->was->epoch : 0;
-    value.empty_since_ms = d->count > 0 ? 0 : was_empty ? d->was->empty_since_ms : wall_ms;
+    value.epoch = moved ? d->epoch : d->previous != NULL ? d->previous->epoch : 0;
+    value.empty_since_ms = d->count > 0 ? 0 : was_empty ? d->previous->empty_since_ms : wall_ms;
     group_records_add(records, &key, &value.base);
-    if (d->was == NULL)
+    if (d->previous == NULL)
         d->added_bytes += group_name_bytes(d->group->name);
 }
 
@@ -386,7 +396,7 @@ static void write_member(struct draft *d, struct draft_member *m, struct group_r
         group_records_add(records, &key, &m->value->base);
     }
     bool moved = share_moved(m);
-    if (!moved && partition_set_equal(&m->share.target, &m->was->share.target))
+    if (!moved && partition_set_equal(&m->share.target, &m->previous->share.target))
         return;
     if (moved)
         m->share.epoch = d->epoch;
@@ -395,8 +405,8 @@ static void write_member(struct draft *d, struct draft_member *m, struct group_r
     member_share_pack(&m->share, &packed);
     group_records_add(records, &key, &packed.value.base);
     packed_share_close(&packed);
-    d->added_bytes +=
-        growth(m->was != NULL ? member_share_bytes(&m->was->share) : 0, member_share_bytes(&m->share));
+    d->added_bytes += growth(m->previous != NULL ? member_share_bytes(&m->previous->share) : 0,
+                             member_share_bytes(&m->share));
 }
 
 static void write_records(struct draft *d, int64_t wall_ms, struct group_records *records)
@@ -410,39 +420,39 @@ static void write_records(struct draft *d, int64_t wall_ms, struct group_records
         write_member(d, &d->members[i], records);
 }
 
-/* ---- the step ---- */
+/* ---- the transition ---- */
 
-void engine_step_free(struct engine_step *step)
+void engine_transition_free(struct engine_transition *transition)
 {
-    for (size_t i = 0; i < step->dead_count; i++)
-        free(step->dead[i]);
-    free(step->dead);
-    free(step->reasons);
-    group_records_close(&step->records);
-    free(step);
+    for (size_t i = 0; i < transition->dead_count; i++)
+        free(transition->dead[i]);
+    free(transition->dead);
+    free(transition->reasons);
+    group_records_close(&transition->records);
+    free(transition);
 }
 
-struct engine_step *engine_step_build(struct engine_group *g, const struct engine_topics *topics,
-                                      struct engine_time time)
+struct engine_transition *engine_transition_build(struct engine_group *g, const struct engine_topics *topics,
+                                                  struct engine_time time)
 {
-    struct engine_step *step = memory_zalloc(sizeof(*step));
+    struct engine_transition *transition = memory_zalloc(sizeof(*transition));
     struct draft d;
-    step->engine = g->engine;
-    step->group = g;
-    group_records_init(&step->records);
-    queue_init(&step->events);
+    transition->engine = g->engine;
+    transition->group = g;
+    group_records_init(&transition->records);
+    queue_init(&transition->events);
     draft_begin(&d, g);
-    take_events(&d, step);
+    take_events(&d, transition);
     if (!other_protocol(&d)) {
-        remove_dead(&d, step, time.now_ms);
-        take_reports(&d);
+        remove_dead(&d, transition, time.now_ms);
+        apply_reports(&d);
         if (d.retarget)
             draft_retarget(&d, topics);
         reconcile(&d);
-        write_records(&d, time.wall_ms, &step->records);
+        write_records(&d, time.wall_ms, &transition->records);
     }
-    step->added_bytes = d.added_bytes;
+    transition->added_bytes = d.added_bytes;
     g->retarget = false;
     draft_end(&d);
-    return step;
+    return transition;
 }

@@ -1,3 +1,4 @@
+/* Applies records and snapshots to the table of native groups. */
 #include "node/coordinator/native/group_table.h"
 
 #include "node/base/memory.h"
@@ -12,15 +13,16 @@ void member_share_close(struct member_share *s)
     partition_set_close(&s->target);
 }
 
-/* Everything it is to have it has, and nothing else. */
+/* Returns true if the member owns exactly its target assignment. */
 static bool member_share_is_settled(const struct member_share *s)
 {
     return s->revoking.count == 0 && partition_set_equal(&s->assigned, &s->target);
 }
 
-/* ---- bytes ---- */
+/* ---- size accounting ---- */
 
-/* At most, besides the texts that are counted. A member's are for its id, client id, host and numbers. */
+/* Maximum encoding overhead, excluding the strings that are counted separately. MEMBER_BYTES covers the
+ * member id, client id, host and numeric fields. */
 enum { GROUP_BYTES = 64, MEMBER_BYTES = 512, TOPIC_NAME_BYTES = 3 };
 
 size_t group_name_bytes(const char *name)
@@ -154,7 +156,7 @@ static int share_unpack(const Flotilla__AssignmentValue *value, struct member_sh
     return ERR_CORRUPT;
 }
 
-/* Takes over the value. */
+/* Replaces the member's value and takes ownership of `value`. */
 static void member_set_value(struct group_table *t, struct consumer_member *m, Flotilla__MemberValue *value)
 {
     t->bytes = t->bytes - member_value_bytes(m->value) + member_value_bytes(value);
@@ -342,14 +344,14 @@ void packed_groups_close(struct packed_groups *p)
     free(p->entries);
 }
 
-/* Takes the description out of the entry. */
+/* Restores one member, moving its value out of `entry`. */
 static int unpack_member(struct group_table *t, struct consumer_group *g, Flotilla__MemberEntry *entry)
 {
     if (!name_fits(entry->member_id, GROUP_MEMBER_ID_MAX) || entry->value == NULL)
         return ERR_CORRUPT;
     struct consumer_member *m = member_find_or_create(g, entry->member_id);
     if (m->value != NULL)
-        return ERR_CORRUPT; /* twice */
+        return ERR_CORRUPT; /* The member id is a duplicate. */
     member_set_value(t, m, entry->value);
     entry->value = NULL;
     return entry->assignment != NULL ? member_set_share(t, m, entry->assignment) : 0;

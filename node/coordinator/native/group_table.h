@@ -1,11 +1,11 @@
-/* The members of groups and what each may own: the part of __consumer_offsets' state that is not offsets. In
- * memory, pure, the same on every replica, because committed records alone change it.
+/* The replicated state of the native consumer groups of one __consumer_offsets partition. It is kept in
+ * memory and changed only by committed records, so it is identical on every replica.
  *
- *   table -- group "email": epoch, assignor -- member: description, assigned, revoking, target, epochs
- *        \-- group "audit": ...
+ *    table -- group "email": epoch, assignor -- member: description, assigned, revoking, target, epochs
+ *         \-- group "audit": ...
  *
- * A partition belongs to the member that has it in `assigned` or `revoking`; no other member of the group has
- * it there. */
+ * A member owns the partitions in its `assigned` and `revoking` sets. A partition has at most one owner in a
+ * group. */
 #ifndef COORDINATOR_NATIVE_GROUP_TABLE_H
 #define COORDINATOR_NATIVE_GROUP_TABLE_H
 
@@ -14,18 +14,18 @@
 #include "proto/bytes.h"
 #include "proto/group.pb-c.h"
 
-/* Of a group that would be one too many. */
-#define GROUPS_FULL_MESSAGE "its coordinator has as many groups as it may have (max-groups)"
+/* Error message for a request that would exceed the limit on groups. */
+#define GROUPS_FULL_MESSAGE "the coordinator has reached its limit on groups (max-groups)"
 
 enum {
-    GROUP_NAME_MAX = 255,     /* bytes */
-    GROUP_MEMBER_ID_MAX = 64, /* bytes */
+    GROUP_NAME_MAX = 255,     /* Length in bytes. */
+    GROUP_MEMBER_ID_MAX = 64, /* Length in bytes. */
 };
 
-/* What a member owns. */
+/* A member's share of the partitions: those it may read, those it must release, and its target. */
 struct member_share {
-    int64_t epoch;         /* of the group when `assigned` or `revoking` changed last */
-    int64_t revoked_epoch; /* likewise when something came into `revoking` last */
+    int64_t epoch;         /* Group epoch of the last change to `assigned` or `revoking`. */
+    int64_t revoked_epoch; /* Group epoch of the last addition to `revoking`. */
     struct partition_set assigned;
     struct partition_set revoking;
     struct partition_set target;
@@ -34,7 +34,7 @@ void member_share_close(struct member_share *s);
 
 struct consumer_member {
     char *id;
-    Flotilla__MemberValue *value; /* never NULL once the group is seen from outside apply */
+    Flotilla__MemberValue *value; /* Never NULL once a record has been applied completely. */
     struct member_share share;
     UT_hash_handle hh;
 };
@@ -43,43 +43,45 @@ struct consumer_group {
     char *name;
     char *protocol, *assignor;
     int64_t epoch;
-    int64_t empty_since_ms;          /* 0: it has members */
-    struct consumer_member *members; /* by id */
+    int64_t empty_since_ms;          /* 0 while the group has members. */
+    struct consumer_member *members; /* Hash table keyed by member id. */
     UT_hash_handle hh;
 };
 
 struct group_table {
-    struct consumer_group *groups; /* by name */
-    size_t bytes;                  /* that it takes in a snapshot, at most */
+    struct consumer_group *groups; /* Hash table keyed by group name. */
+    size_t bytes;                  /* Maximum size of the table in a snapshot. */
 };
 
-/* What these add to a table's bytes. */
+/* These three functions return the amount that their argument adds to group_table.bytes. */
 size_t group_name_bytes(const char *name);
-size_t member_value_bytes(const Flotilla__MemberValue *value); /* the same wherever it connects from */
+/* Independent of the client's id and host. */
+size_t member_value_bytes(const Flotilla__MemberValue *value);
 size_t member_share_bytes(const struct member_share *s);
 
 void group_table_clear(struct group_table *t);
-/* Members whose description has not come (or is damaged) are not there. */
+/* Returns the group, or NULL. A member is absent from it if its member record is missing or corrupt. */
 struct consumer_group *group_table_find(const struct group_table *t, const char *name);
 struct consumer_member *consumer_group_member(const struct consumer_group *g, const char *id);
 size_t consumer_group_size(const struct consumer_group *g);
 bool consumer_group_is_stable(const struct consumer_group *g);
 
-/* One record, not of an offset; `value` NULL removes. ERR_CORRUPT changes nothing. */
+/* Applies a group, member or assignment record; a NULL `value` is a tombstone. Returns 0, or ERR_CORRUPT with
+ * the table unchanged. */
 int group_table_apply(struct group_table *t, const Flotilla__GroupKey *key, const void *value, size_t size);
 
-/* The snapshot: fills `groups` of a table that is being packed; close it after packing. */
+/* Snapshot entries for OffsetTable.groups. They point into the table; close them after encoding. */
 struct packed_groups {
     Flotilla__GroupEntry **entries;
     size_t count;
-    struct packed_group *backing; /* private */
+    struct packed_group *backing; /* Private. */
 };
 void group_table_pack(const struct group_table *t, struct packed_groups *out);
 void packed_groups_close(struct packed_groups *p);
-/* Into an empty table. ERR_CORRUPT leaves it empty. */
+/* Restores a snapshot into an empty table. Returns 0, or ERR_CORRUPT with the table empty. */
 int group_table_unpack(struct group_table *t, Flotilla__GroupEntry *const *entries, size_t count);
 
-/* AssignmentValue that references the share; close what backs it after packing. */
+/* An AssignmentValue that points into a member_share. Close it after encoding. */
 struct packed_share {
     Flotilla__AssignmentValue value;
     struct packed_partitions assigned, revoking, target;

@@ -1,4 +1,5 @@
-/* The state machine of __consumer_offsets' partitions: committed records go into the table. */
+/* The state machine of the __consumer_offsets partitions, which applies committed records to the offset and
+ * group tables. */
 #include "node/coordinator/offsets/offsets.h"
 
 #include "node/base/memory.h"
@@ -7,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A commit is at most a batch of max.message.bytes; more than this, uncompressed, is none of ours. */
+/* Limit on a decompressed batch. The coordinator writes at most max.message.bytes, so it never writes a
+ * larger one. */
 enum { UNCOMPRESSED_MAX = 64 * 1024 * 1024 };
 
 static void *create(void *data, struct partition *p)
@@ -26,7 +28,7 @@ static void destroy(void *data)
     struct group_state *state = data;
     coordinator_stop(state);
     outbox_close(&state->outbox);
-    while (!queue_empty(&state->commits)) /* which end later than this */
+    while (!queue_empty(&state->commits)) /* These commits complete after the state is freed. */
         queue_remove(queue_first(&state->commits));
     offsets_table_destroy(state->offsets);
     group_table_clear(&state->groups);
@@ -65,7 +67,7 @@ static void apply_record(struct group_state *state, const struct record *record)
     flotilla__group_key__free_unpacked(key, NULL);
 }
 
-/* What doesn't parse is skipped, on every replica alike. */
+/* Applies a batch. Every replica skips the same malformed records. */
 static void apply(void *state, const struct batch_header *header, const struct slice *batch)
 {
     (void)header;
@@ -86,7 +88,8 @@ static void snapshot(void *data, struct bytes *out)
     struct packed_groups groups;
     offsets_table_pack(state->offsets, out);
     group_table_pack(&state->groups, &groups);
-    Flotilla__OffsetTable table = FLOTILLA__OFFSET_TABLE__INIT; /* what follows in one more piece of it */
+    /* Concatenated protobuf messages merge when decoded. */
+    Flotilla__OffsetTable table = FLOTILLA__OFFSET_TABLE__INIT;
     table.groups = groups.entries;
     table.n_groups = groups.count;
     table.classic = classic_table_pack(&state->classic, &table.n_classic);
@@ -195,13 +198,13 @@ int offsets_each(struct partition *coordinator, const char *group, const uint8_t
     return 0;
 }
 
-/* ---- forgetting ---- */
+/* ---- deletion ---- */
 
-enum { FORGET_BATCH_BYTES = 1024 * 1024 };
+enum { DELETE_BATCH_BYTES = 1024 * 1024 };
 
-bool offsets_forget_one(const char *group, const struct offsets_entry *entry, struct group_records *records)
+bool offsets_delete_one(const char *group, const struct offsets_entry *entry, struct group_records *records)
 {
-    if (records->bytes.size >= FORGET_BATCH_BYTES)
+    if (records->bytes.size >= DELETE_BATCH_BYTES)
         return false;
     Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
     key.group = (char *)(uintptr_t)group;
@@ -211,28 +214,28 @@ bool offsets_forget_one(const char *group, const struct offsets_entry *entry, st
     return true;
 }
 
-struct forget {
+struct deletion {
     const char *group;
     const struct partition_set *partitions;
     struct group_records *records;
     bool complete;
 };
 
-static void forget_entry(void *data, const struct offsets_entry *entry)
+static void delete_entry(void *data, const struct offsets_entry *entry)
 {
-    struct forget *f = data;
+    struct deletion *f = data;
     struct topic_partition p = {.partition = entry->partition};
     memcpy(p.topic_id, entry->topic_id, TOPIC_ID_SIZE);
     if (f->partitions != NULL && !partition_set_has(f->partitions, &p))
         return;
-    f->complete = offsets_forget_one(f->group, entry, f->records);
+    f->complete = offsets_delete_one(f->group, entry, f->records);
 }
 
-bool offsets_forget(const struct group_state *state, const char *group,
+bool offsets_delete(const struct group_state *state, const char *group,
                     const struct partition_set *partitions, struct group_records *records)
 {
-    struct forget f = {.group = group, .partitions = partitions, .records = records, .complete = true};
-    offsets_table_each(state->offsets, group, forget_entry, &f);
+    struct deletion f = {.group = group, .partitions = partitions, .records = records, .complete = true};
+    offsets_table_each(state->offsets, group, delete_entry, &f);
     return f.complete;
 }
 

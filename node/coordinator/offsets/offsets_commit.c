@@ -1,4 +1,4 @@
-/* A commit of offsets, as one record batch with acks=all. */
+/* Validates an offset commit and replicates it in one record batch with acks=all. */
 #include "node/coordinator/offsets/offsets.h"
 
 #include "node/base/memory.h"
@@ -9,10 +9,10 @@
 #include <string.h>
 
 enum {
-    /* One commit's batch; the topic's max.message.bytes may say less, which produce checks. */
+    /* Maximum size of one commit. The produce path also enforces the topic's max.message.bytes. */
     COMMIT_BYTES_MAX = 1024 * 1024,
-    /* Of all groups' offsets. A replica that is behind can be sent a state of 48 MiB, and there is more in
-     * it. */
+    /* Maximum size of all offsets in one partition. A snapshot is limited to 48 MiB and also holds the group
+     * tables. */
     KEPT_BYTES_MAX = 32 * 1024 * 1024,
 };
 
@@ -25,9 +25,9 @@ bool offsets_metadata_fits(const char *metadata, size_t size)
     size_t code_units = 0;
     for (size_t i = 0; i < size; i++) {
         unsigned char byte = (unsigned char)metadata[i];
-        if (byte >= 0xf0) /* starts a four-byte sequence: a surrogate pair in UTF-16 */
+        if (byte >= 0xf0) /* A four-byte sequence is a surrogate pair in UTF-16. */
             code_units += 2;
-        else if ((byte & 0xc0) != 0x80) /* not a continuation byte */
+        else if ((byte & 0xc0) != 0x80) /* Continuation bytes do not count. */
             code_units++;
     }
     return code_units <= OFFSETS_METADATA_MAX;
@@ -52,8 +52,8 @@ static int check(const char *group, const struct offset_commit *commits, size_t 
         return ERR_INVALID_GROUP;
     }
     if (count == 0 || count > OFFSETS_COMMIT_MAX) {
-        snprintf(message, message_size, "a commit has 1 to %d offsets, this one %zu", OFFSETS_COMMIT_MAX,
-                 count);
+        snprintf(message, message_size, "a commit must have 1 to %d offsets, but this one has %zu",
+                 OFFSETS_COMMIT_MAX, count);
         return ERR_INVALID_ARGUMENT;
     }
     int status = 0;
@@ -62,38 +62,38 @@ static int check(const char *group, const struct offset_commit *commits, size_t 
     return status;
 }
 
-/* What is kept already may always be committed again. */
-static bool adds_something(const struct offsets_table *kept, const char *group,
-                           const struct offset_commit *commits, size_t count)
+/* Returns true if the commit would grow the table. Other commits are allowed even when the table is full. */
+static bool grows_table(const struct offsets_table *kept, const char *group,
+                        const struct offset_commit *commits, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct offset_commit *c = &commits[i];
-        struct offsets_entry was;
-        if (!offsets_table_find(kept, group, c->topic_id, c->partition, &was) ||
-            c->metadata_size > was.metadata_size)
+        struct offsets_entry previous;
+        if (!offsets_table_find(kept, group, c->topic_id, c->partition, &previous) ||
+            c->metadata_size > previous.metadata_size)
             return true;
     }
     return false;
 }
 
-/* What is on its way into the log may all be new. */
+/* Checks the table's size limit, assuming that all records in flight add new offsets. */
 static int check_bytes(const struct group_state *state, const char *group,
                        const struct offset_commit *commits, size_t count, char *message, size_t message_size)
 {
     size_t kept = offsets_table_bytes(state->offsets);
     if (kept + partition_in_flight_bytes(state->partition) < KEPT_BYTES_MAX ||
-        !adds_something(state->offsets, group, commits, count))
+        !grows_table(state->offsets, group, commits, count))
         return 0;
     if (kept < KEPT_BYTES_MAX) {
         snprintf(message, message_size, "too many offsets are being committed at the group's coordinator");
         return ERR_OVERLOADED;
     }
     snprintf(message, message_size,
-             "the group's coordinator has no room for more offsets: delete groups that nobody needs");
+             "the group's coordinator is at its size limit for offsets: delete unused groups");
     return ERR_TOO_LARGE;
 }
 
-/* A name that has no offsets yet is one more. */
+/* Rejects the first commit of a new group if the limit on groups is reached. */
 static int check_group_count(const struct group_state *state, const char *group, char *message,
                              size_t message_size)
 {
@@ -105,14 +105,15 @@ static int check_group_count(const struct group_state *state, const char *group,
     return ERR_INVALID_GROUP;
 }
 
-static int check_room(const struct group_state *state, const char *group, const struct offset_commit *commits,
-                      size_t count, char *message, size_t message_size)
+static int check_capacity(const struct group_state *state, const char *group,
+                          const struct offset_commit *commits, size_t count, char *message,
+                          size_t message_size)
 {
     int status = check_bytes(state, group, commits, count, message, message_size);
     return status != 0 ? status : check_group_count(state, group, message, message_size);
 }
 
-/* ---- its records ---- */
+/* ---- encoding ---- */
 
 static void add_record(struct group_records *records, const char *group, const struct offset_commit *commit,
                        int64_t now_ms)
@@ -144,7 +145,7 @@ static int encode(struct offsets_commit_req *req, const char *group, const struc
 
 /* ---- the request ---- */
 
-bool offsets_commit_under_way(const struct group_state *state, const char *group)
+bool offsets_commit_in_flight(const struct group_state *state, const char *group)
 {
     for (const struct queue *node = state->commits.next; node != &state->commits; node = node->next)
         if (strcmp(container_of(node, const struct offsets_commit_req, node)->group, group) == 0)
@@ -162,17 +163,17 @@ static void finish(struct offsets_commit_req *req, int status)
     req->cb(req, status);
 }
 
-static void on_refused(struct env_task *task)
+static void on_rejected(struct env_task *task)
 {
     struct offsets_commit_req *req = container_of(task, struct offsets_commit_req, task);
     finish(req, req->status);
 }
 
-static void refuse(struct offsets_commit_req *req, int status)
+static void reject(struct offsets_commit_req *req, int status)
 {
     req->status = status;
     memset(&req->task, 0, sizeof(req->task));
-    env_defer(req->env, &req->task, on_refused);
+    env_defer(req->env, &req->task, on_rejected);
 }
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
@@ -182,10 +183,10 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     finish(req, status);
 }
 
-static void on_turn(struct engine_waiter *waiter);
+static void on_transition_done(struct engine_waiter *waiter);
 
-/* Who owns the partitions is looked up when the commit takes its place in the log, and not before: what comes
- * behind it there, a change of owner too, comes later. */
+/* Checks partition ownership immediately before the commit enters the outbox. Any later change of owner is
+ * therefore ordered after the commit in the log. */
 static int check_owner(struct group_state *state, struct offsets_commit_req *req)
 {
     if (state->service == NULL || env_sabotaged(req->env, SABOTAGE_OWNER_IGNORED))
@@ -198,7 +199,7 @@ static int check_owner(struct group_state *state, struct offsets_commit_req *req
     }
     return engine_check_commit(coordinator_engine(state->coordinator), req->group, req->member_id,
                                req->member_epoch, req->partitions.items, req->partitions.count,
-                               coordinator_time(state->coordinator), &req->waiter, on_turn);
+                               coordinator_time(state->coordinator), &req->waiter, on_transition_done);
 }
 
 static void submit(struct offsets_commit_req *req)
@@ -208,14 +209,14 @@ static void submit(struct offsets_commit_req *req)
     if (status == ENGINE_WAIT)
         return;
     if (status != 0) {
-        refuse(req, status);
+        reject(req, status);
         return;
     }
     queue_push(&state->commits, &req->node);
     outbox_add(&state->outbox, &req->records, &req->outbox, on_replicated);
 }
 
-static void on_turn(struct engine_waiter *waiter)
+static void on_transition_done(struct engine_waiter *waiter)
 {
     submit(container_of(waiter, struct offsets_commit_req, waiter));
 }
@@ -236,12 +237,12 @@ void offsets_commit_as(struct partition *coordinator, struct offsets_commit_req 
     req->member_epoch = member_epoch;
     int status = check(group, commits, count, req->message, sizeof(req->message));
     if (status == 0)
-        status = check_room(partition_state(coordinator), group, commits, count, req->message,
-                            sizeof(req->message));
+        status = check_capacity(partition_state(coordinator), group, commits, count, req->message,
+                                sizeof(req->message));
     if (status == 0)
         status = encode(req, group, commits, count);
     if (status != 0)
-        refuse(req, status);
+        reject(req, status);
     else
         submit(req);
 }

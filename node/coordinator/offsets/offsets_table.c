@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/*   table -- group "email" -- (topic, partition) -> offset, epoch, metadata, time
- *        \-- group "audit" -- ...                                                   */
+/* The offsets table is a two-level hash table:
+ *
+ *    table -- group "email" -- (topic, partition) -> offset, epoch, metadata, time
+ *         \-- group "audit" -- ... */
 
 struct entry_key {
     uint8_t topic_id[TOPIC_ID_SIZE];
@@ -20,13 +22,13 @@ struct entry {
     int32_t leader_epoch;
     int64_t offset;
     int64_t commit_time_ms;
-    char *metadata; /* NULL if empty */
+    char *metadata; /* NULL if the metadata is empty. */
     size_t metadata_size;
     UT_hash_handle hh;
 };
 
 struct group_offsets {
-    struct entry *entries; /* never empty */
+    struct entry *entries; /* Hash table with at least one entry. */
     UT_hash_handle hh;
     char name[];
 };
@@ -36,7 +38,7 @@ struct offsets_table {
     size_t bytes;
 };
 
-/* An entry of a snapshot, at most, besides its texts. */
+/* Maximum size of a snapshot entry, excluding the group name and metadata. */
 enum { ENTRY_BYTES = 80 };
 
 static size_t texts_length(const struct group_offsets *group, const struct entry *entry)
@@ -223,8 +225,8 @@ void offsets_table_each_group(const struct offsets_table *t, void (*each)(void *
 
 /* ---- snapshot ---- */
 
-/* Written by hand, in the bytes that protobuf-c would give: a partition's state may hold a hundred thousand
- * entries, and the loop stands still meanwhile. */
+/* The snapshot is encoded by hand for speed, with the same output as protobuf-c. It may hold a hundred
+ * thousand entries, and encoding blocks the event loop. */
 
 static size_t varint_length(uint64_t value)
 {
@@ -241,7 +243,8 @@ static unsigned char *put_varint(unsigned char *at, uint64_t value)
 
 enum { FIELD_VARINT = 0, FIELD_BYTES = 2 };
 
-/* All fields have numbers below 16; what is 0 or empty is left out. */
+/* Returns the encoded size of a numeric field. All field numbers are below 16, so a tag takes one byte. Zero
+ * values are omitted. */
 static size_t number_length(uint64_t value)
 {
     return value != 0 ? 1 + varint_length(value) : 0;
@@ -280,7 +283,7 @@ static uint64_t sign_extended(int32_t value)
     return (uint64_t)(int64_t)value;
 }
 
-/* OffsetEntry{GroupKey, OffsetValue} as one of OffsetTable.entries. */
+/* Appends one OffsetEntry{GroupKey, OffsetValue} as an element of OffsetTable.entries. */
 static void pack_entry(struct bytes *out, const char *group, size_t group_size, const struct entry *e)
 {
     size_t key = bytes_length(group_size) + bytes_length(TOPIC_ID_SIZE) + number_length(e->key.partition);

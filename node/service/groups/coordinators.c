@@ -137,7 +137,7 @@ struct coordinators *coordinators_create(struct service *s)
         .topic_exists = topic_exists,
         .topic_name = topic_name,
         .push = native_members_push,
-        .answer = native_members_respond,
+        .respond = native_members_respond,
         .classic = {.settings = {.initial_delay_ms = (uint32_t)config->group_initial_delay_ms,
                                  .session_min_ms = CLASSIC_SESSION_MIN_MS,
                                  .session_max_ms = CLASSIC_SESSION_MAX_MS,

@@ -155,7 +155,7 @@ static void describe_classic(struct group_read_req *req, const struct classic_vi
                                                 .client_id = m->client_id,
                                                 .host = m->client_host,
                                                 .epoch = view->generation,
-                                                .heartbeat_age_ms = now_ms - m->heard_ms,
+                                                .heartbeat_age_ms = now_ms - m->last_seen_ms,
                                                 .subscription = m->subscription,
                                                 .assignment = m->assignment};
     }

@@ -12,7 +12,7 @@
 
 /* ---- effects ---- */
 
-static void replicate(void *data, struct classic_step *step)
+static void replicate(void *data, struct classic_transition *step)
 {
     struct classic_world *w = data;
     assert_true(w->step_count < STEPS_MAX);
@@ -100,7 +100,7 @@ static void stop_coordinator(struct classic_world *w)
 {
     classic_destroy(w->classic);
     for (unsigned i = 0; i < w->step_count; i++)
-        classic_step_done(w->steps[i], KAFKA_ERR_NOT_COORDINATOR, w->now_ms);
+        classic_transition_done(w->steps[i], KAFKA_ERR_NOT_COORDINATOR, w->now_ms);
     w->step_count = 0;
 }
 
@@ -135,8 +135,8 @@ void commit_steps(struct classic_world *w)
     unsigned n = w->step_count;
     w->step_count = 0;
     for (unsigned i = 0; i < n; i++) {
-        apply_group(w, classic_step_group(w->steps[i]), classic_step_value(w->steps[i]));
-        classic_step_done(w->steps[i], KAFKA_ERR_NONE, w->now_ms);
+        apply_group(w, classic_transition_group(w->steps[i]), classic_transition_value(w->steps[i]));
+        classic_transition_done(w->steps[i], KAFKA_ERR_NONE, w->now_ms);
     }
 }
 

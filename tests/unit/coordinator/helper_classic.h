@@ -35,7 +35,7 @@ struct classic_world {
     unsigned ids;
     struct call calls[CALLS_MAX];
     unsigned call_count;
-    struct classic_step *steps[STEPS_MAX];
+    struct classic_transition *steps[STEPS_MAX];
     unsigned step_count;
 };
 

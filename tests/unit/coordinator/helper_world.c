@@ -13,7 +13,7 @@
 
 /* ---- effects ---- */
 
-static void on_replicate(void *data, struct engine_step *step)
+static void on_replicate(void *data, struct engine_transition *step)
 {
     struct world *w = data;
     assert_true(w->step_count < sizeof(w->steps) / sizeof(w->steps[0]));
@@ -78,12 +78,12 @@ static void on_note(void *data, const struct engine_note *note)
     w->deaths += note->change == MEMBER_DIED;
 }
 
-static bool is_late(void *data)
+static bool should_yield(void *data)
 {
-    return ((struct world *)data)->is_late;
+    return ((struct world *)data)->should_yield;
 }
 
-static const struct engine_effects effects = {on_replicate, on_answer, on_push, on_note, is_late};
+static const struct engine_effects effects = {on_replicate, on_answer, on_push, on_note, should_yield};
 
 /* ---- the world ---- */
 
@@ -110,7 +110,7 @@ void world_close(struct world *w)
 {
     engine_destroy(w->engine);
     for (size_t i = 0; i < w->step_count; i++)
-        engine_step_done(w->steps[i], ERR_OUTCOME_UNKNOWN, w->time);
+        engine_transition_done(w->steps[i], ERR_OUTCOME_UNKNOWN, w->time);
     for (unsigned i = 0; i < WORLD_CLIENTS; i++) {
         struct client *c = &w->clients[i];
         if (c->world == NULL)
@@ -154,9 +154,9 @@ void world_pass(struct world *w, uint64_t ms)
     }
 }
 
-static void apply(struct world *w, const struct engine_step *step)
+static void apply(struct world *w, const struct engine_transition *step)
 {
-    const struct group_records *records = engine_step_records(step);
+    const struct group_records *records = engine_transition_records(step);
     for (size_t i = 0; i < records->count; i++) {
         const struct group_record *r = &records->items[i];
         const unsigned char *key_data = records->bytes.data + r->at;
@@ -173,13 +173,13 @@ void world_commit(struct world *w, int status)
 {
     if (w->step_count == 0)
         return;
-    struct engine_step *step = w->steps[0];
+    struct engine_transition *step = w->steps[0];
     w->step_count--;
     memmove(&w->steps[0], &w->steps[1], w->step_count * sizeof(w->steps[0]));
     if (status == 0)
         apply(w, step);
     world_check_owners(w);
-    engine_step_done(step, status, w->time);
+    engine_transition_done(step, status, w->time);
 }
 
 void world_fail_over(struct world *w, size_t committed)
@@ -188,7 +188,7 @@ void world_fail_over(struct world *w, size_t committed)
     for (size_t i = 0; i < w->step_count; i++) {
         if (i < committed)
             apply(w, w->steps[i]);
-        engine_step_done(w->steps[i], i < committed ? 0 : ERR_OUTCOME_UNKNOWN, w->time);
+        engine_transition_done(w->steps[i], i < committed ? 0 : ERR_OUTCOME_UNKNOWN, w->time);
     }
     w->step_count = 0;
     w->engine = engine_create(&w->table, &w->settings, &effects, w, w->time);

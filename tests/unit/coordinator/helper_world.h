@@ -51,13 +51,13 @@ struct world {
     uint8_t ids[WORLD_TOPICS][TOPIC_ID_SIZE];
     size_t topic_count;
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
-    struct engine_step *steps[WORLD_GROUPS * 4]; /* replicated, not committed */
+    struct engine_transition *steps[WORLD_GROUPS * 4]; /* replicated, not committed */
     size_t step_count;
     unsigned steps_made;
     struct client clients[WORLD_CLIENTS];
     size_t record_count;
     unsigned deaths;
-    bool is_late; /* the engine is to do as little as it can at a time */
+    bool should_yield; /* the engine is to do as little as it can at a time */
     int last_answer;
     struct engine_settings settings;
 };

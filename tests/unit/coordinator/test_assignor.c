@@ -53,7 +53,7 @@ static void remove_member(struct group *g, size_t n)
     size_t last = --g->problem.member_count;
     for (uint32_t i = 0; i < g->problem.partition_count; i++) {
         if (g->owner[i] == (int32_t)n)
-            g->owner[i] = ASSIGN_NOBODY;
+            g->owner[i] = ASSIGN_NONE;
         else if (g->owner[i] == (int32_t)last)
             g->owner[i] = (int32_t)n;
     }
@@ -93,7 +93,7 @@ static uint32_t moved(const struct group *g, const int32_t *before)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < g->problem.partition_count; i++)
-        n += before[i] != ASSIGN_NOBODY && before[i] != g->owner[i];
+        n += before[i] != ASSIGN_NONE && before[i] != g->owner[i];
     return n;
 }
 
@@ -170,11 +170,11 @@ static void test_sticky_with_other_subscriptions(void **state)
     assert_int_equal(load_of(g, 0, &g->topics[1]), 0);
     assert_int_equal(load_of(g, 1, &g->topics[1]), 4);
     for (uint32_t i = 0; i < 24; i++)
-        assert_true(g->owner[i] != ASSIGN_NOBODY);
+        assert_true(g->owner[i] != ASSIGN_NONE);
     g->members[0].topic_count = g->members[2].topic_count = g->members[3].topic_count = 0;
     assign_sticky(&g->problem);
     for (uint32_t i = 0; i < 24; i++)
-        assert_int_equal(g->owner[i], i < 12 ? ASSIGN_NOBODY : 1);
+        assert_int_equal(g->owner[i], i < 12 ? ASSIGN_NONE : 1);
     free(g);
 }
 

@@ -159,7 +159,7 @@ static void a_lost_connection_is_no_leave(void **state)
     two_members(w);
     struct call *three = join(w, "");
     struct call *one = join(w, "c-1");
-    classic_forget_request(w->classic, "g", one, w->now_ms);
+    classic_cancel_request(w->classic, "g", one, w->now_ms);
     struct call *two = join(w, "c-2");
     assert_true(two->answered && three->answered);
     assert_false(one->answered);
@@ -181,7 +181,7 @@ static void who_loses_its_connection_while_it_waits_has_a_session_left(void **st
         pass(w, SESSION_MS - 1000);
         assert_int_equal(heartbeat(w, "c-2", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
     }
-    classic_forget_request(w->classic, "g", one, w->now_ms);
+    classic_cancel_request(w->classic, "g", one, w->now_ms);
     pass(w, 1000);
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
@@ -193,7 +193,7 @@ static void nobody_is_heard_of_in_the_future(void **state)
     join(w, "");
     join_as(w, (struct who){.member_id = "c-1", .session_ms = SESSION_MS - 1000});
     assert_true(classic_look(w->classic, "g", &view));
-    assert_int_equal(view.members[0].heard_ms, w->now_ms);
+    assert_int_equal(view.members[0].last_seen_ms, w->now_ms);
     classic_view_close(&view);
 }
 

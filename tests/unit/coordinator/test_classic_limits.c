@@ -209,7 +209,7 @@ static void groups_that_are_gone_make_room(void **state)
 {
     struct classic_world *w = *state;
     fill_with_groups(w);
-    classic_forget_group(w->classic, group_names[0]); /* has a member: stays */
+    classic_delete_group(w->classic, group_names[0]); /* has a member: stays */
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(classic_leave(w->classic, group_names[0], w->calls[0].member_id, NULL, w->now_ms),
                      KAFKA_ERR_UNKNOWN_MEMBER_ID); /* it has not been told its id */
@@ -217,7 +217,7 @@ static void groups_that_are_gone_make_room(void **state)
     assert_int_equal(classic_leave(w->classic, group_names[0], w->calls[0].member_id, NULL, w->now_ms),
                      KAFKA_ERR_NONE);
     commit_steps(w);
-    classic_forget_group(w->classic, group_names[0]);
+    classic_delete_group(w->classic, group_names[0]);
     assert_int_equal(one_more_group(w), KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 

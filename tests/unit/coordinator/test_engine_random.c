@@ -130,7 +130,7 @@ static void commit_at_random(struct world *w, struct prng *random)
 
 static void after_event(struct world *w, struct prng *random)
 {
-    w->is_late = prng_below(random, 3) == 0;
+    w->should_yield = prng_below(random, 3) == 0;
     if (prng_below(random, 2) == 0)
         world_run(w);
     if (prng_below(random, 3) == 0)
@@ -194,7 +194,7 @@ static void run(uint64_t seed)
         one_event(w, &random);
         after_event(w, &random);
     }
-    w->is_late = false;
+    w->should_yield = false;
     for (unsigned i = 0; i < WORLD_CLIENTS; i++) /* who hung up stays away */
         if (w->clients[i].world != NULL && !w->clients[i].connected)
             w->clients[i].lost = 0;

@@ -80,13 +80,14 @@ static void a_pattern_of_many_members_is_matched_once(void **state)
             .group = GROUP, .member_id = id, .value = member_value(pattern), .connection = &connection};
         engine_join(w->engine, &join, w->time);
     }
-    w->time.now_ms += ENGINE_GATHER_MS;
+    w->time.now_ms += ENGINE_BATCH_MS;
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from);
     engine_run(w->engine, &topics, w->time);
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to);
     assert_true(to.tv_sec - from.tv_sec < 3); /* 30 ms, but for sanitizers */
     assert_int_equal(w->step_count, 1);
-    assert_int_equal(engine_step_records(w->steps[0])->count, 1 + 2 * MANY); /* each has got something */
+    assert_int_equal(engine_transition_records(w->steps[0])->count,
+                     1 + 2 * MANY); /* each has got something */
     engine_connection_lost(&connection, w->time);
 }
 
@@ -107,7 +108,7 @@ static void different_patterns_are_looked_up_one_by_one(void **state)
         memcpy(ids[i], names[i], 4);
         items[i] = (struct engine_topic){.name = names[i], .id = ids[i], .partition_count = 1};
     }
-    w->is_late = true;
+    w->should_yield = true;
     for (unsigned i = 0; i < MEMBERS; i++) {
         struct client *c = world_client(w, i, GROUP);
         c->pattern = patterns[i];
@@ -116,14 +117,14 @@ static void different_patterns_are_looked_up_one_by_one(void **state)
     struct client *other = world_client(w, MEMBERS, "other");
     client_subscribe(other, names[0]);
     client_join(other);
-    w->time.now_ms += ENGINE_GATHER_MS;
+    w->time.now_ms += ENGINE_BATCH_MS;
     while (w->step_count < 2) {
         assert_true(engine_run(w->engine, &topics, w->time) <= w->time.now_ms || w->step_count == 2);
         if (++runs == 3)
             assert_int_equal(w->step_count, 1); /* the other group's: it does not stand behind them */
     }
     assert_in_range(runs, MEMBERS, 100);
-    w->is_late = false;
+    w->should_yield = false;
     while (w->step_count > 0)
         world_commit(w, 0);
     for (unsigned i = 0; i < MEMBERS; i++)

@@ -215,7 +215,7 @@ static void members_have_so_much_room(void **state)
         admitted++;
     assert_in_range(admitted * MEMBER_BYTES, MEMBERS_BYTES_MAX / 10 * 9, MEMBERS_BYTES_MAX);
     assert_int_equal(join_with_long_names(admitted), ERR_GROUP_FULL);
-    assert_non_null(strstr(client.message, "no room"));
+    assert_non_null(strstr(client.message, "size limit"));
     assert_int_equal(join_with_long_names(0), 0);
 }
 
