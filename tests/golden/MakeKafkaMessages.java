@@ -1,5 +1,5 @@
-/* Makes kafka/<key>.bin with the Java client's own message classes: every version of one API, request and response, each once with
- * every field filled from its name and once with nothing but defaults and nulls. See README.md.
+/* Generates kafka/<key>.bin with the Java client's message classes. It writes the request and response of every version twice: once
+ * with each field's value derived from its name, and once with only defaults and nulls. See README.md.
  *
  *     java -cp kafka-clients.jar:slf4j-api.jar MakeKafkaMessages.java DIRECTORY KEY:OLDEST-NEWEST... */
 import java.io.DataOutputStream;
@@ -46,7 +46,7 @@ public class MakeKafkaMessages {
         }
     }
 
-    /* direction, version, filled, size, message */
+    /* Writes one entry: direction, version, filled flag, size and message. */
     static void write(DataOutputStream out, int direction, short version, boolean filled, Message message, Schema schema)
         throws Exception {
         if (filled)
@@ -136,7 +136,7 @@ public class MakeKafkaMessages {
         return MemoryRecords.readableRecords(ByteBuffer.wrap(text));
     }
 
-    /* Nulls where the version allows them and the field is not tagged (there null is the default or not to be had). */
+    /* Sets every nullable field to null. Tagged fields are skipped, because for them null is either the default or not allowed. */
     static void empty(Object message, Schema schema) throws Exception {
         for (var bound : schema.fields()) {
             if (bound.def.type instanceof TaggedFields)

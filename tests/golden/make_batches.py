@@ -16,7 +16,7 @@ NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
 
 
 def record(i):
-    """The same rules as expected_record() in tests/unit/proto/test_batch_golden.c."""
+    """Returns record i, by the same rules as expected_record() in tests/unit/proto/test_batch_golden.c."""
     key = [None, b"", b"key-%d" % i][i % 3]
     value = None if i % 5 == 4 else b"value %d;" % i * (i % 20)
     headers = [("trace", bytes([i, 255])), ("empty", b""), ("null", None)] if i % 4 == 2 else []
@@ -35,7 +35,7 @@ def build(codec, producer=(-1, -1, -1), count=RECORDS):
 
 
 def with_records(batch, codec, records):
-    """The batch with its records replaced by already compressed ones."""
+    """Returns the batch with its records replaced by already compressed ones."""
     body = bytearray(batch[:HEADER_SIZE] + records)
     struct.pack_into(">i", body, 8, len(body) - 12)
     struct.pack_into(">h", body, 21, codec)
@@ -46,7 +46,7 @@ def with_records(batch, codec, records):
 def main():
     directory = os.path.join(os.path.dirname(os.path.abspath(__file__)), "batch")
     plain = build(NONE)
-    stream = zstandard.ZstdCompressor().compressobj()  # does not know the size beforehand
+    stream = zstandard.ZstdCompressor().compressobj()  # A streaming compressor omits the content size.
     batches = {
         "none": plain,
         "gzip": build(GZIP),

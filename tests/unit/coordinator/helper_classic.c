@@ -1,3 +1,4 @@
+/* Implements the test fixture for the classic group state machine. */
 #include "tests/unit/coordinator/helper_classic.h"
 #include "node/base/memory.h"
 #include "node/coordinator/native/engine.h"
@@ -12,43 +13,43 @@
 
 /* ---- effects ---- */
 
-static void replicate(void *data, struct classic_transition *step)
+static void replicate(void *data, struct classic_transition *transition)
 {
     struct classic_world *w = data;
-    assert_true(w->step_count < STEPS_MAX);
-    w->steps[w->step_count++] = step;
+    assert_true(w->transition_count < TRANSITIONS_MAX);
+    w->transitions[w->transition_count++] = transition;
 }
 
-static void joined(void *data, void *request, const struct classic_joined *answer)
+static void joined(void *data, void *request, const struct classic_joined *response)
 {
     (void)data;
     struct call *call = request;
-    assert_false(call->answered);
-    call->answered = true;
-    call->error = answer->error;
-    call->generation = answer->generation;
-    call->members = answer->member_count;
-    call->skip_assignment = answer->skip_assignment;
-    snprintf(call->member_id, ID_SIZE, "%s", answer->member_id);
-    snprintf(call->leader, ID_SIZE, "%s", answer->leader);
-    snprintf(call->protocol, ID_SIZE, "%s", answer->protocol);
+    assert_false(call->completed);
+    call->completed = true;
+    call->error = response->error;
+    call->generation = response->generation;
+    call->members = response->member_count;
+    call->skip_assignment = response->skip_assignment;
+    snprintf(call->member_id, ID_SIZE, "%s", response->member_id);
+    snprintf(call->leader, ID_SIZE, "%s", response->leader);
+    snprintf(call->protocol, ID_SIZE, "%s", response->protocol);
 }
 
-static void synced(void *data, void *request, const struct classic_synced *answer)
+static void synced(void *data, void *request, const struct classic_synced *response)
 {
     (void)data;
     struct call *call = request;
-    assert_false(call->answered);
-    call->answered = true;
-    call->error = answer->error;
-    snprintf(call->assignment, ID_SIZE, "%.*s", (int)answer->assignment.size,
-             answer->assignment.size > 0 ? (const char *)answer->assignment.data : "");
+    assert_false(call->completed);
+    call->completed = true;
+    call->error = response->error;
+    snprintf(call->assignment, ID_SIZE, "%.*s", (int)response->assignment.size,
+             response->assignment.size > 0 ? (const char *)response->assignment.data : "");
 }
 
-static void note(void *data, const char *group, const char *member_id, const char *what, int32_t generation,
-                 size_t members)
+static void note(void *data, const char *group, const char *member_id, const char *message,
+                 int32_t generation, size_t members)
 {
-    (void)data, (void)group, (void)member_id, (void)what, (void)generation, (void)members;
+    (void)data, (void)group, (void)member_id, (void)message, (void)generation, (void)members;
 }
 
 static void new_id(void *data, const char *prefix, char *out, size_t size)
@@ -72,7 +73,7 @@ static const struct engine_topics *topics(void *data)
 
 static const struct classic_effects effects = {replicate, joined, synced, note, new_id, wall_ms, topics};
 
-/* ---- the world ---- */
+/* ---- the fixture ---- */
 
 static void start_coordinator(struct classic_world *w)
 {
@@ -99,9 +100,9 @@ int classic_set_up(void **state)
 static void stop_coordinator(struct classic_world *w)
 {
     classic_destroy(w->classic);
-    for (unsigned i = 0; i < w->step_count; i++)
-        classic_transition_done(w->steps[i], KAFKA_ERR_NOT_COORDINATOR, w->now_ms);
-    w->step_count = 0;
+    for (unsigned i = 0; i < w->transition_count; i++)
+        classic_transition_done(w->transitions[i], KAFKA_ERR_NOT_COORDINATOR, w->now_ms);
+    w->transition_count = 0;
 }
 
 int classic_tear_down(void **state)
@@ -130,13 +131,14 @@ void apply_group(struct classic_world *w, const char *group, const Flotilla__Cla
     free(bytes);
 }
 
-void commit_steps(struct classic_world *w)
+void commit_transitions(struct classic_world *w)
 {
-    unsigned n = w->step_count;
-    w->step_count = 0;
+    unsigned n = w->transition_count;
+    w->transition_count = 0;
     for (unsigned i = 0; i < n; i++) {
-        apply_group(w, classic_transition_group(w->steps[i]), classic_transition_value(w->steps[i]));
-        classic_transition_done(w->steps[i], KAFKA_ERR_NONE, w->now_ms);
+        apply_group(w, classic_transition_group(w->transitions[i]),
+                    classic_transition_value(w->transitions[i]));
+        classic_transition_done(w->transitions[i], KAFKA_ERR_NONE, w->now_ms);
     }
 }
 
@@ -148,33 +150,34 @@ void fail_over(struct classic_world *w)
 
 /* ---- members ---- */
 
-struct call *join_as(struct classic_world *w, struct who who)
+struct call *join_as(struct classic_world *w, struct member_options member_options)
 {
-    const char *metadata = who.metadata != NULL ? who.metadata : "topics";
+    const char *metadata = member_options.metadata != NULL ? member_options.metadata : "topics";
     const struct classic_protocol protocols[] = {{"range", {metadata, strlen(metadata)}},
                                                  {"sticky", {metadata, strlen(metadata)}}};
     struct call *call = &w->calls[w->call_count++];
     assert_true(w->call_count < CALLS_MAX);
-    const struct classic_join join = {.group = who.group != NULL ? who.group : "g",
-                                      .member_id = who.member_id != NULL ? who.member_id : "",
-                                      .instance_id = who.instance_id,
-                                      .client_id = "c",
-                                      .client_host = "/h",
-                                      .protocol_type = "consumer",
-                                      .protocols = protocols,
-                                      .protocol_count = 2,
-                                      .session_timeout_ms = who.session_ms > 0 ? who.session_ms : SESSION_MS,
-                                      .rebalance_timeout_ms = REBALANCE_MS,
-                                      .needs_member_id = who.named,
-                                      .may_skip_assignment = true,
-                                      .request = call};
+    const struct classic_join join = {
+        .group = member_options.group != NULL ? member_options.group : "g",
+        .member_id = member_options.member_id != NULL ? member_options.member_id : "",
+        .instance_id = member_options.instance_id,
+        .client_id = "c",
+        .client_host = "/h",
+        .protocol_type = "consumer",
+        .protocols = protocols,
+        .protocol_count = 2,
+        .session_timeout_ms = member_options.session_ms > 0 ? member_options.session_ms : SESSION_MS,
+        .rebalance_timeout_ms = REBALANCE_MS,
+        .needs_member_id = member_options.needs_member_id,
+        .may_skip_assignment = true,
+        .request = call};
     classic_join(w->classic, &join, w->now_ms);
     return call;
 }
 
 struct call *join(struct classic_world *w, const char *member_id)
 {
-    return join_as(w, (struct who){.member_id = member_id});
+    return join_as(w, (struct member_options){.member_id = member_id});
 }
 
 struct call *sync_with(struct classic_world *w, const char *member_id, int32_t generation, const char *to,
@@ -210,20 +213,20 @@ int32_t two_members(struct classic_world *w)
 {
     struct call *one = join(w, "");
     struct call *two = join(w, "");
-    assert_false(one->answered);
+    assert_false(one->completed);
     pass(w, DELAY_MS);
-    assert_true(one->answered && two->answered);
+    assert_true(one->completed && two->completed);
     assert_string_equal(one->leader, one->member_id);
     assert_string_equal(two->leader, one->member_id);
     assert_int_equal(one->members, 2);
     assert_int_equal(two->members, 0);
     assert_string_equal(one->protocol, "range");
     struct call *waits = sync_with(w, two->member_id, two->generation, "", "");
-    assert_false(waits->answered);
+    assert_false(waits->completed);
     struct call *leads = sync_with(w, one->member_id, one->generation, two->member_id, "all");
-    assert_false(leads->answered); /* not before it is replicated */
-    commit_steps(w);
-    assert_true(leads->answered && waits->answered);
+    assert_false(leads->completed); /* The response waits until the assignment is replicated. */
+    commit_transitions(w);
+    assert_true(leads->completed && waits->completed);
     assert_string_equal(waits->assignment, "all");
     assert_int_equal(state_of(w), CLASSIC_STABLE);
     return one->generation;

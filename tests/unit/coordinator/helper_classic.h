@@ -1,5 +1,5 @@
-/* A coordinator of classic groups without a node: a clock of the test's own, and a log whose commits come
- * when the test says so. */
+/* A test fixture for the classic group state machine, without a node. The test controls the clock and decides
+ * when records commit. */
 #ifndef UNIT_COORDINATOR_HELPER_CLASSIC_H
 #define UNIT_COORDINATOR_HELPER_CLASSIC_H
 
@@ -13,12 +13,12 @@ enum {
     BYTES_MAX = 1000,
     NODE_BYTES_MAX = 50000,
     CALLS_MAX = 32,
-    STEPS_MAX = 16
+    TRANSITIONS_MAX = 16
 };
 
-/* A join or sync, and its answer. */
+/* The response to a JoinGroup or SyncGroup request. */
 struct call {
-    bool answered;
+    bool completed;
     int16_t error;
     int32_t generation;
     char member_id[ID_SIZE], leader[ID_SIZE], protocol[ID_SIZE], assignment[ID_SIZE];
@@ -35,38 +35,38 @@ struct classic_world {
     unsigned ids;
     struct call calls[CALLS_MAX];
     unsigned call_count;
-    struct classic_transition *steps[STEPS_MAX];
-    unsigned step_count;
+    struct classic_transition *transitions[TRANSITIONS_MAX];
+    unsigned transition_count;
 };
 
-/* cmocka's: *state becomes one. */
+/* These cmocka fixtures create and destroy a struct classic_world in *state. */
 int classic_set_up(void **state);
 int classic_tear_down(void **state);
 
 void pass(struct classic_world *w, uint64_t ms);
-/* Into the table, as from the log. */
+/* Applies a group record directly to the table. */
 void apply_group(struct classic_world *w, const char *group, const Flotilla__ClassicValue *value);
-/* The log takes what is on its way. */
-void commit_steps(struct classic_world *w);
-/* Another node becomes the coordinator. */
+/* Commits all transitions in flight. */
+void commit_transitions(struct classic_world *w);
+/* Replaces the coordinator with a new one that starts from the table. */
 void fail_over(struct classic_world *w);
 
-struct who {
+struct member_options {
     const char *member_id, *instance_id, *metadata;
-    bool named;        /* an id is asked for first */
-    const char *group; /* NULL: "g" */
+    bool needs_member_id; /* If true, the member must request an id before joining. */
+    const char *group;    /* NULL selects the group "g". */
     int32_t session_ms;
 };
 
-/* The call may be answered already, or later. */
-struct call *join_as(struct classic_world *w, struct who who);
+/* Sends a JoinGroup request. The returned call completes immediately or later. */
+struct call *join_as(struct classic_world *w, struct member_options member_options);
 struct call *join(struct classic_world *w, const char *member_id);
-/* Assigns `assignment` to member `to`, or nothing if that is "". */
+/* Sends a SyncGroup request that gives `assignment` to member `to`, or assigns nothing if `to` is empty. */
 struct call *sync_with(struct classic_world *w, const char *member_id, int32_t generation, const char *to,
                        const char *assignment);
 int16_t heartbeat(struct classic_world *w, const char *member_id, int32_t generation);
 enum classic_state state_of(const struct classic_world *w);
-/* A stable group of c-1 (the leader) and c-2; returns its generation. */
+/* Creates a stable group of c-1 (the leader) and c-2, and returns its generation. */
 int32_t two_members(struct classic_world *w);
 
 #endif

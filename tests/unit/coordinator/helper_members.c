@@ -1,3 +1,4 @@
+/* Implements the helpers for engine tests with one group and one topic. */
 #include "tests/unit/coordinator/helper_members.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -38,7 +39,7 @@ void join_many(struct world *w, unsigned count)
     world_check_stable(w, GROUP);
 }
 
-static struct topic_partition place(const struct world *w, uint32_t partition)
+static struct topic_partition orders_partition_of(const struct world *w, uint32_t partition)
 {
     struct topic_partition p = {.partition = partition};
     memcpy(p.topic_id, w->topics[0].id, TOPIC_ID_SIZE);
@@ -48,6 +49,6 @@ static struct topic_partition place(const struct world *w, uint32_t partition)
 int may_commit(const struct world *w, const struct client *c, uint32_t partition)
 {
     struct engine_waiter waiter;
-    struct topic_partition p = place(w, partition);
+    struct topic_partition p = orders_partition_of(w, partition);
     return engine_check_commit(w->engine, c->group, c->id, c->epoch, &p, 1, w->time, &waiter, NULL);
 }

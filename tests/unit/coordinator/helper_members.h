@@ -1,4 +1,4 @@
-/* One group in a world with one topic: its members come and go as a test says. */
+/* Helpers for engine tests that use one group and one topic. */
 #ifndef UNIT_COORDINATOR_HELPER_MEMBERS_H
 #define UNIT_COORDINATOR_HELPER_MEMBERS_H
 
@@ -6,15 +6,15 @@
 
 #define GROUP "email"
 
-/* cmocka's: *state becomes a world with the topic "orders", 12 partitions. */
+/* These cmocka fixtures create and destroy a world that has the topic "orders" with 12 partitions. */
 int members_set_up(void **state);
 int members_tear_down(void **state);
 
-/* Asks to join for "orders"; nothing has come of it yet. */
+/* Sends a join that subscribes to "orders". The engine has not processed it on return. */
 struct client *join_one(struct world *w, unsigned number);
-/* Members 0 to `count` - 1 join, and each has got its share. */
+/* Joins members 0 to `count` - 1 and runs until each has its assignment. */
 void join_many(struct world *w, unsigned count);
-/* 0, or the error that a commit for this partition of "orders" would get. */
+/* Returns 0 if the client may commit this partition of "orders", or the error that the commit would get. */
 int may_commit(const struct world *w, const struct client *c, uint32_t partition);
 
 #endif

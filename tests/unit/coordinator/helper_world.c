@@ -1,3 +1,4 @@
+/* Implements the simulated log, clients and invariant checks for engine tests. */
 #include "tests/unit/coordinator/helper_world.h"
 
 #include "node/base/memory.h"
@@ -13,12 +14,12 @@
 
 /* ---- effects ---- */
 
-static void on_replicate(void *data, struct engine_transition *step)
+static void on_replicate(void *data, struct engine_transition *transition)
 {
     struct world *w = data;
-    assert_true(w->step_count < sizeof(w->steps) / sizeof(w->steps[0]));
-    w->steps[w->step_count++] = step;
-    w->steps_made++;
+    assert_true(w->transition_count < sizeof(w->transitions) / sizeof(w->transitions[0]));
+    w->transitions[w->transition_count++] = transition;
+    w->transitions_started++;
 }
 
 static void deliver(struct client *c, struct message *m)
@@ -31,17 +32,17 @@ static void deliver(struct client *c, struct message *m)
     free(m);
 }
 
-/* On which of the client's connections it was sent. */
+/* Identifies the client and the connection on which a join was sent. */
 struct join_request {
     struct client *client;
     unsigned generation;
 };
 
-static void on_answer(void *data, void *request, int status, const char *message, int64_t epoch)
+static void on_response(void *data, void *request, int status, const char *message, int64_t epoch)
 {
     struct world *w = data;
     (void)message;
-    w->last_answer = status;
+    w->last_status = status;
     struct join_request *join = request;
     if (join == NULL)
         return;
@@ -83,7 +84,7 @@ static bool should_yield(void *data)
     return ((struct world *)data)->should_yield;
 }
 
-static const struct engine_effects effects = {on_replicate, on_answer, on_push, on_note, should_yield};
+static const struct engine_effects effects = {on_replicate, on_response, on_push, on_note, should_yield};
 
 /* ---- the world ---- */
 
@@ -109,8 +110,8 @@ static void drop_inbox(struct client *c)
 void world_close(struct world *w)
 {
     engine_destroy(w->engine);
-    for (size_t i = 0; i < w->step_count; i++)
-        engine_transition_done(w->steps[i], ERR_OUTCOME_UNKNOWN, w->time);
+    for (size_t i = 0; i < w->transition_count; i++)
+        engine_transition_done(w->transitions[i], ERR_OUTCOME_UNKNOWN, w->time);
     for (unsigned i = 0; i < WORLD_CLIENTS; i++) {
         struct client *c = &w->clients[i];
         if (c->world == NULL)
@@ -131,7 +132,7 @@ void world_add_topic(struct world *w, const char *name, uint32_t partitions)
     memmove(&w->topics[at + 1], &w->topics[at], (w->topic_count - at) * sizeof(w->topics[0]));
     uint8_t *id = w->ids[w->topic_count];
     memset(id, 0, TOPIC_ID_SIZE);
-    id[0] = (uint8_t)(97 * (w->topic_count + 3)); /* ids are in another order than names */
+    id[0] = (uint8_t)(97 * (w->topic_count + 3)); /* Make the id order differ from the name order. */
     id[15] = (uint8_t)w->topic_count;
     w->topics[at] = (struct engine_topic){name, id, partitions, name[0] == '_'};
     w->topic_count++;
@@ -154,9 +155,9 @@ void world_pass(struct world *w, uint64_t ms)
     }
 }
 
-static void apply(struct world *w, const struct engine_transition *step)
+static void apply(struct world *w, const struct engine_transition *transition)
 {
-    const struct group_records *records = engine_transition_records(step);
+    const struct group_records *records = engine_transition_records(transition);
     for (size_t i = 0; i < records->count; i++) {
         const struct group_record *r = &records->items[i];
         const unsigned char *key_data = records->bytes.data + r->at;
@@ -171,39 +172,39 @@ static void apply(struct world *w, const struct engine_transition *step)
 
 void world_commit(struct world *w, int status)
 {
-    if (w->step_count == 0)
+    if (w->transition_count == 0)
         return;
-    struct engine_transition *step = w->steps[0];
-    w->step_count--;
-    memmove(&w->steps[0], &w->steps[1], w->step_count * sizeof(w->steps[0]));
+    struct engine_transition *transition = w->transitions[0];
+    w->transition_count--;
+    memmove(&w->transitions[0], &w->transitions[1], w->transition_count * sizeof(w->transitions[0]));
     if (status == 0)
-        apply(w, step);
+        apply(w, transition);
     world_check_owners(w);
-    engine_transition_done(step, status, w->time);
+    engine_transition_done(transition, status, w->time);
 }
 
 void world_fail_over(struct world *w, size_t committed)
 {
     engine_destroy(w->engine);
-    for (size_t i = 0; i < w->step_count; i++) {
+    for (size_t i = 0; i < w->transition_count; i++) {
         if (i < committed)
-            apply(w, w->steps[i]);
-        engine_transition_done(w->steps[i], i < committed ? 0 : ERR_OUTCOME_UNKNOWN, w->time);
+            apply(w, w->transitions[i]);
+        engine_transition_done(w->transitions[i], i < committed ? 0 : ERR_OUTCOME_UNKNOWN, w->time);
     }
-    w->step_count = 0;
+    w->transition_count = 0;
     w->engine = engine_create(&w->table, &w->settings, &effects, w, w->time);
 }
 
-bool client_must_return(const struct client *c)
+bool client_must_rejoin(const struct client *c)
 {
     return c->connected && !c->joined && !c->joining && c->lost > 0 && !c->replaced;
 }
 
 static bool settle_once(struct world *w)
 {
-    bool busy = w->step_count > 0;
+    bool busy = w->transition_count > 0;
     world_run(w);
-    while (w->step_count > 0)
+    while (w->transition_count > 0)
         world_commit(w, 0);
     for (unsigned i = 0; i < WORLD_CLIENTS; i++) {
         struct client *c = &w->clients[i];
@@ -213,7 +214,7 @@ static bool settle_once(struct world *w)
             client_read(c, true);
             busy = true;
         }
-        if (client_must_return(c)) {
+        if (client_must_rejoin(c)) {
             client_join(c);
             busy = true;
         }
@@ -291,7 +292,7 @@ void client_join(struct client *c)
     engine_join(c->world->engine, &join, c->world->time);
 }
 
-static void forget(struct client *c)
+static void drop_membership(struct client *c)
 {
     c->replaced = c->instance_id[0] != '\0';
     partition_set_close(&c->reading);
@@ -302,7 +303,7 @@ static void forget(struct client *c)
 
 void client_leave(struct client *c)
 {
-    forget(c);
+    drop_membership(c);
     engine_leave(c->world->engine, c->group, c->id, "", NULL, c->world->time);
     client_disconnect(c);
 }
@@ -332,13 +333,14 @@ void client_heartbeat(struct client *c)
     int status = engine_heartbeat(c->world->engine, c->group, c->id, c->epoch, NULL, c->world->time);
     if (status != ERR_UNKNOWN_MEMBER || c->joining)
         return;
-    struct message *m = calloc(1, sizeof(*m)); /* the answer comes after the pushes before it */
+    /* The heartbeat response arrives after any earlier pushes. */
+    struct message *m = calloc(1, sizeof(*m));
     m->is_push = true;
     m->status = status;
     deliver(c, m);
 }
 
-static void take_answer(struct client *c, const struct message *m)
+static void handle_response(struct client *c, const struct message *m)
 {
     c->joining = false;
     c->status = m->status;
@@ -347,22 +349,22 @@ static void take_answer(struct client *c, const struct message *m)
         c->epoch = m->epoch;
     if (m->status == ERR_UNKNOWN_MEMBER) {
         c->lost++;
-        forget(c);
+        drop_membership(c);
     } else if (m->status != 0) {
-        c->lost++; /* joins again */
+        c->lost++; /* The client will rejoin. */
     }
 }
 
-static void take_push(struct client *c, const struct message *m, bool tell)
+static void handle_push(struct client *c, const struct message *m, bool send_report)
 {
     if (m->status == ERR_NOT_LEADER) {
         c->joined = false;
-        c->lost++; /* joins again, with what it has */
+        c->lost++; /* The client will rejoin and keep its partitions. */
         return;
     }
     if (m->status != 0) {
         c->lost++;
-        forget(c);
+        drop_membership(c);
         return;
     }
     struct partition_set gone = {0};
@@ -377,20 +379,20 @@ static void take_push(struct client *c, const struct message *m, bool tell)
     partition_set_copy(&c->reading, &m->assigned);
     c->epoch = m->epoch;
     c->stable = m->stable;
-    if (tell && c->unreported)
+    if (send_report && c->unreported)
         report(c);
 }
 
-void client_read(struct client *c, bool tell)
+void client_read(struct client *c, bool send_report)
 {
     if (queue_empty(&c->inbox))
         return;
     struct message *m = QUEUE_ENTRY(queue_first(&c->inbox), struct message, node);
     queue_remove(&m->node);
     if (m->is_push)
-        take_push(c, m, tell);
+        handle_push(c, m, send_report);
     else
-        take_answer(c, m);
+        handle_response(c, m);
     partition_set_close(&m->assigned);
     free(m);
 }
@@ -428,7 +430,8 @@ void world_check_owners(const struct world *w)
         for (size_t j = 0; j < c->reading.count; j++)
             if (!partition_set_has(&m->share.assigned, &c->reading.items[j]) &&
                 !partition_set_has(&m->share.revoking, &c->reading.items[j]))
-                fail_msg("%s reads partition %u, which is not its own", c->id, c->reading.items[j].partition);
+                fail_msg("%s reads partition %u, which it does not own", c->id,
+                         c->reading.items[j].partition);
     }
 }
 
@@ -438,7 +441,8 @@ static bool is_subscribed(const struct world *w, const struct client *c, const s
     for (size_t i = 0; i < c->topic_count; i++)
         if (strcmp(c->topics[i], topic->name) == 0)
             return true;
-    return c->pattern[0] != '\0' && !topic->internal; /* the pattern of these tests is * */
+    /* These tests use only the pattern that matches all topics. */
+    return c->pattern[0] != '\0' && !topic->internal;
 }
 
 static void check_topic(const struct world *w, const char *group, const struct engine_topic *topic)
@@ -482,11 +486,11 @@ void world_check_stable(const struct world *w, const char *group)
     }
 }
 
-/* ---- the table as bytes ---- */
+/* ---- serializing the table ---- */
 
-static void print_set(struct bytes *out, const char *what, const struct partition_set *s)
+static void print_set(struct bytes *out, const char *label, const struct partition_set *s)
 {
-    bytes_append(out, what, strlen(what));
+    bytes_append(out, label, strlen(label));
     for (size_t i = 0; i < s->count; i++) {
         bytes_append(out, s->items[i].topic_id, TOPIC_ID_SIZE);
         bytes_put_u32(out, s->items[i].partition);

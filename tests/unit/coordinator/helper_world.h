@@ -1,5 +1,5 @@
-/* An engine without a node: a log whose commits come when the test says so, connections with messages under
- * way, and clients that keep the protocol of members. */
+/* A simulated environment (struct world) for the engine, without a node. The test decides when records commit
+ * and when clients read their queued messages. The clients follow the native membership protocol. */
 #ifndef UNIT_COORDINATOR_HELPER_WORLD_H
 #define UNIT_COORDINATOR_HELPER_WORLD_H
 
@@ -18,7 +18,7 @@ struct message {
     struct partition_set assigned;
 };
 
-/* One member, from the application's side. */
+/* The client side of one group member. */
 struct client {
     struct world *world;
     unsigned number;
@@ -28,19 +28,19 @@ struct client {
     const char *topics[WORLD_TOPICS];
     size_t topic_count;
     struct engine_connection connection;
-    unsigned generation;    /* of the connection */
-    bool connected, joined; /* joined: the last join was answered with 0 */
+    unsigned generation;    /* Incremented whenever the connection closes. */
+    bool connected, joined; /* `joined` is true if the last join succeeded. */
     bool joining;
-    int status; /* of the last answer */
+    int status; /* Status of the last join response. */
     int64_t epoch;
-    struct partition_set assigned; /* as pushed last */
+    struct partition_set assigned; /* The last assignment that was pushed. */
     struct partition_set reading;
     bool stable;
-    bool unreported;              /* let something go since the last report */
-    struct queue inbox;           /* on its connection, not read yet */
-    unsigned lost;                /* times that it was told it is no member any more */
-    bool replaced;                /* by another with its instance id: it does not fight for its place */
-    unsigned moved_in, moved_out; /* partitions since the test set them to 0 */
+    bool unreported;    /* True if the owned partitions have not been reported since the last push. */
+    struct queue inbox; /* Messages that the client has not read yet. */
+    unsigned lost;      /* Number of errors that require the client to rejoin. */
+    bool replaced;      /* True for a static member that lost its membership; it does not rejoin. */
+    unsigned moved_in, moved_out; /* Partitions gained and lost since the test reset the counters. */
 };
 
 struct world {
@@ -51,48 +51,50 @@ struct world {
     uint8_t ids[WORLD_TOPICS][TOPIC_ID_SIZE];
     size_t topic_count;
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
-    struct engine_transition *steps[WORLD_GROUPS * 4]; /* replicated, not committed */
-    size_t step_count;
-    unsigned steps_made;
+    struct engine_transition *transitions[WORLD_GROUPS * 4]; /* Transitions in flight, oldest first. */
+    size_t transition_count;
+    unsigned transitions_started;
     struct client clients[WORLD_CLIENTS];
     size_t record_count;
     unsigned deaths;
-    bool should_yield; /* the engine is to do as little as it can at a time */
-    int last_answer;
+    bool should_yield; /* If true, the engine yields at every opportunity. */
+    int last_status;
     struct engine_settings settings;
 };
 
 void world_open(struct world *w);
 void world_close(struct world *w);
 void world_add_topic(struct world *w, const char *name, uint32_t partitions);
-/* Lets the engine do what is due. */
+/* Calls engine_run once. */
 void world_run(struct world *w);
-/* Time goes by, in which the engine does what is due; steps wait. */
+/* Advances the clock and runs the engine, without committing any transition. */
 void world_pass(struct world *w, uint64_t ms);
-/* The oldest step is committed (0) or fails. */
+/* Completes the oldest transition: commits it if `status` is 0, and fails it otherwise. */
 void world_commit(struct world *w, int status);
-/* Everything is delivered and committed until nothing happens any more, `ms` going by in small steps. */
+/* Advances the clock by `ms` in small increments, delivering all messages and committing all transitions
+ * after each. */
 void world_settle(struct world *w, uint64_t ms);
-/* The coordinator is gone and a new one is there. Of steps under way the first `committed` made it. */
+/* Replaces the coordinator with a new one. The first `committed` transitions in flight commit, and the others
+ * are lost. */
 void world_fail_over(struct world *w, size_t committed);
 
 struct client *world_client(struct world *w, unsigned number, const char *group);
 void client_subscribe(struct client *c, const char *topic);
 void client_join(struct client *c);
 void client_leave(struct client *c);
-void client_disconnect(struct client *c); /* what is under way to it is lost */
+void client_disconnect(struct client *c); /* Also drops the client's unread messages. */
 void client_heartbeat(struct client *c);
-/* It was lost track of, and would join again by itself. */
-bool client_must_return(const struct client *c);
-/* Reads one message; lets go of what is revoked and, with `report`, says so. */
+/* Returns true if the client received an error after which the client library would rejoin automatically. */
+bool client_must_rejoin(const struct client *c);
+/* Reads one message and releases any revoked partitions. If `report` is set, reports that to the engine. */
 void client_read(struct client *c, bool report);
 
 const struct consumer_member *world_member(const struct world *w, const struct client *c);
-/* No partition is owned twice, and nobody that is a member reads what is not its own. */
+/* Asserts that no partition has two owners and that every member reads only partitions that it owns. */
 void world_check_owners(const struct world *w);
-/* Everything subscribed to is read by exactly one, evenly in each topic. */
+/* Asserts that every subscribed partition has exactly one reader and that each topic is spread evenly. */
 void world_check_stable(const struct world *w, const char *group);
-/* The table as bytes, in a fixed order. */
+/* Serializes the table in a fixed order, so two tables can be compared. */
 void world_print_table(const struct group_table *t, struct bytes *out);
 
 #endif

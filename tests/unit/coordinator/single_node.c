@@ -1,3 +1,4 @@
+/* Assembles the single test node and implements its blocking request helpers. */
 #include "tests/unit/coordinator/single_node.h"
 
 #include "node/base/memory.h"
@@ -7,7 +8,7 @@
 
 enum { NODE_ID = 1 };
 
-/* ---- the cluster ---- */
+/* ---- cluster stubs ---- */
 
 void cluster_replica_started(struct cluster *c, uint64_t group_id, int status)
 {
@@ -22,11 +23,11 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
     ((struct node *)c)->stopped++;
 }
 
-/* One replica has nobody to be repaired from. */
+/* Fails the test, because a single replica cannot be repaired. */
 void cluster_replica_failed(struct cluster *c, uint64_t group_id)
 {
     (void)c;
-    fail_msg("group %llu found damage", (unsigned long long)group_id);
+    fail_msg("group %llu found corruption", (unsigned long long)group_id);
 }
 
 int64_t cluster_time_ms(const struct cluster *c)
@@ -82,7 +83,7 @@ static void on_tick(struct env_timer *timer)
     (void)timer;
 }
 
-void node_turn(struct node *n)
+void node_run_once(struct node *n)
 {
     env_timer_start(n->env, &n->tick, 5000000, on_tick);
     env_run_once(n->env, true);
@@ -97,7 +98,7 @@ static void describe(struct topic_meta *topic, struct partition_meta *partition,
     memset(topic->id, id, sizeof topic->id);
     topic_config_defaults(&topic->config);
     topic->config.segment_bytes = 64 * 1024;
-    topic->config.retention_ms = -1; /* the records are of 1970 */
+    topic->config.retention_ms = -1; /* The records have timestamps from 1970. */
     *partition =
         (struct partition_meta){.raft_group_id = group_id, .replicas = {NODE_ID}, .replica_count = 1};
 }
@@ -187,7 +188,7 @@ void node_open(struct node *n, const char *directory)
 static void on_closed(void *data)
 {
     struct node *n = data;
-    n->consensus = NULL; /* the journal outlives it */
+    n->consensus = NULL; /* The journal outlives consensus and may still call on_durable. */
     n->closed = true;
 }
 
@@ -237,21 +238,21 @@ static struct slice numbered_batch(int32_t number)
 
 struct produce {
     struct produce_req req;
-    bool answered;
+    bool completed;
     int status;
 };
 
 static void on_produced(struct produce_req *req, int status)
 {
     struct produce *p = (struct produce *)req;
-    p->answered = true;
+    p->completed = true;
     p->status = status;
 }
 
 static void produce(struct node *n, struct produce *p, int32_t number, int acks)
 {
     struct slice batch = numbered_batch(number);
-    p->answered = false;
+    p->completed = false;
     p->req.earlier = (struct unacked_sequences){0};
     partition_produce(orders(n), &p->req, &batch, acks, on_produced);
     slice_unref(&batch);
@@ -263,7 +264,7 @@ void produce_range(struct node *n, int32_t from, int32_t to, int acks)
     for (int32_t i = from; i < to; i++)
         produce(n, &p[i - from], i, acks);
     for (int32_t i = from; i < to; i++) {
-        WAIT_FOR(n, p[i - from].answered);
+        WAIT_FOR(n, p[i - from].completed);
         assert_int_equal(p[i - from].status, 0);
         assert_int_equal(p[i - from].req.base_offset, i * RECORDS_PER_BATCH);
         assert_int_equal(p[i - from].req.durability, acks);
@@ -272,11 +273,11 @@ void produce_range(struct node *n, int32_t from, int32_t to, int acks)
     free(p);
 }
 
-void assert_repeat_is_recognised(struct node *n, int32_t number)
+void assert_duplicate_is_detected(struct node *n, int32_t number)
 {
     struct produce p;
     produce(n, &p, number, ACKS_ALL);
-    WAIT_FOR(n, p.answered);
+    WAIT_FOR(n, p.completed);
     assert_int_equal(p.status, 0);
     assert_true(p.req.duplicate);
     assert_int_equal(p.req.base_offset, number * RECORDS_PER_BATCH);
@@ -287,7 +288,7 @@ void assert_repeat_is_recognised(struct node *n, int32_t number)
 static void on_fetched(struct fetch_req *req, int status)
 {
     struct fetch *f = (struct fetch *)req;
-    f->answered = true;
+    f->completed = true;
     f->status = status;
 }
 
@@ -295,10 +296,10 @@ void fetch_from(struct node *n, struct fetch *f, int64_t offset)
 {
     *f = (struct fetch){0};
     partition_fetch(orders(n), &f->req, offset, 10000, NULL, on_fetched);
-    WAIT_FOR(n, f->answered);
+    WAIT_FOR(n, f->completed);
 }
 
-/* Checks the batch's records against what was sent; returns the next offset. */
+/* Checks the batch's records against those that were produced, and returns the next offset. */
 static int64_t check_batch(const unsigned char *batch, size_t size, int64_t expected_offset)
 {
     struct batch_reader reader;
@@ -316,7 +317,7 @@ static int64_t check_batch(const unsigned char *batch, size_t size, int64_t expe
     return expected_offset;
 }
 
-/* A slice holds whole batches, back to back. */
+/* Checks the consecutive batches in a slice, and returns the next offset. */
 static int64_t check_slice(const struct slice *slice, int64_t expected_offset)
 {
     for (size_t at = 0; at < slice->size;) {
@@ -349,14 +350,14 @@ void assert_holds_records(struct node *n, int64_t count)
 
 struct list {
     struct list_offset_req req;
-    bool answered;
+    bool completed;
     int status;
 };
 
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list *l = (struct list *)req;
-    l->answered = true;
+    l->completed = true;
     l->status = status;
 }
 
@@ -364,7 +365,7 @@ int64_t list_offset(struct node *n, int64_t timestamp_ms)
 {
     struct list l = {0};
     partition_list_offset(orders(n), &l.req, timestamp_ms, on_listed);
-    WAIT_FOR(n, l.answered);
+    WAIT_FOR(n, l.completed);
     assert_int_equal(l.status, 0);
     return l.req.offset;
 }
@@ -373,27 +374,27 @@ int64_t list_offset(struct node *n, int64_t timestamp_ms)
 
 struct commit {
     struct offsets_commit_req req;
-    bool answered;
+    bool completed;
     int status;
 };
 
 static void on_committed(struct offsets_commit_req *req, int status)
 {
     struct commit *c = (struct commit *)req;
-    c->answered = true;
+    c->completed = true;
     c->status = status;
 }
 
 void commit_offsets(struct node *n, const char *group, uint32_t partitions, int64_t offset)
 {
-    struct offset_commit *what = memory_zalloc(partitions * sizeof *what);
+    struct offset_commit *commits = memory_zalloc(partitions * sizeof *commits);
     struct commit c = {0};
     for (uint32_t i = 0; i < partitions; i++)
-        what[i] = (struct offset_commit){.partition = i, .offset = offset};
-    offsets_commit(coordinator(n), &c.req, group, what, partitions, on_committed);
-    WAIT_FOR(n, c.answered);
+        commits[i] = (struct offset_commit){.partition = i, .offset = offset};
+    offsets_commit(coordinator(n), &c.req, group, commits, partitions, on_committed);
+    WAIT_FOR(n, c.completed);
     assert_int_equal(c.status, 0);
-    free(what);
+    free(commits);
 }
 
 static void on_offset(void *data, const struct offset_commit *c)

@@ -1,5 +1,5 @@
-/* A node without group 0, on a real disk: a topic "orders" and the offsets, of one partition each. What the
- * broker asks the cluster, single_node.c answers: it takes the place of cluster_*. */
+/* A test node on a real disk, without a metadata log. It has the topics "orders" and __consumer_offsets, with
+ * one partition each. single_node.c provides stubs for the cluster_* functions that the broker calls. */
 #ifndef UNIT_COORDINATOR_SINGLE_NODE_H
 #define UNIT_COORDINATOR_SINGLE_NODE_H
 
@@ -36,14 +36,14 @@ struct node {
     bool closed;
 };
 
-/* Waits until it leads both partitions. */
+/* Starts the node and waits until it leads both partitions. */
 void node_open(struct node *n, const char *directory);
-void node_close(struct node *n, bool erase); /* `erase`: the orders go for good */
+void node_close(struct node *n, bool erase); /* If `erase` is set, the replica of "orders" is deleted. */
 struct partition *orders(struct node *n);
 struct partition *coordinator(struct node *n);
 
-/* A turn that ends soon, also when what it waits for has happened before it looks for events. */
-void node_turn(struct node *n);
+/* Runs one loop iteration. A short timer keeps it from blocking if the awaited event has already happened. */
+void node_run_once(struct node *n);
 
 /* Runs the loop until `condition` holds. */
 #define WAIT_FOR(n, condition)                                                                               \
@@ -52,30 +52,32 @@ void node_turn(struct node *n);
         while (!(condition)) {                                                                               \
             if (env_clock_ns((n)->env) > deadline_ns)                                                        \
                 fail_msg("timed out: %s", #condition);                                                       \
-            node_turn(n);                                                                                    \
+            node_run_once(n);                                                                                \
         }                                                                                                    \
     } while (0)
 
-/* ---- orders: batches are numbered from 0, and so are their records ---- */
+/* ---- the "orders" topic; batches and records are numbered from 0 ---- */
 
-/* Pipelined, then awaited. */
+/* Sends batches `from` to `to` - 1 concurrently, then waits for all responses. */
 void produce_range(struct node *n, int32_t from, int32_t to, int acks);
-void assert_repeat_is_recognised(struct node *n, int32_t number);
-void assert_holds_records(struct node *n, int64_t count); /* these, as they were sent, and no more */
+void assert_duplicate_is_detected(struct node *n, int32_t number);
+/* Asserts that the log has exactly `count` intact records. */
+void assert_holds_records(struct node *n, int64_t count);
 
 struct fetch {
     struct fetch_req req;
-    bool answered;
+    bool completed;
     int status;
 };
 
-void fetch_from(struct node *n, struct fetch *f, int64_t offset); /* waits for the answer */
+void fetch_from(struct node *n, struct fetch *f, int64_t offset); /* Waits for the response. */
 int64_t list_offset(struct node *n, int64_t timestamp_ms);
 
 /* ---- offsets ---- */
 
-/* One commit of many partitions. */
+/* Commits `offset` for `partitions` partitions in one request. */
 void commit_offsets(struct node *n, const char *group, uint32_t partitions, int64_t offset);
-int64_t committed_offset(struct node *n, const char *group); /* of any of its partitions */
+/* Returns the offset of any of the group's partitions, or -1. */
+int64_t committed_offset(struct node *n, const char *group);
 
 #endif

@@ -1,4 +1,5 @@
-/* The assignors: everything has one owner, shares are even, and sticky moves no more than it must. */
+/* Tests that the assignors give every partition one owner and spread them evenly, and that the sticky
+ * assignor moves few partitions. */
 #include "node/base/prng.h"
 #include "node/coordinator/native/assignor.h"
 #include "tests/unit/seed.h"
@@ -12,13 +13,13 @@
 
 #include <cmocka.h>
 
-enum { MEMBERS = 120, CROWD = 3000, TOPICS = 1000, PARTITIONS = 4000 };
+enum { MEMBERS = 120, MANY_MEMBERS = 3000, TOPICS = 1000, PARTITIONS = 4000 };
 
 struct group {
     struct assign_topic topics[TOPICS];
-    struct assign_member members[CROWD];
-    uint32_t subscriptions[CROWD][TOPICS];
-    char names[CROWD][16];
+    struct assign_member members[MANY_MEMBERS];
+    uint32_t subscriptions[MANY_MEMBERS][TOPICS];
+    char names[MANY_MEMBERS][16];
     int32_t owner[PARTITIONS];
     struct assign_problem problem;
 };
@@ -47,7 +48,7 @@ static void add_member(struct group *g, const char *rack)
         g->subscriptions[n][t] = t;
 }
 
-/* The last member takes the place of the one that goes. */
+/* Removes member `n`; the last member takes over its index. */
 static void remove_member(struct group *g, size_t n)
 {
     size_t last = --g->problem.member_count;
@@ -88,7 +89,7 @@ static void check_balanced(const struct group *g)
     check_even(g, &all);
 }
 
-/* Partitions that have another owner than in `before`, and were not nobody's. */
+/* Returns the number of partitions that had an owner in `before` and now have a different one. */
 static uint32_t moved(const struct group *g, const int32_t *before)
 {
     uint32_t n = 0;
@@ -97,7 +98,7 @@ static uint32_t moved(const struct group *g, const int32_t *before)
     return n;
 }
 
-static void test_sticky_is_balanced_and_moves_little(void **state)
+static void test_sticky_under_random_membership_changes_stays_balanced(void **state)
 {
     (void)state;
     struct prng random;
@@ -120,7 +121,7 @@ static void test_sticky_is_balanced_and_moves_little(void **state)
             assign_sticky(&g->problem);
             check_balanced(g);
             uint32_t share = g->problem.partition_count / (uint32_t)g->problem.member_count;
-            /* A join takes the newcomer's share; beyond that only extra partitions may change hands. */
+            /* A join moves the new member's share, and otherwise only remainder partitions. */
             if (join)
                 assert_true(moved(g, before) <= share + topics + 1 + g->problem.member_count);
             memcpy(before, g->owner, sizeof(before));
@@ -131,8 +132,8 @@ static void test_sticky_is_balanced_and_moves_little(void **state)
     }
 }
 
-/* With one topic the least possible can be told exactly. */
-static void test_sticky_moves_the_least_possible(void **state)
+/* With one topic, the minimum number of moves is known exactly. */
+static void test_sticky_with_one_topic_moves_fewest_partitions(void **state)
 {
     (void)state;
     const uint32_t count = 100;
@@ -155,16 +156,16 @@ static void test_sticky_moves_the_least_possible(void **state)
     free(g);
 }
 
-static void test_sticky_with_other_subscriptions(void **state)
+static void test_sticky_with_different_subscriptions_assigns_only_to_subscribers(void **state)
 {
     (void)state;
     const uint32_t counts[] = {12, 12};
     struct group *g = group_create(2, counts);
     for (int i = 0; i < 4; i++)
         add_member(g, "");
-    g->members[0].topic_count = 1; /* topic 0 only */
+    g->members[0].topic_count = 1; /* Member 0 subscribes only to topic 0. */
     g->members[1].topic_count = 1;
-    g->members[1].topics = &g->subscriptions[1][1]; /* topic 1 only */
+    g->members[1].topics = &g->subscriptions[1][1]; /* Member 1 subscribes only to topic 1. */
     assign_sticky(&g->problem);
     assert_int_equal(load_of(g, 0, &g->topics[0]), 4);
     assert_int_equal(load_of(g, 0, &g->topics[1]), 0);
@@ -185,7 +186,7 @@ static bool in_rack(void *data, uint32_t topic, uint32_t partition, const char *
     return rack[0] == (partition % 3 == 0 ? 'a' : partition % 3 == 1 ? 'b' : 'c');
 }
 
-static void test_sticky_prefers_the_own_rack(void **state)
+static void test_sticky_with_racks_prefers_local_replicas(void **state)
 {
     (void)state;
     const uint32_t count = 12;
@@ -198,13 +199,13 @@ static void test_sticky_prefers_the_own_rack(void **state)
     check_balanced(g);
     for (uint32_t i = 0; i < count; i++)
         assert_true(in_rack(NULL, 0, i, racks[g->owner[i]]));
-    add_member(g, "a"); /* balance comes before racks */
+    add_member(g, "a"); /* Balance takes priority over racks. */
     assign_sticky(&g->problem);
     check_balanced(g);
     free(g);
 }
 
-static void test_range(void **state)
+static void test_range_assigns_contiguous_partitions(void **state)
 {
     (void)state;
     const uint32_t counts[] = {7, 3};
@@ -217,7 +218,7 @@ static void test_range(void **state)
     free(g);
 }
 
-static void test_round_robin(void **state)
+static void test_round_robin_rotates_over_subscribers(void **state)
 {
     (void)state;
     const uint32_t counts[] = {4, 4};
@@ -225,13 +226,13 @@ static void test_round_robin(void **state)
     struct group *g = group_create(2, counts);
     for (int i = 0; i < 3; i++)
         add_member(g, "");
-    g->members[0].topic_count = 1; /* not topic 1 */
+    g->members[0].topic_count = 1; /* Member 0 does not subscribe to topic 1. */
     assign_round_robin(&g->problem);
     assert_memory_equal(g->owner, expected, sizeof(expected));
     free(g);
 }
 
-static void test_names(void **state)
+static void test_assignor_lookup_by_name_returns_function(void **state)
 {
     (void)state;
     assert_ptr_equal(assignor_find(""), assign_sticky);
@@ -241,7 +242,7 @@ static void test_names(void **state)
     assert_null(assignor_find("fair"));
 }
 
-/* Processor time, which waiting for a processor is not. */
+/* Runs the sticky assignor and returns its CPU time in milliseconds, which excludes scheduling delays. */
 static double measure(struct group *g)
 {
     struct timespec from, to;
@@ -251,9 +252,9 @@ static double measure(struct group *g)
     return (double)(to.tv_sec - from.tv_sec) * 1e3 + (double)(to.tv_nsec - from.tv_nsec) / 1e6;
 }
 
-/* 1,000 partitions and 100 members, as one topic and as 1,000; generous, because this may be a sanitizer's
- * build. */
-static void test_takes_little_processor_time(void **state)
+/* Assigns 1,000 partitions to 100 members, as one topic and as 1,000 topics. The time limit allows for
+ * sanitizer builds. */
+static void test_sticky_with_1000_partitions_uses_little_cpu_time(void **state)
 {
     (void)state;
     static uint32_t ones[TOPICS];
@@ -268,21 +269,21 @@ static void test_takes_little_processor_time(void **state)
         add_member(g, "");
         double next = measure(g);
         check_balanced(g);
-        printf("%s: from nothing %.2f ms, one more member %.2f ms\n", many ? "1000 topics" : "1 topic", first,
-               next);
+        printf("%s: initial assignment %.2f ms, one more member %.2f ms\n", many ? "1000 topics" : "1 topic",
+               first, next);
         assert_true(first < 500 && next < 500);
         free(g);
     }
 }
 
-/* Half of them could use more, and none of the others has anything for them. Seconds when each is asked in a
- * search of its own. */
-static void test_members_who_can_get_nothing_cost_little(void **state)
+/* Half of the members are underloaded, but do not subscribe to the topic that the others own. A naive search
+ * for each of them would take seconds. */
+static void test_sticky_with_disjoint_subscriptions_uses_little_cpu_time(void **state)
 {
     (void)state;
-    const uint32_t counts[] = {CROWD, 1};
+    const uint32_t counts[] = {MANY_MEMBERS, 1};
     struct group *g = group_create(2, counts);
-    for (uint32_t i = 0; i < CROWD; i++) {
+    for (uint32_t i = 0; i < MANY_MEMBERS; i++) {
         add_member(g, "");
         g->subscriptions[i][0] = i % 2;
         g->members[i].topic_count = 1;
@@ -297,15 +298,15 @@ static void test_members_who_can_get_nothing_cost_little(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sticky_is_balanced_and_moves_little),
-        cmocka_unit_test(test_sticky_moves_the_least_possible),
-        cmocka_unit_test(test_sticky_with_other_subscriptions),
-        cmocka_unit_test(test_sticky_prefers_the_own_rack),
-        cmocka_unit_test(test_range),
-        cmocka_unit_test(test_round_robin),
-        cmocka_unit_test(test_names),
-        cmocka_unit_test(test_takes_little_processor_time),
-        cmocka_unit_test(test_members_who_can_get_nothing_cost_little),
+        cmocka_unit_test(test_sticky_under_random_membership_changes_stays_balanced),
+        cmocka_unit_test(test_sticky_with_one_topic_moves_fewest_partitions),
+        cmocka_unit_test(test_sticky_with_different_subscriptions_assigns_only_to_subscribers),
+        cmocka_unit_test(test_sticky_with_racks_prefers_local_replicas),
+        cmocka_unit_test(test_range_assigns_contiguous_partitions),
+        cmocka_unit_test(test_round_robin_rotates_over_subscribers),
+        cmocka_unit_test(test_assignor_lookup_by_name_returns_function),
+        cmocka_unit_test(test_sticky_with_1000_partitions_uses_little_cpu_time),
+        cmocka_unit_test(test_sticky_with_disjoint_subscriptions_uses_little_cpu_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* The classic group protocol by its state table: how generations come to be, and who is in them. */
+/* Tests the state transitions of the classic group protocol: how generations form and which members they
+ * contain. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/coordinator/helper_classic.h"
 #include <setjmp.h>
@@ -8,7 +9,7 @@
 
 #include <cmocka.h>
 
-static void a_generation_comes_to_be(void **state)
+static void test_group_after_join_and_sync_has_first_generation(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -17,25 +18,25 @@ static void a_generation_comes_to_be(void **state)
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_ILLEGAL_GENERATION);
     assert_int_equal(heartbeat(w, "c-9", 1), KAFKA_ERR_UNKNOWN_MEMBER_ID);
     struct call *again = sync_with(w, "c-2", 1, "", "");
-    assert_true(again->answered);
+    assert_true(again->completed);
     assert_string_equal(again->assignment, "all");
 }
 
-static void a_newcomer_is_told_its_id_first(void **state)
+static void test_join_without_member_id_returns_member_id_required(void **state)
 {
     struct classic_world *w = *state;
-    struct call *asks = join_as(w, (struct who){.named = true});
-    assert_true(asks->answered);
+    struct call *asks = join_as(w, (struct member_options){.needs_member_id = true});
+    assert_true(asks->completed);
     assert_int_equal(asks->error, KAFKA_ERR_MEMBER_ID_REQUIRED);
     struct call *comes = join(w, asks->member_id);
     pass(w, DELAY_MS);
     assert_int_equal(comes->error, KAFKA_ERR_NONE);
-    struct call *late = join_as(w, (struct who){.named = true});
+    struct call *late = join_as(w, (struct member_options){.needs_member_id = true});
     pass(w, SESSION_MS + 1);
     assert_int_equal(join(w, late->member_id)->error, KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void a_third_member_makes_the_others_join_again(void **state)
+static void test_join_of_new_member_starts_rebalance(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -45,9 +46,9 @@ static void a_third_member_makes_the_others_join_again(void **state)
     assert_int_equal(sync_with(w, "c-1", 1, "", "")->error, KAFKA_ERR_REBALANCE_IN_PROGRESS);
     assert_int_equal(classic_check_commit(w->classic, "g", "c-1", NULL, 1, w->now_ms), KAFKA_ERR_NONE);
     struct call *one = join(w, "c-1");
-    assert_false(one->answered);
+    assert_false(one->completed);
     struct call *two = join(w, "c-2");
-    assert_true(one->answered && two->answered && three->answered);
+    assert_true(one->completed && two->completed && three->completed);
     assert_int_equal(one->generation, 2);
     assert_string_equal(three->leader, "c-1");
     assert_int_equal(state_of(w), CLASSIC_COMPLETING);
@@ -56,7 +57,7 @@ static void a_third_member_makes_the_others_join_again(void **state)
                      KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void who_does_not_join_in_time_is_out(void **state)
+static void test_member_missing_join_deadline_is_removed(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -66,20 +67,20 @@ static void who_does_not_join_in_time_is_out(void **state)
         heartbeat(w, "c-2", 1);
         pass(w, 5000);
     }
-    assert_true(three->answered);
+    assert_true(three->completed);
     assert_int_equal(three->members, 1);
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void who_does_not_sync_in_time_is_out(void **state)
+static void test_member_missing_sync_deadline_is_removed(void **state)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
     struct call *two = join(w, "");
     pass(w, DELAY_MS);
     struct call *leads = sync_with(w, one->member_id, 1, one->member_id, "all");
-    commit_steps(w);
-    assert_true(leads->answered);
+    commit_transitions(w);
+    assert_true(leads->completed);
     for (unsigned i = 0; i < REBALANCE_MS / 5000; i++) {
         heartbeat(w, one->member_id, 1);
         heartbeat(w, two->member_id, 1);
@@ -89,7 +90,7 @@ static void who_does_not_sync_in_time_is_out(void **state)
     assert_int_equal(heartbeat(w, one->member_id, 1), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void the_silent_and_the_leaving_are_replaced(void **state)
+static void test_member_after_session_timeout_or_leave_is_removed(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -99,16 +100,16 @@ static void the_silent_and_the_leaving_are_replaced(void **state)
     assert_int_equal(heartbeat(w, "c-2", 1), KAFKA_ERR_UNKNOWN_MEMBER_ID);
     assert_int_equal(heartbeat(w, "c-1", 1), KAFKA_ERR_REBALANCE_IN_PROGRESS);
     struct call *alone = join(w, "c-1");
-    assert_true(alone->answered);
+    assert_true(alone->completed);
     assert_int_equal(alone->members, 1);
     assert_int_equal(classic_leave(w->classic, "g", "c-1", NULL, w->now_ms), KAFKA_ERR_NONE);
     assert_int_equal(classic_leave(w->classic, "g", "c-1", NULL, w->now_ms), KAFKA_ERR_UNKNOWN_MEMBER_ID);
     assert_int_equal(state_of(w), CLASSIC_EMPTY);
-    commit_steps(w);
+    commit_transitions(w);
     assert_int_equal(classic_table_find(&w->table, "g")->generation, 3);
 }
 
-static void a_new_coordinator_is_no_rebalance(void **state)
+static void test_failover_of_stable_group_causes_no_rebalance(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -121,7 +122,7 @@ static void a_new_coordinator_is_no_rebalance(void **state)
     assert_string_equal(again->assignment, "all");
 }
 
-static void an_assignment_that_is_not_replicated_is_none(void **state)
+static void test_unreplicated_assignment_after_failover_is_discarded(void **state)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -132,16 +133,16 @@ static void an_assignment_that_is_not_replicated_is_none(void **state)
     assert_int_equal(heartbeat(w, one->member_id, 1), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void a_static_member_comes_back_unnoticed(void **state)
+static void test_static_member_restart_keeps_generation_and_assignment(void **state)
 {
     struct classic_world *w = *state;
-    struct call *first = join_as(w, (struct who){.instance_id = "i"});
+    struct call *first = join_as(w, (struct member_options){.instance_id = "i"});
     pass(w, DELAY_MS);
     sync_with(w, first->member_id, 1, first->member_id, "mine");
-    commit_steps(w);
-    struct call *back = join_as(w, (struct who){.instance_id = "i"});
-    assert_false(back->answered);
-    commit_steps(w);
+    commit_transitions(w);
+    struct call *back = join_as(w, (struct member_options){.instance_id = "i"});
+    assert_false(back->completed);
+    commit_transitions(w);
     assert_int_equal(back->error, KAFKA_ERR_NONE);
     assert_int_equal(back->generation, 1);
     assert_true(back->skip_assignment);
@@ -149,11 +150,12 @@ static void a_static_member_comes_back_unnoticed(void **state)
     assert_string_equal(sync_with(w, back->member_id, 1, "", "")->assignment, "mine");
     assert_int_equal(classic_heartbeat(w->classic, "g", first->member_id, "i", 1, w->now_ms),
                      KAFKA_ERR_FENCED_INSTANCE_ID);
-    struct call *changed = join_as(w, (struct who){.instance_id = "i", .metadata = "other topics"});
+    struct call *changed =
+        join_as(w, (struct member_options){.instance_id = "i", .metadata = "other topics"});
     assert_int_equal(changed->generation, 2);
 }
 
-static void a_lost_connection_is_no_leave(void **state)
+static void test_member_after_lost_connection_stays_in_group(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -161,17 +163,17 @@ static void a_lost_connection_is_no_leave(void **state)
     struct call *one = join(w, "c-1");
     classic_cancel_request(w->classic, "g", one, w->now_ms);
     struct call *two = join(w, "c-2");
-    assert_true(two->answered && three->answered);
-    assert_false(one->answered);
+    assert_true(two->completed && three->completed);
+    assert_false(one->completed);
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_NONE);
-    struct call *again = join(w, "c-1"); /* the same as before: it gets what it has missed */
-    assert_true(again->answered);
+    struct call *again = join(w, "c-1"); /* An unchanged rejoin receives the missed response. */
+    assert_true(again->completed);
     assert_int_equal(again->generation, 2);
     assert_int_equal(again->members, 3);
 }
 
-/* It may have been waiting for longer than its session lasts. */
-static void who_loses_its_connection_while_it_waits_has_a_session_left(void **state)
+/* The member may have waited longer than its session timeout, so the timeout must restart. */
+static void test_lost_connection_during_join_restarts_session_timeout(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -186,19 +188,19 @@ static void who_loses_its_connection_while_it_waits_has_a_session_left(void **st
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void nobody_is_heard_of_in_the_future(void **state)
+static void test_last_seen_time_after_rejoin_is_not_in_future(void **state)
 {
     struct classic_world *w = *state;
     struct classic_view view;
     join(w, "");
-    join_as(w, (struct who){.member_id = "c-1", .session_ms = SESSION_MS - 1000});
+    join_as(w, (struct member_options){.member_id = "c-1", .session_ms = SESSION_MS - 1000});
     assert_true(classic_look(w->classic, "g", &view));
     assert_int_equal(view.members[0].last_seen_ms, w->now_ms);
     classic_view_close(&view);
 }
 
-/* One request may name thousands who leave a group of thousands. */
-static void members_are_found_at_once(void **state)
+/* One LeaveGroup request may list thousands of members of a group that has thousands. */
+static void test_member_lookup_in_large_group_is_fast(void **state)
 {
     struct classic_world *w = *state;
     enum { MANY = 10000, LEAVES = 32768 };
@@ -216,13 +218,13 @@ static void members_are_found_at_once(void **state)
     value.members = list;
     value.n_members = MANY;
     apply_group(w, "g", &value);
-    fail_over(w); /* to one that finds them in its table */
+    fail_over(w); /* The new coordinator loads the members from the table. */
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from);
     for (unsigned i = 0; i < LEAVES; i++)
-        assert_int_equal(classic_leave(w->classic, "g", "nobody", NULL, w->now_ms),
+        assert_int_equal(classic_leave(w->classic, "g", "unknown", NULL, w->now_ms),
                          KAFKA_ERR_UNKNOWN_MEMBER_ID);
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to);
-    assert_true(to.tv_sec - from.tv_sec < 2); /* a few ms, but for sanitizers */
+    assert_true(to.tv_sec - from.tv_sec < 2); /* This takes a few milliseconds without sanitizers. */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, classic_set_up, classic_tear_down)
@@ -230,19 +232,19 @@ static void members_are_found_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_generation_comes_to_be),
-        TEST(a_newcomer_is_told_its_id_first),
-        TEST(a_third_member_makes_the_others_join_again),
-        TEST(who_does_not_join_in_time_is_out),
-        TEST(who_does_not_sync_in_time_is_out),
-        TEST(the_silent_and_the_leaving_are_replaced),
-        TEST(a_new_coordinator_is_no_rebalance),
-        TEST(an_assignment_that_is_not_replicated_is_none),
-        TEST(a_static_member_comes_back_unnoticed),
-        TEST(a_lost_connection_is_no_leave),
-        TEST(who_loses_its_connection_while_it_waits_has_a_session_left),
-        TEST(nobody_is_heard_of_in_the_future),
-        TEST(members_are_found_at_once),
+        TEST(test_group_after_join_and_sync_has_first_generation),
+        TEST(test_join_without_member_id_returns_member_id_required),
+        TEST(test_join_of_new_member_starts_rebalance),
+        TEST(test_member_missing_join_deadline_is_removed),
+        TEST(test_member_missing_sync_deadline_is_removed),
+        TEST(test_member_after_session_timeout_or_leave_is_removed),
+        TEST(test_failover_of_stable_group_causes_no_rebalance),
+        TEST(test_unreplicated_assignment_after_failover_is_discarded),
+        TEST(test_static_member_restart_keeps_generation_and_assignment),
+        TEST(test_member_after_lost_connection_stays_in_group),
+        TEST(test_lost_connection_during_join_restarts_session_timeout),
+        TEST(test_last_seen_time_after_rejoin_is_not_in_future),
+        TEST(test_member_lookup_in_large_group_is_fast),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* What a coordinator of classic groups refuses: what does not fit, and more members, groups or bytes than it
- * keeps. */
+/* Tests that the classic coordinator rejects incompatible requests and enforces its limits on members, groups
+ * and memory. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/coordinator/helper_classic.h"
 #include <setjmp.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-static void what_does_not_fit_is_refused(void **state)
+static void test_incompatible_join_or_commit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -36,127 +36,132 @@ static void what_does_not_fit_is_refused(void **state)
                      KAFKA_ERR_ILLEGAL_GENERATION);
 }
 
-static void a_group_has_a_bound(void **state)
+static void test_join_beyond_member_limit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
     for (unsigned i = 0; i < w->settings.members_max; i++)
-        assert_false(join(w, "")->answered);
+        assert_false(join(w, "")->completed);
     assert_int_equal(join(w, "")->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
 }
 
-/* The id that it was given on asking counts as its place, and a static member that is back takes its own. */
-static void a_full_group_has_room_for_who_has_a_place(void **state)
+/* A pending member id already counts toward the limit, and a restarted static member replaces its own
+ * entry. */
+static void test_full_group_accepts_pending_and_static_members(void **state)
 {
     struct classic_world *w = *state;
-    assert_false(join_as(w, (struct who){.instance_id = "till-1"})->answered);
+    assert_false(join_as(w, (struct member_options){.instance_id = "till-1"})->completed);
     for (unsigned i = 2; i < w->settings.members_max; i++)
-        assert_false(join(w, "")->answered);
-    struct call *asked = join_as(w, (struct who){.named = true});
+        assert_false(join(w, "")->completed);
+    struct call *asked = join_as(w, (struct member_options){.needs_member_id = true});
     assert_int_equal(asked->error, KAFKA_ERR_MEMBER_ID_REQUIRED);
-    assert_false(join(w, asked->member_id)->answered);
-    assert_false(join_as(w, (struct who){.instance_id = "till-1"})->answered);
+    assert_false(join(w, asked->member_id)->completed);
+    assert_false(join_as(w, (struct member_options){.instance_id = "till-1"})->completed);
     assert_int_equal(join(w, "")->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
 }
 
-static void a_group_keeps_so_much_of_what_members_say(void **state)
+static void test_join_beyond_group_metadata_limit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
-    char much[BYTES_MAX / 4]; /* said of two protocols */
-    memset(much, 'm', sizeof(much) - 1);
-    much[sizeof(much) - 1] = '\0';
-    assert_false(join_as(w, (struct who){.instance_id = "till-1", .metadata = much})->answered);
-    assert_int_equal(join_as(w, (struct who){.metadata = much})->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
-    assert_false(join_as(w, (struct who){.instance_id = "till-1", .metadata = much})->answered);
-    assert_false(join(w, "")->answered);
+    char large[BYTES_MAX / 4]; /* The join sends this metadata for each of two protocols. */
+    memset(large, 'm', sizeof(large) - 1);
+    large[sizeof(large) - 1] = '\0';
+    assert_false(join_as(w, (struct member_options){.instance_id = "till-1", .metadata = large})->completed);
+    assert_int_equal(join_as(w, (struct member_options){.metadata = large})->error,
+                     KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
+    assert_false(join_as(w, (struct member_options){.instance_id = "till-1", .metadata = large})->completed);
+    assert_false(join(w, "")->completed);
 }
 
-/* Who is in may come back; who is not is told to try again. */
-static void all_groups_of_a_node_keep_so_much(void **state)
+/* Existing members may rejoin, while new members get a retriable error. */
+static void test_join_beyond_node_memory_limit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
-    assert_false(join_as(w, (struct who){.instance_id = "till-1"})->answered);
+    assert_false(join_as(w, (struct member_options){.instance_id = "till-1"})->completed);
     size_t others = NODE_BYTES_MAX - w->node_bytes;
     w->node_bytes += others;
-    assert_int_equal(join_as(w, (struct who){.group = "other"})->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
-    struct call *back = join_as(w, (struct who){.instance_id = "till-1"});
+    assert_int_equal(join_as(w, (struct member_options){.group = "other"})->error,
+                     KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    struct call *back = join_as(w, (struct member_options){.instance_id = "till-1"});
     pass(w, DELAY_MS);
     assert_int_equal(back->error, KAFKA_ERR_NONE);
     assert_int_equal(sync_with(w, back->member_id, 1, back->member_id, "all")->error,
                      KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
     w->node_bytes -= others;
-    assert_false(join_as(w, (struct who){.group = "other"})->answered);
-    assert_int_equal(join_as(w, (struct who){.group = "third", .named = true})->error,
+    assert_false(join_as(w, (struct member_options){.group = "other"})->completed);
+    assert_int_equal(join_as(w, (struct member_options){.group = "third", .needs_member_id = true})->error,
                      KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
-static void bound_table(struct classic_world *w, size_t bytes)
+static void limit_table(struct classic_world *w, size_t bytes)
 {
     w->settings.table_bytes_max = bytes;
     fail_over(w);
 }
 
-/* The leader asks for a new generation, and gives itself `assignment`. */
+/* Makes the leader start a new generation and assign `assignment` to itself. Returns the SyncGroup error
+ * code. */
 static int16_t assign_again(struct classic_world *w, const char *id, const char *assignment)
 {
     struct call *joined = join(w, id);
-    assert_true(joined->answered);
+    assert_true(joined->completed);
     assert_int_equal(joined->error, KAFKA_ERR_NONE);
     struct call *synced = sync_with(w, id, joined->generation, id, assignment);
-    commit_steps(w);
-    assert_true(synced->answered);
+    commit_transitions(w);
+    assert_true(synced->completed);
     return synced->error;
 }
 
-static void a_full_table_takes_only_what_does_not_grow(void **state)
+static void test_full_table_accepts_only_updates_that_do_not_grow_it(void **state)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
     pass(w, DELAY_MS);
     sync_with(w, one->member_id, 1, one->member_id, "all");
-    commit_steps(w);
-    bound_table(w, 1);
-    assert_int_equal(join_as(w, (struct who){.group = "other"})->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    commit_transitions(w);
+    limit_table(w, 1);
+    assert_int_equal(join_as(w, (struct member_options){.group = "other"})->error,
+                     KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
     assert_int_equal(assign_again(w, one->member_id, "any"), KAFKA_ERR_NONE);
     assert_int_equal(assign_again(w, one->member_id, "all and more"), KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
     assert_int_equal(assign_again(w, one->member_id, "all"), KAFKA_ERR_NONE);
 }
 
-static void assignments_take_room_from_when_they_are_under_way(void **state)
+static void test_assignment_in_flight_counts_toward_table_limit(void **state)
 {
     struct classic_world *w = *state;
-    char much[BYTES_MAX / 2] = "", more[BYTES_MAX / 4] = "";
-    memset(much, 'm', sizeof(much) - 1);
+    char large[BYTES_MAX / 2] = "", more[BYTES_MAX / 4] = "";
+    memset(large, 'm', sizeof(large) - 1);
     memset(more, 'm', sizeof(more) - 1);
-    const struct who other = {.group = "other", .metadata = more};
-    bound_table(w, BYTES_MAX);
+    const struct member_options other = {.group = "other", .metadata = more};
+    limit_table(w, BYTES_MAX);
     struct call *one = join(w, "");
     pass(w, DELAY_MS);
-    sync_with(w, one->member_id, 1, one->member_id, much);
+    sync_with(w, one->member_id, 1, one->member_id, large);
     assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
-    commit_steps(w);
+    commit_transitions(w);
     assert_int_equal(join_as(w, other)->error, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
     assert_int_equal(assign_again(w, one->member_id, "less"), KAFKA_ERR_NONE);
-    assert_false(join_as(w, other)->answered);
+    assert_false(join_as(w, other)->completed);
 }
 
-static void an_assignment_that_is_too_large_is_none(void **state)
+static void test_oversized_assignment_is_rejected(void **state)
 {
     struct classic_world *w = *state;
-    char much[BYTES_MAX + 1];
-    memset(much, 'm', BYTES_MAX);
-    much[BYTES_MAX] = '\0';
+    char large[BYTES_MAX + 1];
+    memset(large, 'm', BYTES_MAX);
+    large[BYTES_MAX] = '\0';
     struct call *one = join(w, "");
     struct call *two = join(w, "");
     pass(w, DELAY_MS);
     struct call *waits = sync_with(w, two->member_id, 1, "", "");
-    assert_int_equal(sync_with(w, one->member_id, 1, two->member_id, much)->error,
+    assert_int_equal(sync_with(w, one->member_id, 1, two->member_id, large)->error,
                      KAFKA_ERR_UNKNOWN_SERVER_ERROR);
     assert_int_equal(waits->error, KAFKA_ERR_UNKNOWN_SERVER_ERROR);
-    assert_int_equal(w->step_count, 0);
+    assert_int_equal(w->transition_count, 0);
     assert_int_equal(state_of(w), CLASSIC_PREPARING);
 }
 
-static void a_member_knows_so_many_protocols(void **state)
+static void test_join_with_too_many_protocols_is_rejected(void **state)
 {
     struct classic_world *w = *state;
     struct classic_protocol protocols[CLASSIC_PROTOCOLS_MAX + 1];
@@ -176,70 +181,74 @@ static void a_member_knows_so_many_protocols(void **state)
     assert_int_equal(call->error, KAFKA_ERR_INVALID_REQUEST);
 }
 
-/* ---- as many groups as a coordinator holds ---- */
+/* ---- the limit on groups ---- */
 
 static const char *const group_names[] = {"g-1", "g-2", "g-3", "g-4"};
 
 static void fill_with_groups(struct classic_world *w)
 {
     for (unsigned i = 0; i < w->settings.groups_max; i++)
-        assert_false(join_as(w, (struct who){.group = group_names[i]})->answered);
+        assert_false(join_as(w, (struct member_options){.group = group_names[i]})->completed);
 }
 
 static int16_t one_more_group(struct classic_world *w)
 {
-    struct call *call = join_as(w, (struct who){.group = group_names[w->settings.groups_max], .named = true});
-    assert_true(call->answered);
+    struct call *call = join_as(
+        w, (struct member_options){.group = group_names[w->settings.groups_max], .needs_member_id = true});
+    assert_true(call->completed);
     return call->error;
 }
 
-static void a_coordinator_has_room_for_so_many_groups(void **state)
+static void test_new_group_beyond_group_limit_is_rejected(void **state)
 {
     struct classic_world *w = *state;
     struct classic_view view;
     fill_with_groups(w);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
-    assert_false(
-        classic_look(w->classic, group_names[w->settings.groups_max], &view)); /* nothing is left of it */
-    assert_false(join_as(w, (struct who){.group = group_names[0]})->answered); /* who is there may grow */
+    /* The rejected group leaves no state. */
+    assert_false(classic_look(w->classic, group_names[w->settings.groups_max], &view));
+    /* Existing groups may still grow. */
+    assert_false(join_as(w, (struct member_options){.group = group_names[0]})->completed);
 }
 
-static void groups_that_are_gone_make_room(void **state)
+static void test_deleted_group_no_longer_counts_toward_group_limit(void **state)
 {
     struct classic_world *w = *state;
     fill_with_groups(w);
-    classic_delete_group(w->classic, group_names[0]); /* has a member: stays */
+    /* This has no effect, because the group has a member. */
+    classic_delete_group(w->classic, group_names[0]);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(classic_leave(w->classic, group_names[0], w->calls[0].member_id, NULL, w->now_ms),
-                     KAFKA_ERR_UNKNOWN_MEMBER_ID); /* it has not been told its id */
+                     KAFKA_ERR_UNKNOWN_MEMBER_ID); /* The member has not received its id yet. */
     pass(w, DELAY_MS);
     assert_int_equal(classic_leave(w->classic, group_names[0], w->calls[0].member_id, NULL, w->now_ms),
                      KAFKA_ERR_NONE);
-    commit_steps(w);
+    commit_transitions(w);
     classic_delete_group(w->classic, group_names[0]);
     assert_int_equal(one_more_group(w), KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
-/* Who only asks for an id holds a place as long as the id is good for. */
-static void groups_that_never_came_to_be_make_room(void **state)
+/* A group with only a pending member id counts toward the limit until that id expires. */
+static void test_group_with_only_expired_pending_ids_is_removed(void **state)
 {
     struct classic_world *w = *state;
     for (unsigned i = 0; i < w->settings.groups_max; i++)
-        assert_int_equal(join_as(w, (struct who){.group = group_names[i], .named = true})->error,
-                         KAFKA_ERR_MEMBER_ID_REQUIRED);
+        assert_int_equal(
+            join_as(w, (struct member_options){.group = group_names[i], .needs_member_id = true})->error,
+            KAFKA_ERR_MEMBER_ID_REQUIRED);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     pass(w, SESSION_MS);
     assert_int_equal(one_more_group(w), KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
-static void a_new_coordinator_keeps_to_the_bound(void **state)
+static void test_group_limit_after_failover_is_enforced(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
     fail_over(w);
     for (unsigned i = 1; i < w->settings.groups_max; i++)
-        assert_false(join_as(w, (struct who){.group = group_names[i]})->answered);
+        assert_false(join_as(w, (struct member_options){.group = group_names[i]})->completed);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_NONE);
 }
@@ -249,19 +258,19 @@ static void a_new_coordinator_keeps_to_the_bound(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(what_does_not_fit_is_refused),
-        TEST(a_group_has_a_bound),
-        TEST(a_full_group_has_room_for_who_has_a_place),
-        TEST(a_group_keeps_so_much_of_what_members_say),
-        TEST(all_groups_of_a_node_keep_so_much),
-        TEST(a_full_table_takes_only_what_does_not_grow),
-        TEST(assignments_take_room_from_when_they_are_under_way),
-        TEST(an_assignment_that_is_too_large_is_none),
-        TEST(a_member_knows_so_many_protocols),
-        TEST(a_coordinator_has_room_for_so_many_groups),
-        TEST(groups_that_are_gone_make_room),
-        TEST(groups_that_never_came_to_be_make_room),
-        TEST(a_new_coordinator_keeps_to_the_bound),
+        TEST(test_incompatible_join_or_commit_is_rejected),
+        TEST(test_join_beyond_member_limit_is_rejected),
+        TEST(test_full_group_accepts_pending_and_static_members),
+        TEST(test_join_beyond_group_metadata_limit_is_rejected),
+        TEST(test_join_beyond_node_memory_limit_is_rejected),
+        TEST(test_full_table_accepts_only_updates_that_do_not_grow_it),
+        TEST(test_assignment_in_flight_counts_toward_table_limit),
+        TEST(test_oversized_assignment_is_rejected),
+        TEST(test_join_with_too_many_protocols_is_rejected),
+        TEST(test_new_group_beyond_group_limit_is_rejected),
+        TEST(test_deleted_group_no_longer_counts_toward_group_limit),
+        TEST(test_group_with_only_expired_pending_ids_is_removed),
+        TEST(test_group_limit_after_failover_is_enforced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

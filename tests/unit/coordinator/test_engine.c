@@ -1,4 +1,4 @@
-/* The coordinator's state machine: what members get when they come, go, hang and die. */
+/* Tests the assignments that the engine makes as members join, leave, hang and time out. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
 #include <setjmp.h>
@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-static void the_first_member_gets_everything(void **state)
+static void test_first_member_gets_all_partitions(void **state)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
@@ -14,35 +14,35 @@ static void the_first_member_gets_everything(void **state)
     assert_int_equal(c->reading.count, 12);
     assert_true(c->stable);
     world_check_stable(w, GROUP);
-    assert_int_equal(w->steps_made, 1);
+    assert_int_equal(w->transitions_started, 1);
 }
 
-static void nothing_is_told_before_it_is_committed(void **state)
+static void test_join_response_is_sent_only_after_commit(void **state)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
     w->time.now_ms += 10;
     world_run(w);
-    assert_int_equal(w->step_count, 1);
+    assert_int_equal(w->transition_count, 1);
     assert_true(queue_empty(&c->inbox));
     world_commit(w, 0);
-    client_read(c, true); /* the answer first */
+    client_read(c, true); /* The join response precedes the first push. */
     assert_int_equal(c->status, 0);
     assert_int_equal(c->reading.count, 0);
     client_read(c, true);
     assert_int_equal(c->reading.count, 12);
 }
 
-static void joins_at_once_are_one_step(void **state)
+static void test_concurrent_joins_share_one_transition(void **state)
 {
     struct world *w = *state;
     join_many(w, 6);
-    assert_int_equal(w->steps_made, 1);
+    assert_int_equal(w->transitions_started, 1);
     for (unsigned i = 0; i < 6; i++)
         assert_int_equal(w->clients[i].reading.count, 2);
 }
 
-static void only_what_moves_is_revoked(void **state)
+static void test_join_revokes_only_moved_partitions(void **state)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -58,7 +58,7 @@ static void only_what_moves_is_revoked(void **state)
     }
 }
 
-static void partitions_are_handed_over_once_let_go(void **state)
+static void test_revoked_partition_is_reassigned_only_after_release(void **state)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -68,15 +68,15 @@ static void partitions_are_handed_over_once_let_go(void **state)
     world_commit(w, 0);
     client_read(new, true);
     client_read(new, true);
-    assert_int_equal(new->reading.count, 0); /* the old one has not let go */
+    assert_int_equal(new->reading.count, 0); /* The old owner has not released the partitions. */
     client_read(old, false);
     assert_int_equal(old->reading.count, 6);
-    for (int i = 0; i < 20; i++) { /* nor has it said so */
+    for (int i = 0; i < 20; i++) { /* The old owner has not reported the release yet. */
         world_pass(w, 1000);
         engine_heartbeat(w->engine, GROUP, old->id, old->epoch, NULL, w->time);
         client_heartbeat(new);
     }
-    assert_int_equal(w->step_count, 0);
+    assert_int_equal(w->transition_count, 0);
     assert_int_equal(may_commit(w, old, new->reading.count == 0 ? 0 : 1), 0);
     client_heartbeat(old);
     world_settle(w, 10);
@@ -84,7 +84,7 @@ static void partitions_are_handed_over_once_let_go(void **state)
     world_check_stable(w, GROUP);
 }
 
-static void leaving_hands_over(void **state)
+static void test_leave_reassigns_partitions_to_remaining_members(void **state)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -99,7 +99,7 @@ static void leaving_hands_over(void **state)
     assert_int_equal(may_commit(w, &w->clients[1], 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void members_beyond_the_partitions_wait_idle(void **state)
+static void test_members_beyond_partition_count_stay_idle(void **state)
 {
     struct world *w = *state;
     join_many(w, 15);
@@ -117,7 +117,7 @@ static void members_beyond_the_partitions_wait_idle(void **state)
     world_check_stable(w, GROUP);
 }
 
-static void the_last_one_out_leaves_an_empty_group(void **state)
+static void test_leave_of_last_member_marks_group_empty(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -134,9 +134,9 @@ static void the_last_one_out_leaves_an_empty_group(void **state)
     assert_true(g->epoch > epoch);
 }
 
-/* ---- death ---- */
+/* ---- timeouts ---- */
 
-static void a_lost_connection_starts_the_grace(void **state)
+static void test_disconnected_member_is_removed_after_grace_period(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -149,7 +149,7 @@ static void a_lost_connection_starts_the_grace(void **state)
     assert_int_equal(may_commit(w, &w->clients[1], 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void who_is_back_within_the_grace_is_not_noticed(void **state)
+static void test_reconnect_within_grace_period_moves_no_partitions(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -167,22 +167,22 @@ static void who_is_back_within_the_grace_is_not_noticed(void **state)
     assert_int_equal(c->reading.count, 6);
 }
 
-static void silence_is_death_after_the_session(void **state)
+static void test_member_without_heartbeats_is_removed_after_session_timeout(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
-    w->clients[1].joined = false; /* it hangs: no heartbeat */
+    w->clients[1].joined = false; /* The member hangs and sends no heartbeats. */
     world_settle(w, 9000);
     assert_int_equal(w->deaths, 0);
     world_settle(w, 1500);
     assert_int_equal(w->deaths, 1);
-    assert_int_equal(w->clients[1].lost, 1); /* the push reaches it once it wakes */
+    assert_int_equal(w->clients[1].lost, 1); /* The member reads the fencing push when it resumes. */
     world_settle(w, 100);
     world_check_stable(w, GROUP);
-    assert_int_equal(w->clients[1].reading.count, 6); /* joined anew */
+    assert_int_equal(w->clients[1].reading.count, 6); /* The member has rejoined. */
 }
 
-static void commits_are_heartbeats(void **state)
+static void test_offset_commit_counts_as_heartbeat(void **state)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -191,12 +191,12 @@ static void commits_are_heartbeats(void **state)
         world_pass(w, 8000);
         assert_int_equal(may_commit(w, c, 0), 0);
     }
-    assert_int_equal(w->step_count, 0);
+    assert_int_equal(w->transition_count, 0);
     world_pass(w, 11000);
-    assert_int_equal(w->step_count, 1);
+    assert_int_equal(w->transition_count, 1);
 }
 
-static void not_letting_go_is_death_too(void **state)
+static void test_member_keeping_revoked_partitions_is_removed(void **state)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -219,7 +219,7 @@ static void not_letting_go_is_death_too(void **state)
     assert_int_equal(may_commit(w, old, 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void a_connection_lost_while_joining_starts_the_grace(void **state)
+static void test_disconnect_during_join_starts_grace_period(void **state)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
@@ -232,25 +232,25 @@ static void a_connection_lost_while_joining_starts_the_grace(void **state)
     assert_null(world_member(w, c));
 }
 
-/* The coordinator's process is stopped for a minute and goes on: it knows that it has not listened. */
-static void a_stalled_coordinator_blames_nobody(void **state)
+/* The coordinator's process is paused for a minute. It must not count that time against the members. */
+static void test_paused_coordinator_expires_no_members(void **state)
 {
     struct world *w = *state;
     join_many(w, 3);
     world_settle(w, 500);
     w->time.now_ms += 60000;
     world_run(w);
-    assert_int_equal(w->step_count, 0);
+    assert_int_equal(w->transition_count, 0);
     world_settle(w, 3000);
     assert_int_equal(w->deaths, 0);
-    w->clients[1].joined = false; /* one hangs all the same */
+    w->clients[1].joined = false; /* A member that really hangs still times out. */
     world_settle(w, 12000);
     assert_int_equal(w->deaths, 1);
 }
 
-/* ---- the coordinator ---- */
+/* ---- coordinator failures ---- */
 
-static void a_fail_over_is_not_noticed(void **state)
+static void test_failover_moves_no_partitions(void **state)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -271,11 +271,12 @@ static void a_fail_over_is_not_noticed(void **state)
     assert_int_equal(w->deaths, 0);
 }
 
-static void a_new_coordinator_waits_for_a_session(void **state)
+static void test_new_coordinator_waits_full_session_timeout_for_members(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
-    client_disconnect(&w->clients[1]); /* its grace was 1 s; the new coordinator knows nothing of it */
+    /* The new coordinator does not know that the 1 s grace period started. */
+    client_disconnect(&w->clients[1]);
     world_fail_over(w, 0);
     world_settle(w, 9000);
     assert_int_equal(w->deaths, 0);
@@ -284,13 +285,13 @@ static void a_new_coordinator_waits_for_a_session(void **state)
     assert_int_equal(w->clients[0].reading.count, 12);
 }
 
-static void a_failed_step_is_tried_again(void **state)
+static void test_failed_transition_is_retried(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
     client_disconnect(&w->clients[1]);
     world_pass(w, 1001);
-    assert_int_equal(w->step_count, 1);
+    assert_int_equal(w->transition_count, 1);
     world_commit(w, ERR_OVERLOADED);
     assert_int_equal(w->deaths, 0);
     world_settle(w, 500);
@@ -303,24 +304,24 @@ static void a_failed_step_is_tried_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(the_first_member_gets_everything),
-        TEST(nothing_is_told_before_it_is_committed),
-        TEST(joins_at_once_are_one_step),
-        TEST(only_what_moves_is_revoked),
-        TEST(partitions_are_handed_over_once_let_go),
-        TEST(leaving_hands_over),
-        TEST(members_beyond_the_partitions_wait_idle),
-        TEST(the_last_one_out_leaves_an_empty_group),
-        TEST(a_lost_connection_starts_the_grace),
-        TEST(who_is_back_within_the_grace_is_not_noticed),
-        TEST(silence_is_death_after_the_session),
-        TEST(commits_are_heartbeats),
-        TEST(not_letting_go_is_death_too),
-        TEST(a_connection_lost_while_joining_starts_the_grace),
-        TEST(a_stalled_coordinator_blames_nobody),
-        TEST(a_fail_over_is_not_noticed),
-        TEST(a_new_coordinator_waits_for_a_session),
-        TEST(a_failed_step_is_tried_again),
+        TEST(test_first_member_gets_all_partitions),
+        TEST(test_join_response_is_sent_only_after_commit),
+        TEST(test_concurrent_joins_share_one_transition),
+        TEST(test_join_revokes_only_moved_partitions),
+        TEST(test_revoked_partition_is_reassigned_only_after_release),
+        TEST(test_leave_reassigns_partitions_to_remaining_members),
+        TEST(test_members_beyond_partition_count_stay_idle),
+        TEST(test_leave_of_last_member_marks_group_empty),
+        TEST(test_disconnected_member_is_removed_after_grace_period),
+        TEST(test_reconnect_within_grace_period_moves_no_partitions),
+        TEST(test_member_without_heartbeats_is_removed_after_session_timeout),
+        TEST(test_offset_commit_counts_as_heartbeat),
+        TEST(test_member_keeping_revoked_partitions_is_removed),
+        TEST(test_disconnect_during_join_starts_grace_period),
+        TEST(test_paused_coordinator_expires_no_members),
+        TEST(test_failover_moves_no_partitions),
+        TEST(test_new_coordinator_waits_full_session_timeout_for_members),
+        TEST(test_failed_transition_is_retried),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

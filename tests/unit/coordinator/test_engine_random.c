@@ -1,7 +1,7 @@
-/* Random events against the engine, with messages and commits under way for any time, failing commits and
- * failing coordinators. After each: no partition has two owners and nobody reads what is not its own. When
- * all is quiet: everything is read once, evenly. The table is what its records and its snapshot say. Members
- * never leave by accident. */
+/* Runs random events against the engine, with delayed messages, delayed and failed commits, and coordinator
+ * failovers. After each event, no partition may have two owners, and no member may read a partition that it
+ * does not own. At the end, the subscribed partitions must be spread evenly with one reader each, and the
+ * table must survive a snapshot round trip. */
 #include "node/base/prng.h"
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_world.h"
@@ -35,7 +35,7 @@ static void subscribe_at_random(struct client *c, struct prng *random)
         client_subscribe(c, "orders");
 }
 
-static void come(struct world *w, struct client *c, struct prng *random)
+static void join_if_absent(struct world *w, struct client *c, struct prng *random)
 {
     if (c->world == NULL) {
         unsigned number = (unsigned)(c - w->clients);
@@ -67,37 +67,37 @@ static void grow_topics(struct world *w, struct prng *random)
     engine_topics_changed(w->engine);
 }
 
-/* A member that was lost track of joins again, as its library would. */
-static void come_back(struct client *c)
+/* Rejoins after an error, as the client library would. */
+static void rejoin_if_needed(struct client *c)
 {
-    if (client_must_return(c))
+    if (client_must_rejoin(c))
         client_join(c);
 }
 
 static void one_event(struct world *w, struct prng *random)
 {
     struct client *c = random_client(w, random);
-    unsigned what = (unsigned)prng_below(random, 100);
-    if (what < 12) {
-        come(w, c, random);
+    unsigned choice = (unsigned)prng_below(random, 100);
+    if (choice < 12) {
+        join_if_absent(w, c, random);
     } else if (c->world == NULL) {
         return;
-    } else if (what < 15 && c->joined) {
+    } else if (choice < 15 && c->joined) {
         client_leave(c);
         c->lost = 0;
-    } else if (what < 19 && c->connected) {
+    } else if (choice < 19 && c->connected) {
         client_disconnect(c);
-    } else if (what < 50) {
+    } else if (choice < 50) {
         client_read(c, prng_below(random, 3) > 0);
-        come_back(c);
-    } else if (what < 70 && c->joined) {
+        rejoin_if_needed(c);
+    } else if (choice < 70 && c->joined) {
         client_heartbeat(c);
-        come_back(c);
-    } else if (what < 95) {
+        rejoin_if_needed(c);
+    } else if (choice < 95) {
         advance(w, prng_below(random, 3) == 0 ? prng_below(random, 400) : prng_below(random, 5));
-    } else if (what < 97) {
+    } else if (choice < 97) {
         grow_topics(w, random);
-    } else if (c->joined) { /* with pushes under way that its owned partitions do not reflect */
+    } else if (c->joined) { /* Change the subscription, possibly with unread pushes in flight. */
         subscribe_at_random(c, random);
         client_join(c);
     }
@@ -108,7 +108,8 @@ static void on_wait_over(struct engine_waiter *waiter)
     (void)waiter;
 }
 
-/* Whatever a client believes, it commits for what the table says is its own, and for nothing else. */
+/* Checks that a commit is accepted exactly if the table lists the client as the owner, regardless of the
+ * client's own view. */
 static void commit_at_random(struct world *w, struct prng *random)
 {
     static struct engine_waiter waiter;
@@ -116,13 +117,13 @@ static void commit_at_random(struct world *w, struct prng *random)
     const struct engine_topic *topic = &w->topics[prng_below(random, w->topic_count)];
     struct topic_partition p = {.partition = (uint32_t)prng_below(random, topic->partition_count)};
     memcpy(p.topic_id, topic->id, TOPIC_ID_SIZE);
-    if (c->world == NULL || w->step_count > 0)
+    if (c->world == NULL || w->transition_count > 0)
         return;
     const struct consumer_member *m = world_member(w, c);
     bool owns =
         m != NULL && (partition_set_has(&m->share.assigned, &p) || partition_set_has(&m->share.revoking, &p));
-    bool lives = m != NULL && c->epoch >= m->value->joined_epoch;
-    int expected = owns && lives ? 0 : m != NULL ? ERR_FENCED_MEMBER : ERR_UNKNOWN_MEMBER;
+    bool is_current_membership = m != NULL && c->epoch >= m->value->joined_epoch;
+    int expected = owns && is_current_membership ? 0 : m != NULL ? ERR_FENCED_MEMBER : ERR_UNKNOWN_MEMBER;
     assert_int_equal(
         engine_check_commit(w->engine, c->group, c->id, c->epoch, &p, 1, w->time, &waiter, on_wait_over),
         expected);
@@ -136,7 +137,7 @@ static void after_event(struct world *w, struct prng *random)
     if (prng_below(random, 3) == 0)
         world_commit(w, prng_below(random, 12) == 0 ? ERR_OVERLOADED : 0);
     if (prng_below(random, 120) == 0)
-        world_fail_over(w, prng_below(random, w->step_count + 1));
+        world_fail_over(w, prng_below(random, w->transition_count + 1));
     commit_at_random(w, random);
     world_check_owners(w);
 }
@@ -172,13 +173,13 @@ static void check_snapshot(const struct world *w)
     free(bytes);
 }
 
-/* A new coordinator, asked to think everything over, finds nothing to change. */
+/* Asserts that recomputing the assignments of a stable group writes no records. */
 static void check_idempotent(struct world *w)
 {
     size_t records = w->record_count;
     engine_topics_changed(w->engine);
     world_run(w);
-    assert_int_equal(w->step_count, 0);
+    assert_int_equal(w->transition_count, 0);
     assert_int_equal(w->record_count, records);
 }
 
@@ -195,7 +196,7 @@ static void run(uint64_t seed)
         after_event(w, &random);
     }
     w->should_yield = false;
-    for (unsigned i = 0; i < WORLD_CLIENTS; i++) /* who hung up stays away */
+    for (unsigned i = 0; i < WORLD_CLIENTS; i++) /* Disconnected clients do not return. */
         if (w->clients[i].world != NULL && !w->clients[i].connected)
             w->clients[i].lost = 0;
     world_settle(w, 25000);
@@ -208,7 +209,7 @@ static void run(uint64_t seed)
     free(w);
 }
 
-static void test_random_events(void **state)
+static void test_engine_under_random_events_keeps_invariants(void **state)
 {
     (void)state;
     uint64_t first = unit_seed();
@@ -221,6 +222,6 @@ static void test_random_events(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_events)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_under_random_events_keeps_invariants)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

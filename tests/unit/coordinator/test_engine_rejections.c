@@ -1,4 +1,5 @@
-/* Whom a coordinator refuses: commits of who does not own the partition, strangers, and one too many. */
+/* Tests that the engine rejects commits from non-owners, requests from unknown members, and joins beyond its
+ * limits. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
 #include <setjmp.h>
@@ -11,7 +12,7 @@ static void on_wait_over(struct engine_waiter *waiter)
     waiter->cb = NULL;
 }
 
-static void commits_wait_for_a_step(void **state)
+static void test_commit_during_transition_waits(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -36,7 +37,7 @@ static void commits_wait_for_a_step(void **state)
                      ERR_GROUP_NOT_EMPTY);
 }
 
-static void commits_of_others_partitions_are_refused(void **state)
+static void test_commit_for_unowned_partition_is_fenced(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -49,8 +50,8 @@ static void commits_of_others_partitions_are_refused(void **state)
     }
 }
 
-/* It was given up, others had what it had read, and now it is back under the same name. */
-static void commits_of_an_earlier_life_are_refused(void **state)
+/* The member times out, another member takes over its partitions, and it then rejoins with the same id. */
+static void test_commit_from_earlier_membership_is_fenced(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -76,24 +77,24 @@ static void commits_of_an_earlier_life_are_refused(void **state)
                      ERR_FENCED_MEMBER);
 }
 
-static void strangers_are_refused(void **state)
+static void test_request_from_unknown_member_is_rejected(void **state)
 {
     struct world *w = *state;
     struct client *c = world_client(w, 0, GROUP);
     client_subscribe(c, "orders");
-    c->epoch = 7; /* from a group that is not there any more */
+    c->epoch = 7; /* The epoch is from a group that no longer exists. */
     client_join(c);
     w->time.now_ms += 10;
     world_run(w);
     world_commit(w, 0);
-    assert_int_equal(w->last_answer, ERR_UNKNOWN_MEMBER);
-    assert_int_equal(engine_heartbeat(w->engine, "nobody", "x", 0, NULL, w->time), ERR_UNKNOWN_MEMBER);
-    engine_leave(w->engine, GROUP, "stranger", "", NULL, w->time);
+    assert_int_equal(w->last_status, ERR_UNKNOWN_MEMBER);
+    assert_int_equal(engine_heartbeat(w->engine, "unknown", "x", 0, NULL, w->time), ERR_UNKNOWN_MEMBER);
+    engine_leave(w->engine, GROUP, "unknown", "", NULL, w->time);
     world_run(w);
-    assert_int_equal(w->last_answer, ERR_UNKNOWN_MEMBER);
+    assert_int_equal(w->last_status, ERR_UNKNOWN_MEMBER);
 }
 
-static void a_full_group_takes_nobody(void **state)
+static void test_join_to_full_group_is_rejected(void **state)
 {
     struct world *w = *state;
     w->settings.members_max = 2;
@@ -120,7 +121,7 @@ static struct client *join_group(struct world *w, unsigned number, const char *g
     return c;
 }
 
-static void one_group_too_many_is_refused(void **state)
+static void test_new_group_beyond_group_limit_is_rejected(void **state)
 {
     struct world *w = *state;
     w->settings.groups_max = 1;
@@ -130,11 +131,11 @@ static void one_group_too_many_is_refused(void **state)
     assert_int_equal(join_group(w, 2, "another")->status, ERR_INVALID_GROUP);
 }
 
-/* ---- bytes ---- */
+/* ---- the table's size limit ---- */
 
-enum { ROOM_FOR_ONE = 1000 };
+enum { ONE_MEMBER_BYTES = 1000 };
 
-static void bound_table(struct world *w, size_t bytes)
+static void limit_table(struct world *w, size_t bytes)
 {
     w->settings.table_bytes_max = bytes;
     world_fail_over(w, 0);
@@ -146,14 +147,14 @@ static int join_status(struct world *w, struct client *c)
     w->time.now_ms += 10;
     world_run(w);
     world_commit(w, 0);
-    return w->last_answer;
+    return w->last_status;
 }
 
-/* In one step, and in the steps of two groups of which none is in the table yet. */
-static void joins_under_way_take_room(void **state)
+/* Covers two joins in one transition, and a concurrent transition of another new group. */
+static void test_joins_in_flight_count_toward_table_limit(void **state)
 {
     struct world *w = *state;
-    bound_table(w, ROOM_FOR_ONE);
+    limit_table(w, ONE_MEMBER_BYTES);
     for (unsigned i = 0; i < 3; i++) {
         struct client *c = world_client(w, i, i < 2 ? GROUP : "another");
         client_subscribe(c, "orders");
@@ -161,17 +162,17 @@ static void joins_under_way_take_room(void **state)
     }
     w->time.now_ms += 10;
     world_run(w);
-    while (w->step_count > 0)
+    while (w->transition_count > 0)
         world_commit(w, 0);
     assert_non_null(world_member(w, &w->clients[0]));
     assert_null(world_member(w, &w->clients[1]));
     assert_null(world_member(w, &w->clients[2]));
 }
 
-static void who_leaves_or_fails_to_join_makes_room(void **state)
+static void test_leave_or_failed_join_frees_table_capacity(void **state)
 {
     struct world *w = *state;
-    bound_table(w, ROOM_FOR_ONE);
+    limit_table(w, ONE_MEMBER_BYTES);
     join_one(w, 0);
     w->time.now_ms += 10;
     world_run(w);
@@ -184,10 +185,10 @@ static void who_leaves_or_fails_to_join_makes_room(void **state)
     assert_int_equal(join_group(w, 3, GROUP)->status, 0);
 }
 
-static void assigned_partitions_take_room(void **state)
+static void test_assigned_partitions_count_toward_table_limit(void **state)
 {
     struct world *w = *state;
-    bound_table(w, 4 * ROOM_FOR_ONE);
+    limit_table(w, 4 * ONE_MEMBER_BYTES);
     world_add_topic(w, "wide", 2000);
     struct client *c = world_client(w, 0, GROUP);
     client_subscribe(c, "wide");
@@ -195,7 +196,7 @@ static void assigned_partitions_take_room(void **state)
     assert_int_equal(join_group(w, 1, "another")->status, ERR_GROUP_FULL);
 }
 
-static void a_full_table_takes_who_says_no_more_than_before(void **state)
+static void test_full_table_accepts_rejoin_that_does_not_grow_it(void **state)
 {
     struct world *w = *state;
     struct client *c = world_client(w, 0, GROUP), *successor = world_client(w, 1, GROUP);
@@ -203,7 +204,7 @@ static void a_full_table_takes_who_says_no_more_than_before(void **state)
     client_subscribe(c, "orders");
     client_subscribe(successor, "orders");
     assert_int_equal(join_status(w, c), 0);
-    bound_table(w, 1);
+    limit_table(w, 1);
     assert_int_equal(join_status(w, c), 0);
     assert_int_equal(join_status(w, successor), 0);
     client_subscribe(successor, "more");
@@ -216,16 +217,16 @@ static void a_full_table_takes_who_says_no_more_than_before(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(commits_wait_for_a_step),
-        TEST(commits_of_others_partitions_are_refused),
-        TEST(commits_of_an_earlier_life_are_refused),
-        TEST(strangers_are_refused),
-        TEST(a_full_group_takes_nobody),
-        TEST(one_group_too_many_is_refused),
-        TEST(joins_under_way_take_room),
-        TEST(who_leaves_or_fails_to_join_makes_room),
-        TEST(assigned_partitions_take_room),
-        TEST(a_full_table_takes_who_says_no_more_than_before),
+        TEST(test_commit_during_transition_waits),
+        TEST(test_commit_for_unowned_partition_is_fenced),
+        TEST(test_commit_from_earlier_membership_is_fenced),
+        TEST(test_request_from_unknown_member_is_rejected),
+        TEST(test_join_to_full_group_is_rejected),
+        TEST(test_new_group_beyond_group_limit_is_rejected),
+        TEST(test_joins_in_flight_count_toward_table_limit),
+        TEST(test_leave_or_failed_join_frees_table_capacity),
+        TEST(test_assigned_partitions_count_toward_table_limit),
+        TEST(test_full_table_accepts_rejoin_that_does_not_grow_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Static members: a process that comes back under its instance id takes the place of the one before. */
+/* Tests static membership: a process that joins with an existing instance id replaces the previous one. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
 #include <setjmp.h>
@@ -15,7 +15,7 @@ static struct client *join_static(struct world *w, unsigned number, const char *
     return c;
 }
 
-static void a_static_member_restarts_unnoticed(void **state)
+static void test_static_member_restart_moves_no_partitions(void **state)
 {
     struct world *w = *state;
     struct client *other = join_static(w, 0, "a"), *before = join_static(w, 1, "b");
@@ -23,10 +23,10 @@ static void a_static_member_restarts_unnoticed(void **state)
     struct partition_set had;
     partition_set_copy(&had, &before->reading);
     client_disconnect(before);
-    world_settle(w, 5000); /* longer than the grace, shorter than the session */
+    world_settle(w, 5000); /* This exceeds the grace period but not the session timeout. */
     assert_int_equal(w->deaths, 0);
     unsigned moved = other->moved_in + other->moved_out;
-    struct client *after = join_static(w, 2, "b"); /* a new process, a new id */
+    struct client *after = join_static(w, 2, "b"); /* The restarted process has a new member id. */
     world_settle(w, 20);
     world_check_stable(w, GROUP);
     assert_true(partition_set_equal(&after->reading, &had));
@@ -35,7 +35,7 @@ static void a_static_member_restarts_unnoticed(void **state)
     partition_set_close(&had);
 }
 
-static void a_static_predecessor_is_fenced(void **state)
+static void test_replaced_static_member_is_fenced(void **state)
 {
     struct world *w = *state;
     struct client *before = join_static(w, 0, "a");
@@ -51,12 +51,12 @@ static void a_static_predecessor_is_fenced(void **state)
     assert_int_equal(before->lost, 1);
 }
 
-static void of_two_predecessors_in_one_step_the_second_stays(void **state)
+static void test_concurrent_joins_with_same_instance_id_keep_the_second(void **state)
 {
     struct world *w = *state;
     struct client *first = join_static(w, 0, "a"), *second = join_static(w, 1, "a");
     world_pass(w, 10);
-    assert_int_equal(w->step_count, 1);
+    assert_int_equal(w->transition_count, 1);
     world_commit(w, 0);
     client_read(first, true);
     client_read(second, true);
@@ -65,7 +65,7 @@ static void of_two_predecessors_in_one_step_the_second_stays(void **state)
     assert_null(world_member(w, first));
 }
 
-static void an_operator_removes_a_static_member(void **state)
+static void test_leave_by_instance_id_removes_static_member(void **state)
 {
     struct world *w = *state;
     struct client *c = join_static(w, 0, "a");
@@ -73,7 +73,7 @@ static void an_operator_removes_a_static_member(void **state)
     engine_leave(w->engine, GROUP, "", "a", NULL, w->time);
     world_run(w);
     world_commit(w, 0);
-    assert_int_equal(w->last_answer, 0);
+    assert_int_equal(w->last_status, 0);
     assert_null(world_member(w, c));
     client_read(c, true);
     assert_int_equal(c->lost, 1);
@@ -84,10 +84,10 @@ static void an_operator_removes_a_static_member(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_static_member_restarts_unnoticed),
-        TEST(a_static_predecessor_is_fenced),
-        TEST(of_two_predecessors_in_one_step_the_second_stays),
-        TEST(an_operator_removes_a_static_member),
+        TEST(test_static_member_restart_moves_no_partitions),
+        TEST(test_replaced_static_member_is_fenced),
+        TEST(test_concurrent_joins_with_same_instance_id_keep_the_second),
+        TEST(test_leave_by_instance_id_removes_static_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* What a group reads: patterns, topics that come, grow and go, and members with different ones. */
+/* Tests subscriptions: patterns, topics that are created, grown or deleted, and members with different
+ * topics. */
 #include "node/coordinator/native/engine_internal.h"
 #include "tests/unit/coordinator/helper_members.h"
 #include <setjmp.h>
@@ -9,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void patterns_pick_up_new_topics(void **state)
+static void test_pattern_subscription_includes_new_topics(void **state)
 {
     struct world *w = *state;
     world_add_topic(w, "__consumer_offsets", 4);
@@ -28,7 +29,7 @@ static void patterns_pick_up_new_topics(void **state)
     assert_true(w->clients[0].reading.count >= 7 && w->clients[1].reading.count >= 7);
 }
 
-static void patterns_are_matched_as_a_whole(void **state)
+static void test_pattern_must_match_entire_topic_name(void **state)
 {
     (void)state;
 
@@ -51,8 +52,8 @@ static Flotilla__MemberValue *member_value(const char *pattern)
     return flotilla__member_value__unpack(NULL, flotilla__member_value__pack(&value, bytes), bytes);
 }
 
-/* A thousand processes of one program: a pattern that is slow to match is matched once for all of them. */
-static void a_pattern_of_many_members_is_matched_once(void **state)
+/* A thousand members share one expensive pattern, which must be matched only once. */
+static void test_pattern_shared_by_many_members_is_matched_once(void **state)
 {
     enum { MANY = 1000, NAME_SIZE = 249 };
     static char names[MANY][NAME_SIZE + 1];
@@ -84,15 +85,15 @@ static void a_pattern_of_many_members_is_matched_once(void **state)
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from);
     engine_run(w->engine, &topics, w->time);
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to);
-    assert_true(to.tv_sec - from.tv_sec < 3); /* 30 ms, but for sanitizers */
-    assert_int_equal(w->step_count, 1);
-    assert_int_equal(engine_transition_records(w->steps[0])->count,
-                     1 + 2 * MANY); /* each has got something */
+    assert_true(to.tv_sec - from.tv_sec < 3); /* This takes 30 ms without sanitizers. */
+    assert_int_equal(w->transition_count, 1);
+    assert_int_equal(engine_transition_records(w->transitions[0])->count,
+                     1 + 2 * MANY); /* Every member has an assignment. */
     engine_connection_lost(&connection, w->time);
 }
 
-/* Each takes a while, and the loop has others to look after. */
-static void different_patterns_are_looked_up_one_by_one(void **state)
+/* Matching patterns is slow, so it must be split across loop iterations and must not delay other groups. */
+static void test_matching_many_patterns_does_not_delay_other_groups(void **state)
 {
     enum { TOPICS = 1000, MEMBERS = 4 };
     static char names[TOPICS][8];
@@ -118,20 +119,20 @@ static void different_patterns_are_looked_up_one_by_one(void **state)
     client_subscribe(other, names[0]);
     client_join(other);
     w->time.now_ms += ENGINE_BATCH_MS;
-    while (w->step_count < 2) {
-        assert_true(engine_run(w->engine, &topics, w->time) <= w->time.now_ms || w->step_count == 2);
+    while (w->transition_count < 2) {
+        assert_true(engine_run(w->engine, &topics, w->time) <= w->time.now_ms || w->transition_count == 2);
         if (++runs == 3)
-            assert_int_equal(w->step_count, 1); /* the other group's: it does not stand behind them */
+            assert_int_equal(w->transition_count, 1); /* The other group's transition has already started. */
     }
     assert_in_range(runs, MEMBERS, 100);
     w->should_yield = false;
-    while (w->step_count > 0)
+    while (w->transition_count > 0)
         world_commit(w, 0);
     for (unsigned i = 0; i < MEMBERS; i++)
         assert_int_equal(world_member(w, &w->clients[i])->share.target.count, TOPICS / 10);
 }
 
-static void partitions_are_added_while_running(void **state)
+static void test_added_partitions_are_assigned_without_revocation(void **state)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -145,7 +146,7 @@ static void partitions_are_added_while_running(void **state)
     }
 }
 
-static void each_topic_is_shared_by_its_subscribers(void **state)
+static void test_each_topic_is_spread_over_its_subscribers(void **state)
 {
     struct world *w = *state;
     world_add_topic(w, "audit", 6);
@@ -166,7 +167,7 @@ static void each_topic_is_shared_by_its_subscribers(void **state)
     world_check_stable(w, GROUP);
 }
 
-static void a_deleted_topic_is_let_go(void **state)
+static void test_partitions_of_deleted_topic_are_revoked(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -177,7 +178,7 @@ static void a_deleted_topic_is_let_go(void **state)
     assert_true(consumer_group_is_stable(group_table_find(&w->table, GROUP)));
 }
 
-static void the_assignor_of_the_oldest_counts(void **state)
+static void test_group_uses_assignor_of_oldest_member(void **state)
 {
     struct world *w = *state;
     for (unsigned i = 0; i < 3; i++) {
@@ -199,14 +200,14 @@ static void the_assignor_of_the_oldest_counts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(patterns_pick_up_new_topics),
-        TEST(patterns_are_matched_as_a_whole),
-        TEST(a_pattern_of_many_members_is_matched_once),
-        TEST(different_patterns_are_looked_up_one_by_one),
-        TEST(partitions_are_added_while_running),
-        TEST(each_topic_is_shared_by_its_subscribers),
-        TEST(a_deleted_topic_is_let_go),
-        TEST(the_assignor_of_the_oldest_counts),
+        TEST(test_pattern_subscription_includes_new_topics),
+        TEST(test_pattern_must_match_entire_topic_name),
+        TEST(test_pattern_shared_by_many_members_is_matched_once),
+        TEST(test_matching_many_patterns_does_not_delay_other_groups),
+        TEST(test_added_partitions_are_assigned_without_revocation),
+        TEST(test_each_topic_is_spread_over_its_subscribers),
+        TEST(test_partitions_of_deleted_topic_are_revoked),
+        TEST(test_group_uses_assignor_of_oldest_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

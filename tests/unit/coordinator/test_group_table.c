@@ -1,5 +1,4 @@
-/* The table of members: records, snapshots, and what stands in a log or a snapshot that nobody of ours has
- * written. */
+/* Tests the native group table with valid and corrupt records and snapshots. */
 #include "node/base/prng.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/coordinator/records.h"
@@ -96,7 +95,7 @@ static void apply_all(struct group_table *t, const struct group_records *r)
         assert_int_equal(apply_one(t, r, i), 0);
 }
 
-static void test_records_make_the_table(void **state)
+static void test_applied_records_populate_table(void **state)
 {
     (void)state;
     struct group_table t = {0};
@@ -117,7 +116,7 @@ static void test_records_make_the_table(void **state)
     group_records_close(&r);
 }
 
-static void test_null_values_remove(void **state)
+static void test_tombstone_removes_member_or_group(void **state)
 {
     (void)state;
     struct group_table t = {0};
@@ -131,7 +130,7 @@ static void test_null_values_remove(void **state)
     group_records_add(&gone, &group, NULL);
     assert_int_equal(apply_one(&t, &gone, 0), 0);
     assert_null(consumer_group_member(group_table_find(&t, "email"), "anna"));
-    assert_int_equal(apply_one(&t, &gone, 0), 0); /* once more: nothing to remove */
+    assert_int_equal(apply_one(&t, &gone, 0), 0); /* A repeated tombstone has no effect. */
     assert_int_equal(apply_one(&t, &gone, 1), 0);
     assert_null(group_table_find(&t, "email"));
     assert_non_null(group_table_find(&t, "audit"));
@@ -140,7 +139,7 @@ static void test_null_values_remove(void **state)
     group_table_clear(&t);
 }
 
-static void test_what_does_not_fit_changes_nothing(void **state)
+static void test_invalid_record_leaves_table_unchanged(void **state)
 {
     (void)state;
     struct group_table t = {0};
@@ -149,7 +148,7 @@ static void test_what_does_not_fit_changes_nothing(void **state)
     memset(long_id, 'x', sizeof(long_id) - 1);
     long_id[sizeof(long_id) - 1] = '\0';
     group_records_init(&r);
-    add_share(&r, "email", "stranger", 3);
+    add_share(&r, "email", "unknown", 3);
     add_member(&r, "email", long_id);
     add_member(&r, "email", "");
     add_group(&r, "", 1);
@@ -159,7 +158,7 @@ static void test_what_does_not_fit_changes_nothing(void **state)
     group_records_close(&r);
 }
 
-/* As it would be used: read, described, packed again. */
+/* Reads and packs the table as the coordinator would, to expose invalid state. */
 static void use(const struct group_table *t)
 {
     struct packed_groups packed;
@@ -178,7 +177,7 @@ static void garble(struct prng *random, unsigned char *bytes, size_t size)
         bytes[prng_below(random, size)] = (unsigned char)prng_below(random, 256);
 }
 
-static void test_garbled_records_are_survived(void **state)
+static void test_corrupt_records_leave_table_usable(void **state)
 {
     (void)state;
     struct prng random;
@@ -227,7 +226,7 @@ static int unpack_snapshot(struct group_table *t, const unsigned char *bytes, si
     return status;
 }
 
-static void test_garbled_snapshots_are_survived(void **state)
+static void test_corrupt_snapshot_leaves_table_usable_or_empty(void **state)
 {
     (void)state;
     struct prng random;
@@ -257,7 +256,7 @@ static void test_garbled_snapshots_are_survived(void **state)
     group_records_close(&r);
 }
 
-static void test_sets(void **state)
+static void test_partition_set_operations_return_expected_items(void **state)
 {
     (void)state;
     struct partition_set a = {0}, b = {0}, out = {0};
@@ -291,12 +290,12 @@ static void test_sets(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_records_make_the_table),
-        cmocka_unit_test(test_null_values_remove),
-        cmocka_unit_test(test_what_does_not_fit_changes_nothing),
-        cmocka_unit_test(test_garbled_records_are_survived),
-        cmocka_unit_test(test_garbled_snapshots_are_survived),
-        cmocka_unit_test(test_sets),
+        cmocka_unit_test(test_applied_records_populate_table),
+        cmocka_unit_test(test_tombstone_removes_member_or_group),
+        cmocka_unit_test(test_invalid_record_leaves_table_unchanged),
+        cmocka_unit_test(test_corrupt_records_leave_table_usable),
+        cmocka_unit_test(test_corrupt_snapshot_leaves_table_usable_or_empty),
+        cmocka_unit_test(test_partition_set_operations_return_expected_items),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Committed offsets: commits, the table they lead to, garbage, snapshots. The partition is a stand-in that
- * validates what is produced to it and hands it to the state machine. */
+/* Tests offset commits, the resulting table, malformed records and snapshots. A fake partition validates each
+ * produced batch and applies it to the state machine. */
 #include "node/base/prng.h"
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/offsets/offsets.h"
@@ -19,11 +19,11 @@ enum { HELD_MAX = 200 };
 struct partition {
     struct env *env;
     void *state;
-    int refuse; /* what produce answers when not 0 */
+    int reject_status; /* If nonzero, produce requests fail with this status. */
     unsigned batches;
     struct produce_req *req;
     struct env_task task;
-    bool holds; /* batches stay in flight */
+    bool holds; /* If true, batches stay in flight until commit_held. */
     struct held {
         struct produce_req *req;
         struct slice batch;
@@ -53,7 +53,7 @@ void *partition_state(const struct partition *p)
     return p->state;
 }
 
-/* Asked only about a partition that coordinates, which this one does not. */
+/* A stub that these tests never reach. */
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch)
 {
     (void)p;
@@ -92,7 +92,7 @@ static void commit_held(struct partition *p)
 static void on_produced(struct env_task *task)
 {
     struct partition *p = (struct partition *)((char *)task - offsetof(struct partition, task));
-    p->req->cb(p->req, p->refuse);
+    p->req->cb(p->req, p->reject_status);
 }
 
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
@@ -107,7 +107,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
         hold(p, req, batch);
         return;
     }
-    if (p->refuse == 0) {
+    if (p->reject_status == 0) {
         offsets_state_machine.apply(p->state, &header, batch);
         p->batches++;
     }
@@ -137,26 +137,26 @@ static int teardown(void **state)
 
 struct commit {
     struct offsets_commit_req req;
-    unsigned answers;
+    unsigned completions;
     int status;
 };
 
 static void on_committed(struct offsets_commit_req *req, int status)
 {
     struct commit *c = (struct commit *)req;
-    c->answers++;
+    c->completions++;
     c->status = status;
 }
 
 static int commit(struct partition *p, struct commit *c, const char *group,
                   const struct offset_commit *commits, size_t count)
 {
-    c->answers = 0;
+    c->completions = 0;
     offsets_commit(p, &c->req, group, commits, count, on_committed);
-    assert_int_equal(c->answers, 0); /* never from inside */
-    while (c->answers == 0)
+    assert_int_equal(c->completions, 0); /* The callback must not run inside the call. */
+    while (c->completions == 0)
         env_run_once(p->env, false);
-    assert_int_equal(c->answers, 1);
+    assert_int_equal(c->completions, 1);
     return c->status;
 }
 
@@ -190,7 +190,7 @@ static void on_found(void *data, const struct offset_commit *c)
     found->metadata[c->metadata_size] = '\0';
 }
 
-static struct found look_up(struct partition *p, const char *group, const uint8_t *topic_id)
+static struct found fetch_offsets(struct partition *p, const char *group, const uint8_t *topic_id)
 {
     static struct found found;
     found = (struct found){0};
@@ -200,48 +200,49 @@ static struct found look_up(struct partition *p, const char *group, const uint8_
 
 /* ---- tests ---- */
 
-static void test_commit_and_read_back(void **state)
+static void test_committed_offset_can_be_read_back(void **state)
 {
     struct partition *p = *state;
-    assert_int_equal(look_up(p, "email", NULL).count, 0);
+    assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
     assert_int_equal(commit_one(p, "email", one(1, 4, 1000, "where I was")), 0);
-    struct found found = look_up(p, "email", NULL);
+    struct found found = fetch_offsets(p, "email", NULL);
     assert_int_equal(found.count, 1);
     assert_int_equal(found.last.topic_id[0], 1);
     assert_int_equal(found.last.partition, 4);
     assert_int_equal(found.last.offset, 1000);
     assert_int_equal(found.last.leader_epoch, 5);
     assert_string_equal(found.metadata, "where I was");
-    assert_int_equal(look_up(p, "audit", NULL).count, 0);
+    assert_int_equal(fetch_offsets(p, "audit", NULL).count, 0);
 
-    assert_int_equal(commit_one(p, "email", one(1, 4, 7, NULL)), 0); /* back on purpose */
-    found = look_up(p, "email", NULL);
+    /* A commit may move the offset backwards. */
+    assert_int_equal(commit_one(p, "email", one(1, 4, 7, NULL)), 0);
+    found = fetch_offsets(p, "email", NULL);
     assert_int_equal(found.count, 1);
     assert_int_equal(found.last.offset, 7);
     assert_string_equal(found.metadata, "");
 }
 
-static void test_many_in_one_batch_and_by_topic(void **state)
+static void test_commit_of_several_topics_uses_one_batch(void **state)
 {
     struct partition *p = *state;
     struct offset_commit commits[] = {one(1, 0, 10, ""), one(1, 1, 11, ""), one(2, 0, 20, "")};
     struct commit c;
     assert_int_equal(commit(p, &c, "email", commits, 3), 0);
     assert_int_equal(p->batches, 1);
-    assert_int_equal(look_up(p, "email", NULL).count, 3);
-    assert_int_equal(look_up(p, "email", commits[0].topic_id).count, 2);
-    assert_int_equal(look_up(p, "email", commits[2].topic_id).last.offset, 20);
+    assert_int_equal(fetch_offsets(p, "email", NULL).count, 3);
+    assert_int_equal(fetch_offsets(p, "email", commits[0].topic_id).count, 2);
+    assert_int_equal(fetch_offsets(p, "email", commits[2].topic_id).last.offset, 20);
 }
 
-static void test_offset_zero_of_partition_zero(void **state)
+static void test_commit_with_all_zero_fields_is_stored(void **state)
 {
     struct partition *p = *state;
     struct offset_commit c = {.offset = 0};
     assert_int_equal(commit_one(p, "g", c), 0);
-    assert_int_equal(look_up(p, "g", NULL).count, 1);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, 1);
 }
 
-static void test_refusals(void **state)
+static void test_commit_beyond_limits_is_rejected(void **state)
 {
     struct partition *p = *state;
     char long_group[OFFSETS_GROUP_MAX + 2];
@@ -253,19 +254,19 @@ static void test_refusals(void **state)
     assert_int_equal(commit_one(p, long_group, one(1, 0, 1, "")), ERR_INVALID_GROUP);
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, long_metadata)), ERR_INVALID_ARGUMENT);
     assert_int_equal(commit(p, &c, "g", NULL, 0), ERR_INVALID_ARGUMENT);
-    assert_string_equal(c.req.message, "a commit has 1 to 10000 offsets, this one 0");
+    assert_string_equal(c.req.message, "a commit must have 1 to 10000 offsets, but this one has 0");
     struct offset_commit *many = calloc(OFFSETS_COMMIT_MAX + 1, sizeof *many);
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX + 1), ERR_INVALID_ARGUMENT);
     assert_int_equal(p->batches, 0);
 
-    long_group[OFFSETS_GROUP_MAX] = '\0'; /* the largest are fine */
+    long_group[OFFSETS_GROUP_MAX] = '\0'; /* Values exactly at the limits are accepted. */
     long_metadata[OFFSETS_METADATA_MAX] = '\0';
     assert_int_equal(commit_one(p, long_group, one(1, 0, 1, long_metadata)), 0);
-    assert_int_equal(look_up(p, long_group, NULL).count, 1);
+    assert_int_equal(fetch_offsets(p, long_group, NULL).count, 1);
     for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++)
         many[i] = one(3, i, i, NULL);
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), 0);
-    assert_int_equal(look_up(p, "g", NULL).count, OFFSETS_COMMIT_MAX);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, OFFSETS_COMMIT_MAX);
     for (uint32_t i = 0; i < OFFSETS_COMMIT_MAX; i++)
         many[i] = one(3, i, i, long_metadata);
     assert_int_equal(commit(p, &c, "g", many, OFFSETS_COMMIT_MAX), ERR_TOO_LARGE);
@@ -273,15 +274,15 @@ static void test_refusals(void **state)
     free(long_metadata);
 }
 
-static void test_refused_commit_changes_nothing(void **state)
+static void test_failed_commit_leaves_table_unchanged(void **state)
 {
     struct partition *p = *state;
-    p->refuse = ERR_NOT_LEADER;
+    p->reject_status = ERR_NOT_LEADER;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), ERR_NOT_LEADER);
-    assert_int_equal(look_up(p, "g", NULL).count, 0);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, 0);
 }
 
-/* ---- what else may stand in the log ---- */
+/* ---- tombstones and malformed records ---- */
 
 static void apply_record(struct partition *p, const void *key, size_t key_size, const void *value,
                          size_t value_size)
@@ -313,20 +314,20 @@ static size_t pack_key(const char *group, uint8_t topic, unsigned char *out)
     return flotilla__group_key__pack(&key, out);
 }
 
-static void test_null_value_removes(void **state)
+static void test_tombstone_removes_offset(void **state)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
     assert_int_equal(commit_one(p, "g", one(2, 0, 2, "")), 0);
     unsigned char key[100];
     apply_record(p, key, pack_key("g", 1, key), NULL, 0);
-    assert_int_equal(look_up(p, "g", NULL).count, 1);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, 1);
     apply_record(p, key, pack_key("g", 2, key), NULL, 0);
-    apply_record(p, key, pack_key("nobody", 2, key), NULL, 0);
-    assert_int_equal(look_up(p, "g", NULL).count, 0);
+    apply_record(p, key, pack_key("unknown", 2, key), NULL, 0);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, 0);
 }
 
-static void test_garbage_is_skipped(void **state)
+static void test_malformed_record_is_skipped(void **state)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
@@ -334,69 +335,70 @@ static void test_garbage_is_skipped(void **state)
     size_t key_size = pack_key("g", 1, key);
     apply_record(p, NULL, 0, "value", 5);
     apply_record(p, "\xff\xff\xff", 3, "", 0);
-    apply_record(p, "", 0, "", 0);             /* no group, no topic */
-    apply_record(p, key, key_size, "\xff", 1); /* a value that doesn't parse */
+    apply_record(p, "", 0, "", 0);             /* The key has no group and no topic. */
+    apply_record(p, key, key_size, "\xff", 1); /* The value is malformed. */
     static uint8_t metadata[OFFSETS_METADATA_MAX_BYTES + 1], value[sizeof(metadata) + 100];
     Flotilla__OffsetValue too_large = FLOTILLA__OFFSET_VALUE__INIT;
     too_large.metadata = (ProtobufCBinaryData){sizeof(metadata), metadata};
     apply_record(p, key, key_size, value, flotilla__offset_value__pack(&too_large, value));
-    assert_int_equal(look_up(p, "g", NULL).last.offset, 1);
-    assert_int_equal(look_up(p, "g", NULL).count, 1);
+    assert_int_equal(fetch_offsets(p, "g", NULL).last.offset, 1);
+    assert_int_equal(fetch_offsets(p, "g", NULL).count, 1);
 }
 
-/* Else the state of the partition would grow beyond what a replica that is behind can be sent. */
-enum { AT_ONCE = 200, KEPT_MAX = 48 << 20 };
+/* The table must stay within the largest snapshot that can be sent to a lagging replica. */
+enum { OFFSETS_PER_COMMIT = 200, SNAPSHOT_MAX_BYTES = 48 << 20 };
 
-static void assert_kept_in_bounds(struct partition *p)
+static void assert_snapshot_within_limit(struct partition *p)
 {
     struct bytes snapshot;
     bytes_init(&snapshot);
     offsets_state_machine.snapshot(p->state, &snapshot);
-    assert_in_range(snapshot.size, KEPT_MAX / 2, KEPT_MAX);
+    assert_in_range(snapshot.size, SNAPSHOT_MAX_BYTES / 2, SNAPSHOT_MAX_BYTES);
     bytes_close(&snapshot);
 }
 
-static void test_so_much_is_kept(void **state)
+static void test_full_table_rejects_new_offsets(void **state)
 {
     struct partition *p = *state;
     struct commit c;
-    struct offset_commit commits[AT_ONCE];
+    struct offset_commit commits[OFFSETS_PER_COMMIT];
     char metadata[OFFSETS_METADATA_MAX + 1] = "";
     uint32_t count = 0;
     int status = 0;
     memset(metadata, 'm', OFFSETS_METADATA_MAX);
-    while (status == 0 && count < KEPT_MAX / OFFSETS_METADATA_MAX) {
-        for (unsigned i = 0; i < AT_ONCE; i++)
+    while (status == 0 && count < SNAPSHOT_MAX_BYTES / OFFSETS_METADATA_MAX) {
+        for (unsigned i = 0; i < OFFSETS_PER_COMMIT; i++)
             commits[i] = one(1, count++, 1, metadata);
-        status = commit(p, &c, "g", commits, AT_ONCE);
+        status = commit(p, &c, "g", commits, OFFSETS_PER_COMMIT);
     }
     assert_int_equal(status, ERR_TOO_LARGE);
     assert_int_equal(commit_one(p, "other", one(1, 0, 1, "")), ERR_TOO_LARGE);
-    assert_int_equal(commit_one(p, "g", one(1, 0, 2, metadata)), 0); /* who is there goes on */
-    assert_kept_in_bounds(p);
+    /* Existing offsets can still be updated. */
+    assert_int_equal(commit_one(p, "g", one(1, 0, 2, metadata)), 0);
+    assert_snapshot_within_limit(p);
 }
 
-static void test_commits_in_flight_count(void **state)
+static void test_commits_in_flight_count_toward_table_limit(void **state)
 {
     enum { COMMITS = 100 };
     struct partition *p = *state;
     struct commit commits[COMMITS] = {0};
-    struct offset_commit offsets[AT_ONCE];
+    struct offset_commit offsets[OFFSETS_PER_COMMIT];
     char metadata[OFFSETS_METADATA_MAX + 1] = "";
     memset(metadata, 'm', OFFSETS_METADATA_MAX);
     p->holds = true;
     for (unsigned c = 0; c < COMMITS; c++) {
-        for (unsigned i = 0; i < AT_ONCE; i++)
-            offsets[i] = one(1, c * AT_ONCE + i, 1, metadata);
-        offsets_commit(p, &commits[c].req, "g", offsets, AT_ONCE, on_committed);
+        for (unsigned i = 0; i < OFFSETS_PER_COMMIT; i++)
+            offsets[i] = one(1, c * OFFSETS_PER_COMMIT + i, 1, metadata);
+        offsets_commit(p, &commits[c].req, "g", offsets, OFFSETS_PER_COMMIT, on_committed);
         env_run_once(p->env, false);
     }
     commit_held(p);
     for (unsigned c = 0; c < COMMITS; c++)
-        assert_int_equal(commits[c].answers, 1);
+        assert_int_equal(commits[c].completions, 1);
     assert_int_equal(commits[COMMITS - 1].status, ERR_OVERLOADED);
     assert_int_equal(commit_one(p, "other", one(1, 0, 1, "")), ERR_TOO_LARGE);
-    assert_kept_in_bounds(p);
+    assert_snapshot_within_limit(p);
 }
 
 /* ---- snapshot ---- */
@@ -421,7 +423,7 @@ static void test_snapshot_negative_offset_and_binary_metadata_are_kept(void **st
     c.metadata_size = 3;
     assert_int_equal(commit_one(p, "", c), 0);
     copy_through_snapshot(p);
-    struct found found = look_up(p, "", NULL);
+    struct found found = fetch_offsets(p, "", NULL);
     assert_int_equal(found.count, 1);
     assert_int_equal(found.last.offset, -2);
     assert_int_equal(found.last.metadata_size, 3);
@@ -452,24 +454,24 @@ static void test_metadata_limit_counts_utf16_code_units(void **state)
     }
 }
 
-static void test_snapshot_round_trip(void **state)
+static void test_snapshot_round_trip_preserves_offsets(void **state)
 {
     struct partition *p = *state;
-    copy_through_snapshot(p); /* the empty one */
+    copy_through_snapshot(p); /* Start with an empty table. */
     assert_int_equal(commit_one(p, "email", one(1, 4, 1000, "m")), 0);
     assert_int_equal(commit_one(p, "audit", one(2, 0, 0, NULL)), 0);
     copy_through_snapshot(p);
-    struct found found = look_up(p, "email", NULL);
+    struct found found = fetch_offsets(p, "email", NULL);
     assert_int_equal(found.count, 1);
     assert_int_equal(found.last.offset, 1000);
     assert_int_equal(found.last.leader_epoch, 5);
     assert_string_equal(found.metadata, "m");
-    assert_int_equal(look_up(p, "audit", NULL).count, 1);
+    assert_int_equal(fetch_offsets(p, "audit", NULL).count, 1);
     assert_int_equal(offsets_state_machine.restore(p->state, NULL, 0), 0);
-    assert_int_equal(look_up(p, "email", NULL).count, 0);
+    assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
 }
 
-static void test_garbage_snapshot_leaves_it_empty(void **state)
+static void test_truncated_snapshot_leaves_table_empty(void **state)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
@@ -478,12 +480,12 @@ static void test_garbage_snapshot_leaves_it_empty(void **state)
     offsets_state_machine.snapshot(p->state, &snapshot);
     for (size_t size = 1; size < snapshot.size; size++) {
         assert_int_equal(offsets_state_machine.restore(p->state, snapshot.data, size), ERR_CORRUPT);
-        assert_int_equal(look_up(p, "g", NULL).count, 0);
+        assert_int_equal(fetch_offsets(p, "g", NULL).count, 0);
     }
     bytes_close(&snapshot);
 }
 
-/* ---- random: table against an array ---- */
+/* ---- random commits, checked against a model ---- */
 
 enum { GROUPS = 5, TOPICS = 4, PARTITIONS = 6, STEPS = 3000 };
 
@@ -499,7 +501,7 @@ static void on_wanted(void *data, const struct offset_commit *c)
         wanted->offset = c->offset;
 }
 
-/* -1: none. */
+/* Returns the committed offset, or -1 if there is none. */
 static int64_t offset_of(struct partition *p, const char *group, uint8_t topic, uint32_t partition)
 {
     struct offset_commit key = one(topic, partition, 0, NULL);
@@ -508,7 +510,7 @@ static int64_t offset_of(struct partition *p, const char *group, uint8_t topic, 
     return wanted.offset;
 }
 
-static void test_random_commits(void **state)
+static void test_random_commits_match_model(void **state)
 {
     struct partition *p = *state;
     struct prng random;
@@ -549,15 +551,15 @@ static const struct engine_topics *no_topics(void *data, uint64_t *version)
     return NULL;
 }
 
-static void wait_a_moment(struct partition *p)
+static void wait_for_clock_tick(struct partition *p)
 {
     int64_t now_ms = env_wall_ms(p->env);
     while (env_wall_ms(p->env) <= now_ms)
         env_run_once(p->env, false);
 }
 
-/* The table does not know yet that the group is used again. */
-static void test_a_commit_under_way_is_not_expired(void **state)
+/* While the commit is in flight, the table still shows the group as unused. */
+static void test_group_with_commit_in_flight_is_not_expired(void **state)
 {
     struct partition *p = *state;
     struct metrics metrics;
@@ -573,19 +575,19 @@ static void test_a_commit_under_way_is_not_expired(void **state)
     struct commit again;
     struct offset_commit offset = one(1, 0, 8, "");
     assert_int_equal(commit_one(p, "rare", one(1, 0, 7, "")), 0);
-    wait_a_moment(p);
+    wait_for_clock_tick(p);
     p->holds = true;
-    again.answers = 0;
+    again.completions = 0;
     offsets_commit(p, &again.req, "rare", &offset, 1, on_committed);
     env_run_once(p->env, false);
     coordinator_expire(coordinator_of(p));
     commit_held(p);
-    wait_a_moment(p);
-    assert_int_equal(again.answers, 1);
-    assert_int_equal(look_up(p, "rare", NULL).last.offset, 8);
-    coordinator_expire(coordinator_of(p)); /* nobody uses it now */
-    wait_a_moment(p);
-    assert_int_equal(look_up(p, "rare", NULL).count, 0);
+    wait_for_clock_tick(p);
+    assert_int_equal(again.completions, 1);
+    assert_int_equal(fetch_offsets(p, "rare", NULL).last.offset, 8);
+    coordinator_expire(coordinator_of(p)); /* The group is now unused and expires. */
+    wait_for_clock_tick(p);
+    assert_int_equal(fetch_offsets(p, "rare", NULL).count, 0);
 
     machine->destroy(p->state);
     p->state = offsets_state_machine.create(NULL, p);
@@ -593,7 +595,7 @@ static void test_a_commit_under_way_is_not_expired(void **state)
     metrics_close(&metrics);
 }
 
-static void test_partition_of_a_group(void **state)
+static void test_group_maps_to_partition_by_crc32c(void **state)
 {
     (void)state;
     assert_int_equal(offsets_partition_for("email", 16), crc32c(0, "email", 5) % 16);
@@ -605,22 +607,22 @@ static void test_partition_of_a_group(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_commit_and_read_back),
-        TEST(test_many_in_one_batch_and_by_topic),
-        TEST(test_offset_zero_of_partition_zero),
-        TEST(test_refusals),
-        TEST(test_refused_commit_changes_nothing),
-        TEST(test_so_much_is_kept),
-        TEST(test_commits_in_flight_count),
-        TEST(test_null_value_removes),
-        TEST(test_garbage_is_skipped),
-        TEST(test_snapshot_round_trip),
+        TEST(test_committed_offset_can_be_read_back),
+        TEST(test_commit_of_several_topics_uses_one_batch),
+        TEST(test_commit_with_all_zero_fields_is_stored),
+        TEST(test_commit_beyond_limits_is_rejected),
+        TEST(test_failed_commit_leaves_table_unchanged),
+        TEST(test_full_table_rejects_new_offsets),
+        TEST(test_commits_in_flight_count_toward_table_limit),
+        TEST(test_tombstone_removes_offset),
+        TEST(test_malformed_record_is_skipped),
+        TEST(test_snapshot_round_trip_preserves_offsets),
         TEST(test_snapshot_negative_offset_and_binary_metadata_are_kept),
         TEST(test_metadata_limit_counts_utf16_code_units),
-        TEST(test_garbage_snapshot_leaves_it_empty),
-        TEST(test_random_commits),
-        TEST(test_a_commit_under_way_is_not_expired),
-        TEST(test_partition_of_a_group),
+        TEST(test_truncated_snapshot_leaves_table_empty),
+        TEST(test_random_commits_match_model),
+        TEST(test_group_with_commit_in_flight_is_not_expired),
+        TEST(test_group_maps_to_partition_by_crc32c),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

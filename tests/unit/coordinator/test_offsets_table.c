@@ -1,4 +1,4 @@
-/* The table's snapshot is written by hand: byte for byte what protobuf-c makes of the same entries. */
+/* Tests that the hand-written snapshot encoder produces the same bytes as protobuf-c. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -50,7 +50,7 @@ static void check_against_protobuf(const struct offsets_table *t, size_t entries
     bytes_close(&by_hand);
 }
 
-static void test_edges(void **state)
+static void test_snapshot_with_extreme_values_matches_protobuf(void **state)
 {
     struct offsets_table *t = offsets_table_create();
     char longest[OFFSETS_METADATA_MAX + 1], name[OFFSETS_GROUP_MAX + 1];
@@ -71,13 +71,13 @@ static void test_edges(void **state)
     offsets_table_destroy(t);
 }
 
-/* Of any magnitude. */
-static uint64_t some(struct prng *p, unsigned bits)
+/* Returns a random number with a random width of up to `bits` bits. */
+static uint64_t random_number(struct prng *p, unsigned bits)
 {
     return prng_next(p) >> (64 - 1 - prng_below(p, bits));
 }
 
-static void test_random_entries(void **state)
+static void test_snapshot_with_random_entries_matches_protobuf(void **state)
 {
     struct offsets_table *t = offsets_table_create();
     struct prng p;
@@ -89,7 +89,8 @@ static void test_random_entries(void **state)
         size_t size = prng_below(&p, 2) == 0 ? 0 : prng_below(&p, sizeof(metadata));
         memset(metadata, 'x', size);
         metadata[size] = '\0';
-        set(t, group, i, (int64_t)some(&p, 63), (int32_t)prng_next(&p), metadata, (int64_t)some(&p, 63));
+        set(t, group, i, (int64_t)random_number(&p, 63), (int32_t)prng_next(&p), metadata,
+            (int64_t)random_number(&p, 63));
     }
     check_against_protobuf(t, ENTRIES);
     offsets_table_destroy(t);
@@ -98,8 +99,8 @@ static void test_random_entries(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_edges),
-        cmocka_unit_test(test_random_entries),
+        cmocka_unit_test(test_snapshot_with_extreme_values_matches_protobuf),
+        cmocka_unit_test(test_snapshot_with_random_entries_matches_protobuf),
     };
-    return cmocka_run_group_tests_name("group/offsets_table", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("coordinator/offsets_table", tests, NULL, NULL);
 }

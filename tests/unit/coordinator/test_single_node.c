@@ -1,5 +1,5 @@
-/* The broker and the offsets over real consensus, storage and disk: one node, one replica per partition. What
- * was acknowledged is there after a restart, repeats are recognised across it, and committed offsets too. */
+/* Tests the broker and the offsets on one node with real consensus, storage and disk. Acknowledged records,
+ * duplicate detection and committed offsets must all survive a restart. */
 #include "tests/unit/coordinator/single_node.h"
 
 #include "node/base/memory.h"
@@ -24,7 +24,7 @@ static int remove_directory(void **state)
     return status;
 }
 
-static void test_restart(void **state)
+static void test_restart_preserves_records_producers_and_offsets(void **state)
 {
     struct node n;
     node_open(&n, *state);
@@ -32,7 +32,7 @@ static void test_restart(void **state)
     produce_range(&n, 50, 55, ACKS_LEADER);
     produce_range(&n, 55, 60, ACKS_NONE);
     assert_holds_records(&n, 600);
-    assert_repeat_is_recognised(&n, 59);
+    assert_duplicate_is_detected(&n, 59);
     assert_int_equal(list_offset(&n, OFFSET_END), 600);
     assert_int_equal(list_offset(&n, OFFSET_START), 0);
     assert_int_equal(list_offset(&n, 1000000 + 123), 123);
@@ -41,13 +41,12 @@ static void test_restart(void **state)
     commit_offsets(&n, "email", 1, 200);
     node_close(&n, false);
 
-    for (int restart = 1; restart <= 3;
-         restart++) { /* the first rewrites nothing, later ones add a term each */
+    for (int restart = 1; restart <= 3; restart++) { /* Each restart begins a new term. */
         node_open(&n, *state);
         assert_holds_records(&n, 600 + (restart - 1) * 10);
         assert_int_equal(committed_offset(&n, "email"), 200 + restart - 1);
-        assert_repeat_is_recognised(&n, 58 + restart); /* the last batch of the earlier life */
-        assert_repeat_is_recognised(&n, 56 + restart);
+        assert_duplicate_is_detected(&n, 58 + restart); /* This is the last batch before the restart. */
+        assert_duplicate_is_detected(&n, 56 + restart);
         produce_range(&n, 59 + restart, 60 + restart, ACKS_ALL);
         commit_offsets(&n, "email", 1, 200 + restart);
         assert_int_equal(list_offset(&n, OFFSET_END), 600 + restart * 10);
@@ -55,31 +54,32 @@ static void test_restart(void **state)
     }
 }
 
-static void test_many_batches_through_snapshots(void **state)
+static void test_restart_from_snapshot_preserves_state(void **state)
 {
     struct node n;
     node_open(&n, *state);
     int32_t number = 0;
     for (int round = 0; round < 3; round++) {
-        produce_range(&n, number, number + 300, ACKS_ALL); /* several times the entries' memory */
+        /* This is several times the entry memory limit. */
+        produce_range(&n, number, number + 300, ACKS_ALL);
         number += 300;
         commit_offsets(&n, "email", 1, number);
         assert_true(raft_group_snapshot_index(partition_group(orders(&n))) > 0);
         node_close(&n, false);
         node_open(&n, *state);
         assert_holds_records(&n, number * RECORDS_PER_BATCH);
-        assert_repeat_is_recognised(&n, number - 1);
-        assert_repeat_is_recognised(&n, number - 5);
+        assert_duplicate_is_detected(&n, number - 1);
+        assert_duplicate_is_detected(&n, number - 5);
         assert_int_equal(committed_offset(&n, "email"), number);
     }
     node_close(&n, false);
 }
 
-static void test_retention_by_size(void **state)
+static void test_retention_by_size_advances_log_start_offset(void **state)
 {
     struct node n;
     node_open(&n, *state);
-    produce_range(&n, 0, 600, ACKS_ALL); /* about ten segments */
+    produce_range(&n, 0, 600, ACKS_ALL); /* This fills about ten segments. */
     n.orders.config.retention_bytes = 128 * 1024;
     broker_replica_callbacks.configure(n.broker, &n.orders, &n.orders_partition);
     uint64_t before = log_size_bytes(raft_group_log(partition_group(orders(&n))));
@@ -92,14 +92,14 @@ static void test_retention_by_size(void **state)
     fetch_from(&n, &f, start - 1);
     assert_int_equal(f.status, ERR_OFFSET_OUT_OF_RANGE);
     node_close(&n, false);
-    node_open(&n, *state); /* what was trimmed stays away, the rest stays */
+    node_open(&n, *state); /* The log start offset and the remaining records survive a restart. */
     WAIT_FOR(&n, partition_high_watermark(orders(&n)) == 6000);
     assert_int_equal(partition_start_offset(orders(&n)), start);
     node_close(&n, false);
 }
 
-/* What a group has committed in its life is many times what its offsets are. */
-static void test_offsets_are_compacted(void **state)
+/* The history of commits is much larger than the current offsets, and must be trimmed from the log. */
+static void test_offsets_log_after_many_commits_is_trimmed(void **state)
 {
     enum { PARTITIONS = 1000, COMMITS = 100, COMMIT_BYTES_MIN = 50000, LOG_BYTES_MAX = 2500000 };
     struct node n;
@@ -107,7 +107,8 @@ static void test_offsets_are_compacted(void **state)
     for (int64_t i = 1; i <= COMMITS; i++)
         commit_offsets(&n, "email", PARTITIONS, i);
     assert_int_equal(partition_end_offset(coordinator(&n)), PARTITIONS * COMMITS);
-    _Static_assert(LOG_BYTES_MAX * 2 <= COMMIT_BYTES_MIN * COMMITS, "not all of it may be left");
+    _Static_assert(LOG_BYTES_MAX * 2 <= COMMIT_BYTES_MIN * COMMITS,
+                   "the limit must be well below the size of all commits");
     WAIT_FOR(&n, (broker_retain(n.broker),
                   log_size_bytes(raft_group_log(partition_group(coordinator(&n)))) < LOG_BYTES_MAX));
     assert_true(partition_start_offset(coordinator(&n)) > 0);
@@ -119,7 +120,7 @@ static void test_offsets_are_compacted(void **state)
     node_close(&n, false);
 }
 
-static void test_erased_replica_leaves_nothing(void **state)
+static void test_erased_replica_leaves_no_files(void **state)
 {
     struct node n;
     node_open(&n, *state);
@@ -137,7 +138,8 @@ static void test_erased_replica_leaves_nothing(void **state)
 
 /* ---- kill -9 ---- */
 
-/* In a process of its own: one batch after the other, each reported once it is acknowledged, until killed. */
+/* Runs in a child process until it is killed. Produces one batch at a time and writes its number to `report`
+ * once it is acknowledged. */
 static _Noreturn void produce_for_ever(const char *directory, int32_t from, int report)
 {
     struct node n;
@@ -173,7 +175,7 @@ static int32_t run_and_kill(const char *directory, int32_t from, int32_t until)
     return acknowledged;
 }
 
-static void test_kill_loses_nothing_and_repeats_nothing(void **state)
+static void test_sigkill_loses_and_duplicates_no_acknowledged_records(void **state)
 {
     int32_t next = 0;
     for (int round = 1; round <= 3; round++) {
@@ -182,9 +184,10 @@ static void test_kill_loses_nothing_and_repeats_nothing(void **state)
         node_open(&n, *state);
         int64_t high_watermark = partition_high_watermark(orders(&n));
         assert_true(high_watermark >= (acknowledged + 1) * RECORDS_PER_BATCH);
-        assert_true(high_watermark <= (acknowledged + 2) * RECORDS_PER_BATCH); /* one was on its way */
+        /* One more batch may have been in flight. */
+        assert_true(high_watermark <= (acknowledged + 2) * RECORDS_PER_BATCH);
         assert_holds_records(&n, high_watermark);
-        assert_repeat_is_recognised(&n, acknowledged);
+        assert_duplicate_is_detected(&n, acknowledged);
         next = (int32_t)(high_watermark / RECORDS_PER_BATCH);
         produce_range(&n, next, next + 1, ACKS_ALL);
         next++;
@@ -197,12 +200,12 @@ static void test_kill_loses_nothing_and_repeats_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_restart),
-        TEST(test_many_batches_through_snapshots),
-        TEST(test_retention_by_size),
-        TEST(test_offsets_are_compacted),
-        TEST(test_erased_replica_leaves_nothing),
-        TEST(test_kill_loses_nothing_and_repeats_nothing),
+        TEST(test_restart_preserves_records_producers_and_offsets),
+        TEST(test_restart_from_snapshot_preserves_state),
+        TEST(test_retention_by_size_advances_log_start_offset),
+        TEST(test_offsets_log_after_many_commits_is_trimmed),
+        TEST(test_erased_replica_leaves_no_files),
+        TEST(test_sigkill_loses_and_duplicates_no_acknowledged_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Builds, validates and forges record batches for tests. */
 #include "tests/unit/proto/helper_batch.h"
 #include "proto/crc32c.h"
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* cmocka wants these headers before its own. */
+/* Includes cmocka together with the standard headers that must precede it. */
 #ifndef TESTS_PROTO_HELPER_CMOCKA_H
 #define TESTS_PROTO_HELPER_CMOCKA_H
 

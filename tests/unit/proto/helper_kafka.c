@@ -1,3 +1,4 @@
+/* Reads the golden Kafka messages and generates random ones. */
 #include "tests/unit/proto/helper_kafka.h"
 #include "node/base/assert.h"
 #include "tests/unit/proto/helper_random.h"

@@ -1,4 +1,4 @@
-/* What tests of the Kafka codec share: golden files, and messages with random content. */
+/* Helpers for the Kafka codec tests: golden files and random messages. */
 #ifndef TESTS_PROTO_HELPER_KAFKA_H
 #define TESTS_PROTO_HELPER_KAFKA_H
 
@@ -13,7 +13,8 @@ struct golden {
     const struct kafka_api *api;
     enum kafka_direction direction;
     int16_t version;
-    bool filled; /* every field from its name; else defaults, and nulls where there may be some */
+    /* True if each field's value derives from its name; otherwise fields are defaults or nulls. */
+    bool filled;
     const unsigned char *data;
     size_t size;
 };
@@ -21,10 +22,10 @@ struct golden {
 /* Calls `check` with every golden message of every API; returns their number. */
 size_t golden_each(void (*check)(const struct golden *g, void *data), void *data);
 
-/* What was encoded; an empty one has no memory. */
+/* Returns true if the buffer's contents equal `data`. Handles an empty buffer, whose pointer is NULL. */
 bool bytes_hold(const struct bytes *b, const void *data, size_t size);
 
-/* A message of `type` as `version` has it, its arrays and texts in the arena. */
+/* Returns a message of `type` with random values in the fields of `version`, allocated in the arena. */
 void *kafka_random(struct prng *p, const struct kafka_type *type, int16_t version, struct arena *arena);
 
 #endif

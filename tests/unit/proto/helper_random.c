@@ -1,3 +1,4 @@
+/* Seeds the random generator and fills buffers with random bytes. */
 #include "tests/unit/proto/helper_random.h"
 #include "tests/unit/seed.h"
 #include <stdio.h>

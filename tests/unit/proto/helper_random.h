@@ -1,4 +1,4 @@
-/* Randomness for tests: the seed is printed, and SEED=<number> in the environment replays a run. */
+/* Random data for tests. The seed is printed, and setting SEED=<number> in the environment replays a run. */
 #ifndef TESTS_PROTO_HELPER_RANDOM_H
 #define TESTS_PROTO_HELPER_RANDOM_H
 

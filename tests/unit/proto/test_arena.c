@@ -1,3 +1,4 @@
+/* Tests the arena allocator. */
 #include "proto/arena.h"
 #include "proto/client.pb-c.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -7,26 +8,26 @@
 
 enum { LIMIT = 64 * 1024 };
 
-static void allocations_are_aligned_and_apart(void **state)
+static void test_allocations_are_aligned_and_do_not_overlap(void **state)
 {
     (void)state;
     struct arena a;
-    unsigned char *pieces[200];
+    unsigned char *chunks[200];
 
     arena_init(&a, LIMIT);
     for (size_t i = 0; i < 200; i++) {
-        pieces[i] = arena_alloc(&a, i);
-        assert_non_null(pieces[i]);
-        assert_int_equal((uintptr_t)pieces[i] % alignof(max_align_t), 0);
-        memset(pieces[i], (int)i, i);
+        chunks[i] = arena_alloc(&a, i);
+        assert_non_null(chunks[i]);
+        assert_int_equal((uintptr_t)chunks[i] % alignof(max_align_t), 0);
+        memset(chunks[i], (int)i, i);
     }
     for (size_t i = 0; i < 200; i++)
         for (size_t k = 0; k < i; k++)
-            assert_int_equal(pieces[i][k], i);
+            assert_int_equal(chunks[i][k], i);
     arena_close(&a);
 }
 
-static void the_limit_holds(void **state)
+static void test_allocation_beyond_limit_fails(void **state)
 {
     (void)state;
     struct arena a;
@@ -44,7 +45,7 @@ static void the_limit_holds(void **state)
     assert_int_equal(a.allocated_bytes, 0);
 }
 
-static void a_reset_keeps_one_small_block(void **state)
+static void test_reset_keeps_one_small_block(void **state)
 {
     (void)state;
     struct arena a;
@@ -59,7 +60,7 @@ static void a_reset_keeps_one_small_block(void **state)
     arena_close(&a);
 }
 
-static void strings_are_terminated(void **state)
+static void test_strndup_returns_terminated_copy(void **state)
 {
     (void)state;
     struct arena a;
@@ -71,7 +72,7 @@ static void strings_are_terminated(void **state)
     arena_close(&a);
 }
 
-static void messages_unpack_into_it(void **state)
+static void test_protobuf_message_unpacks_into_arena(void **state)
 {
     (void)state;
     struct arena a;
@@ -92,8 +93,8 @@ static void messages_unpack_into_it(void **state)
     arena_close(&a);
 }
 
-/* 2 bytes on the wire, some 100 in memory, a million times. */
-static void a_message_that_explodes_is_refused(void **state)
+/* Each of a million sub-messages takes 2 bytes on the wire and about 100 in memory. */
+static void test_message_expanding_beyond_limit_is_rejected(void **state)
 {
     (void)state;
     enum { SIZE = 2000000, OFFSETS_FIELD = 0x12 };
@@ -112,12 +113,12 @@ static void a_message_that_explodes_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(allocations_are_aligned_and_apart),
-        cmocka_unit_test(the_limit_holds),
-        cmocka_unit_test(a_reset_keeps_one_small_block),
-        cmocka_unit_test(strings_are_terminated),
-        cmocka_unit_test(messages_unpack_into_it),
-        cmocka_unit_test(a_message_that_explodes_is_refused),
+        cmocka_unit_test(test_allocations_are_aligned_and_do_not_overlap),
+        cmocka_unit_test(test_allocation_beyond_limit_fails),
+        cmocka_unit_test(test_reset_keeps_one_small_block),
+        cmocka_unit_test(test_strndup_returns_terminated_copy),
+        cmocka_unit_test(test_protobuf_message_unpacks_into_arena),
+        cmocka_unit_test(test_message_expanding_beyond_limit_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

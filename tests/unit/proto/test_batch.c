@@ -1,3 +1,4 @@
+/* Tests building, validating and reading record batches. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -24,7 +25,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void every_codec_makes_a_valid_batch(void **state)
+static void test_builder_with_each_codec_makes_valid_batch(void **state)
 {
     struct bytes *batch = *state;
 
@@ -46,7 +47,7 @@ static void every_codec_makes_a_valid_batch(void **state)
     }
 }
 
-static void what_does_not_compress_stays_plain(void **state)
+static void test_incompressible_batch_stays_uncompressed(void **state)
 {
     struct bytes *batch = *state;
 
@@ -60,7 +61,7 @@ static void what_does_not_compress_stays_plain(void **state)
     }
 }
 
-static void a_builder_is_reusable_and_appends(void **state)
+static void test_builder_after_reset_appends_valid_batch(void **state)
 {
     struct bytes *batch = *state;
     struct batch_options options = {BATCH_ZSTD, 0, 77, 3, 1000};
@@ -85,7 +86,7 @@ static void a_builder_is_reusable_and_appends(void **state)
     batch_builder_close(&b);
 }
 
-static void finishing_into_gives_the_same_bytes(void **state)
+static void test_finish_into_produces_same_bytes_as_finish(void **state)
 {
     struct bytes *batch = *state;
     struct bytes into;
@@ -95,7 +96,7 @@ static void finishing_into_gives_the_same_bytes(void **state)
     bytes_init(&into);
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
         struct batch_options options = {(enum batch_codec)codec, 0, 77, 3, 1000};
-        for (int count = 1; count <= 100; count += 99) { /* one record does not compress */
+        for (int count = 1; count <= 100; count += 99) { /* A single record does not compress. */
             for (int i = 0; i < count; i++)
                 batch_builder_add(&b, 5000, NULL, 0, "vvvvvvvvvvvvvvvvvvvvvvvv", 24, NULL, 0);
             bytes_clear(batch);
@@ -112,7 +113,7 @@ static void finishing_into_gives_the_same_bytes(void **state)
     batch_builder_close(&b);
 }
 
-static void sizes_are_what_was_announced(void **state)
+static void test_batch_size_matches_builder_estimates(void **state)
 {
     struct bytes *batch = *state;
     const struct record_header headers[] = {{"k", 1, NULL, 0}, {"", 0, (const unsigned char *)"value", 5}};
@@ -131,9 +132,9 @@ static void sizes_are_what_was_announced(void **state)
     batch_builder_close(&b);
 }
 
-/* Every byte, every bit: what the CRC covers is caught by it; what it leaves out is caught by its own checks,
- * or is what the leader stamps. */
-static void every_corrupt_byte_is_caught(void **state)
+/* Tries every wrong value of every byte. Each must be detected by the CRC or a header check, except in the
+ * fields that the leader overwrites. */
+static void test_corruption_of_any_byte_is_detected(void **state)
 {
     struct bytes *batch = *state;
 
@@ -152,7 +153,7 @@ static void every_corrupt_byte_is_caught(void **state)
     }
 }
 
-static void every_truncation_is_caught(void **state)
+static void test_truncation_at_any_byte_is_detected(void **state)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -160,7 +161,7 @@ static void every_truncation_is_caught(void **state)
 
     batch_make(batch, BATCH_NONE, 20);
     for (size_t size = 0; size < batch->size; size++) {
-        /* A copy of its own size, so that a sanitizer sees the first byte read too far. */
+        /* Use an exactly sized copy, so a sanitizer detects any read past the end. */
         unsigned char *copy = malloc(size + 1);
         memcpy(copy + 1, batch->data, size);
         assert_int_equal(batch_validate(copy + 1, size, &h, NULL, 0), ERR_CORRUPT);
@@ -171,7 +172,7 @@ static void every_truncation_is_caught(void **state)
     assert_int_equal(batch_check(batch), ERR_CORRUPT);
 }
 
-static void headers_are_bounded(void **state)
+static void test_header_with_invalid_length_or_magic_is_rejected(void **state)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -194,8 +195,10 @@ static void headers_are_bounded(void **state)
     }
 }
 
-/* One field changed, with a CRC that matches: what a faulty or hostile client could send. */
-static void assert_refused(struct bytes *batch, size_t at, size_t width, uint64_t value, const char *why)
+/* Changes one field and recomputes the CRC, as a faulty or hostile client could, and asserts that validation
+ * fails with `expected_reason`. */
+static void assert_rejected(struct bytes *batch, size_t at, size_t width, uint64_t value,
+                            const char *expected_reason)
 {
     struct bytes copy;
     struct batch_header h;
@@ -211,30 +214,30 @@ static void assert_refused(struct bytes *batch, size_t at, size_t width, uint64_
         store_be64(copy.data + at, value);
     batch_reseal(&copy);
     assert_int_equal(batch_validate(copy.data, copy.size, &h, reason, sizeof(reason)), ERR_INVALID_ARGUMENT);
-    assert_string_equal(reason, why);
+    assert_string_equal(reason, expected_reason);
     char short_reason[5] = "";
     batch_validate(copy.data, copy.size, &h, short_reason, sizeof(short_reason));
     assert_int_equal(strlen(short_reason), 4);
     bytes_close(&copy);
 }
 
-static void well_formed_but_wrong_is_refused(void **state)
+static void test_invalid_header_with_valid_crc_is_rejected(void **state)
 {
     struct bytes *batch = *state;
 
     batch_make(batch, BATCH_NONE, 3);
     for (unsigned codec = 5; codec < 8; codec++)
-        assert_refused(batch, 21, 2, codec, "unknown compression codec");
-    assert_refused(batch, 21, 2, 0x20, "control batches are not for clients");
-    assert_refused(batch, 57, 4, 0, "no records");
-    assert_refused(batch, 57, 4, (uint64_t)-3, "no records");
-    assert_refused(batch, 57, 4, 4, "record count and last offset delta disagree");
-    assert_refused(batch, 57, 4, 0x80000000, "no records");
-    assert_refused(batch, 23, 4, 1, "record count and last offset delta disagree");
-    assert_refused(batch, 23, 4, (uint64_t)-1, "record count and last offset delta disagree");
+        assert_rejected(batch, 21, 2, codec, "unknown compression codec");
+    assert_rejected(batch, 21, 2, 0x20, "clients may not produce control batches");
+    assert_rejected(batch, 57, 4, 0, "no records");
+    assert_rejected(batch, 57, 4, (uint64_t)-3, "no records");
+    assert_rejected(batch, 57, 4, 4, "record count and last offset delta disagree");
+    assert_rejected(batch, 57, 4, 0x80000000, "no records");
+    assert_rejected(batch, 23, 4, 1, "record count and last offset delta disagree");
+    assert_rejected(batch, 23, 4, (uint64_t)-1, "record count and last offset delta disagree");
 }
 
-static void records_must_count_as_the_header_says(void **state)
+static void test_record_count_mismatch_is_rejected(void **state)
 {
     struct bytes *batch = *state;
 
@@ -249,11 +252,12 @@ static void records_must_count_as_the_header_says(void **state)
     }
 }
 
-/* Records changed under a matching CRC: the parser must refuse or accept, never read beyond. */
-static void mangled_records_never_escape(void **state)
+/* Corrupts the records and recomputes the CRC. The parser may accept or reject them, but must not read out of
+ * bounds. */
+static void test_corrupt_records_cause_no_out_of_bounds_read(void **state)
 {
     struct bytes *batch = *state;
-    int refused = 0;
+    int rejected = 0;
 
     batch_make(batch, BATCH_NONE, 8);
     for (size_t at = BATCH_HEADER_SIZE; at < batch->size; at++) {
@@ -264,14 +268,14 @@ static void mangled_records_never_escape(void **state)
             bool valid = batch_check(batch) == 0;
             int count = batch_walk(batch);
             assert_true(valid ? count == 8 : true);
-            refused += !valid;
+            rejected += !valid;
         }
         batch->data[at] = good;
     }
-    assert_true(refused > 1000);
+    assert_true(rejected > 1000);
 }
 
-static void a_stamp_leaves_the_crc_alone(void **state)
+static void test_setting_offset_and_epoch_keeps_crc_valid(void **state)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -294,14 +298,14 @@ static void a_stamp_leaves_the_crc_alone(void **state)
     batch_reader_close(&r);
 }
 
-static void log_append_time_overrides_every_record(void **state)
+static void test_log_append_time_overrides_record_timestamps(void **state)
 {
     struct bytes *batch = *state;
     struct batch_reader r;
     struct record record;
 
     batch_make(batch, BATCH_SNAPPY, 50);
-    batch_set_log_append_time(batch->data, batch->size, 42); /* the past: still valid */
+    batch_set_log_append_time(batch->data, batch->size, 42); /* A time in the past is still valid. */
     assert_int_equal(batch_check(batch), 0);
     assert_int_equal(batch_reader_init(&r, batch->data, batch->size, BATCH_TEST_MAX), 0);
     assert_true(batch_is_log_append_time(&r.header));
@@ -311,8 +315,8 @@ static void log_append_time_overrides_every_record(void **state)
     batch_reader_close(&r);
 }
 
-/* What compaction leaves: deltas with gaps, the last one gone. */
-static void a_compacted_batch_keeps_its_offsets(void **state)
+/* Compaction leaves gaps in the offset deltas and may remove the last record. */
+static void test_compacted_batch_keeps_record_offsets(void **state)
 {
     struct bytes *batch = *state;
     const unsigned char records[] = {0x0c, 0, 0, 0x02, 0x01, 0x01, 0, 0x0c, 0, 0, 0x08, 0x01, 0x01, 0};
@@ -333,11 +337,11 @@ static void a_compacted_batch_keeps_its_offsets(void **state)
     assert_int_equal(batch_next_offset(&r.header), 110);
     batch_reader_close(&r);
 
-    store_be32(batch->data + 23, 3); /* the second delta is beyond the batch now */
+    store_be32(batch->data + 23, 3); /* The second record's delta now exceeds lastOffsetDelta. */
     assert_int_equal(batch_walk(batch), ERR_CORRUPT);
 }
 
-static void one_reader_walks_many_batches(void **state)
+static void test_reader_after_reset_reads_next_batch(void **state)
 {
     struct bytes *batch = *state;
     struct batch_reader r = {0};
@@ -357,7 +361,7 @@ static void one_reader_walks_many_batches(void **state)
     batch_reader_close(&r);
 }
 
-static void codecs_have_names(void **state)
+static void test_codec_names_round_trip(void **state)
 {
     (void)state;
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++)
@@ -373,22 +377,22 @@ static void codecs_have_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        BATCH_TEST(every_codec_makes_a_valid_batch),
-        BATCH_TEST(what_does_not_compress_stays_plain),
-        BATCH_TEST(a_builder_is_reusable_and_appends),
-        BATCH_TEST(finishing_into_gives_the_same_bytes),
-        BATCH_TEST(sizes_are_what_was_announced),
-        BATCH_TEST(every_corrupt_byte_is_caught),
-        BATCH_TEST(every_truncation_is_caught),
-        BATCH_TEST(headers_are_bounded),
-        BATCH_TEST(well_formed_but_wrong_is_refused),
-        BATCH_TEST(records_must_count_as_the_header_says),
-        BATCH_TEST(mangled_records_never_escape),
-        BATCH_TEST(a_stamp_leaves_the_crc_alone),
-        BATCH_TEST(log_append_time_overrides_every_record),
-        BATCH_TEST(a_compacted_batch_keeps_its_offsets),
-        BATCH_TEST(one_reader_walks_many_batches),
-        cmocka_unit_test(codecs_have_names),
+        BATCH_TEST(test_builder_with_each_codec_makes_valid_batch),
+        BATCH_TEST(test_incompressible_batch_stays_uncompressed),
+        BATCH_TEST(test_builder_after_reset_appends_valid_batch),
+        BATCH_TEST(test_finish_into_produces_same_bytes_as_finish),
+        BATCH_TEST(test_batch_size_matches_builder_estimates),
+        BATCH_TEST(test_corruption_of_any_byte_is_detected),
+        BATCH_TEST(test_truncation_at_any_byte_is_detected),
+        BATCH_TEST(test_header_with_invalid_length_or_magic_is_rejected),
+        BATCH_TEST(test_invalid_header_with_valid_crc_is_rejected),
+        BATCH_TEST(test_record_count_mismatch_is_rejected),
+        BATCH_TEST(test_corrupt_records_cause_no_out_of_bounds_read),
+        BATCH_TEST(test_setting_offset_and_epoch_keeps_crc_valid),
+        BATCH_TEST(test_log_append_time_overrides_record_timestamps),
+        BATCH_TEST(test_compacted_batch_keeps_record_offsets),
+        BATCH_TEST(test_reader_after_reset_reads_next_batch),
+        cmocka_unit_test(test_codec_names_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests encoding and decoding control batches. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -14,7 +15,7 @@ static struct batch_control example(void)
     };
 }
 
-static void what_is_encoded_is_decoded(void **state)
+static void test_decode_after_encode_returns_same_fields(void **state)
 {
     (void)state;
     struct batch_control in = example();
@@ -23,7 +24,7 @@ static void what_is_encoded_is_decoded(void **state)
     struct bytes b;
 
     bytes_init(&b);
-    bytes_append(&b, "before", 6); /* it appends */
+    bytes_append(&b, "before", 6); /* Encoding must append to existing content. */
     batch_control_encode(&b, &in);
     const unsigned char *data = b.data + 6;
     size_t size = b.size - 6;
@@ -34,7 +35,7 @@ static void what_is_encoded_is_decoded(void **state)
     assert_int_equal(h.leader_epoch, 9);
     assert_int_equal(h.producer_id, -1);
     assert_int_equal(h.record_count, 0);
-    assert_int_equal(batch_next_offset(&h), 1000); /* takes no offset */
+    assert_int_equal(batch_next_offset(&h), 1000); /* A control batch uses no offset. */
     assert_int_equal(batch_control_decode(data, size, &out), 0);
     assert_int_equal(out.type, BATCH_CONTROL_CHANGE);
     assert_int_equal(out.index, in.index);
@@ -45,7 +46,7 @@ static void what_is_encoded_is_decoded(void **state)
     bytes_close(&b);
 }
 
-static void an_empty_payload_is_fine(void **state)
+static void test_control_batch_with_empty_payload_is_accepted(void **state)
 {
     (void)state;
     struct batch_control in = {.type = BATCH_CONTROL_BARRIER, .index = 1, .term = 1};
@@ -60,7 +61,7 @@ static void an_empty_payload_is_fine(void **state)
     bytes_close(&b);
 }
 
-static void every_corrupt_byte_is_caught(void **state)
+static void test_corruption_of_any_byte_is_detected(void **state)
 {
     (void)state;
     struct batch_control control = example();
@@ -73,13 +74,14 @@ static void every_corrupt_byte_is_caught(void **state)
         b.data[at] ^= 0x10;
         bool caught = batch_header_decode(b.data, b.size, b.size, &h) != 0 || h.size != b.size ||
                       !batch_crc_ok(b.data, &h) || batch_control_decode(b.data, b.size, &control) != 0;
-        assert_true(caught); /* base offset and epoch, too: their copies in the body differ */
+        /* The base offset and epoch are checked against their copies in the body. */
+        assert_true(caught);
         b.data[at] ^= 0x10;
     }
     bytes_close(&b);
 }
 
-static void a_start_comes_with_its_offset(void **state)
+static void test_start_command_accepts_only_offsets_in_range(void **state)
 {
     (void)state;
     static const struct {
@@ -103,7 +105,7 @@ static void a_start_comes_with_its_offset(void **state)
     }
 }
 
-static void malformed_ones_are_refused(void **state)
+static void test_malformed_control_batch_is_rejected(void **state)
 {
     (void)state;
     static const struct {
@@ -126,7 +128,7 @@ static void malformed_ones_are_refused(void **state)
     }
 }
 
-static void truncated_ones_are_refused(void **state)
+static void test_truncated_control_batch_is_rejected(void **state)
 {
     (void)state;
     struct batch_control control = {.type = BATCH_CONTROL_BARRIER, .index = 1, .term = 1};
@@ -145,7 +147,7 @@ static void truncated_ones_are_refused(void **state)
     bytes_close(&b);
 }
 
-static void they_hold_no_records_and_no_client_may_send_them(void **state)
+static void test_control_batch_has_no_records_and_fails_client_validation(void **state)
 {
     (void)state;
     struct batch_control control = example();
@@ -158,7 +160,7 @@ static void they_hold_no_records_and_no_client_may_send_them(void **state)
     bytes_close(&b);
 }
 
-static void a_data_batch_is_not_one(void **state)
+static void test_control_decode_of_data_batch_fails(void **state)
 {
     (void)state;
     struct batch_control control;
@@ -173,14 +175,14 @@ static void a_data_batch_is_not_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_encoded_is_decoded),
-        cmocka_unit_test(an_empty_payload_is_fine),
-        cmocka_unit_test(every_corrupt_byte_is_caught),
-        cmocka_unit_test(a_start_comes_with_its_offset),
-        cmocka_unit_test(malformed_ones_are_refused),
-        cmocka_unit_test(truncated_ones_are_refused),
-        cmocka_unit_test(they_hold_no_records_and_no_client_may_send_them),
-        cmocka_unit_test(a_data_batch_is_not_one),
+        cmocka_unit_test(test_decode_after_encode_returns_same_fields),
+        cmocka_unit_test(test_control_batch_with_empty_payload_is_accepted),
+        cmocka_unit_test(test_corruption_of_any_byte_is_detected),
+        cmocka_unit_test(test_start_command_accepts_only_offsets_in_range),
+        cmocka_unit_test(test_malformed_control_batch_is_rejected),
+        cmocka_unit_test(test_truncated_control_batch_is_rejected),
+        cmocka_unit_test(test_control_batch_has_no_records_and_fails_client_validation),
+        cmocka_unit_test(test_control_decode_of_data_batch_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Batches built by a Kafka client (tests/golden/README.md). */
+/* Tests against batches that a Kafka client built (tests/golden/README.md). */
 #include "proto/codec.h"
 #include "tests/unit/proto/helper_batch.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -20,7 +20,7 @@ struct expected {
     bool null_value;
 };
 
-/* The same rules as record() in tests/golden/make_batches.py. */
+/* Builds record `i` by the same rules as record() in tests/golden/make_batches.py. */
 static void expected_record(int i, struct expected *e)
 {
     memset(e, 0, sizeof(*e));
@@ -80,7 +80,7 @@ static void assert_record(const struct record *r, int i)
     }
 }
 
-/* A broker must not have to recompress what a real client wrote. */
+/* Asserts that the batch is portable, so the broker need not recompress a real client's output. */
 static void assert_portable(const struct bytes *batch, enum batch_codec codec)
 {
     struct bytes records = {0};
@@ -119,7 +119,7 @@ static void assert_golden(const char *name, enum batch_codec codec, int count)
     bytes_close(&batch);
 }
 
-static void batches_of_a_kafka_client_are_read(void **state)
+static void test_batches_from_kafka_client_are_decoded(void **state)
 {
     (void)state;
     assert_golden("none", BATCH_NONE, RECORDS);
@@ -148,8 +148,8 @@ static void build_expected(const struct batch_options *options, int count, struc
     batch_builder_close(&b);
 }
 
-/* kafka-python leaves the leader epoch 0 where we write -1; the leader overwrites it and the CRC does not
- * cover it. */
+/* Compares the builder's output with a golden file, ignoring the leader epoch: kafka-python writes 0 and the
+ * builder -1. The leader overwrites that field, and the CRC does not cover it. */
 static void assert_same_bytes(const char *name, const struct batch_options *options, int count)
 {
     struct bytes ours;
@@ -167,7 +167,7 @@ static void assert_same_bytes(const char *name, const struct batch_options *opti
     bytes_close(&theirs);
 }
 
-static void our_builder_writes_the_same_bytes(void **state)
+static void test_builder_output_matches_kafka_client(void **state)
 {
     (void)state;
     struct batch_options plain = batch_plain_options(BATCH_NONE);
@@ -178,7 +178,7 @@ static void our_builder_writes_the_same_bytes(void **state)
     assert_same_bytes("idempotent", &idempotent, RECORDS);
 }
 
-static void producer_fields_are_where_they_belong(void **state)
+static void test_producer_fields_from_kafka_client_are_decoded(void **state)
 {
     (void)state;
     struct bytes batch;
@@ -196,9 +196,9 @@ static void producer_fields_are_where_they_belong(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(batches_of_a_kafka_client_are_read),
-        cmocka_unit_test(our_builder_writes_the_same_bytes),
-        cmocka_unit_test(producer_fields_are_where_they_belong),
+        cmocka_unit_test(test_batches_from_kafka_client_are_decoded),
+        cmocka_unit_test(test_builder_output_matches_kafka_client),
+        cmocka_unit_test(test_producer_fields_from_kafka_client_are_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

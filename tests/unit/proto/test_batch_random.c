@@ -1,4 +1,4 @@
-/* Random records through builder, codec and reader. */
+/* Tests that random records survive a round trip through the builder, each codec and the reader. */
 #include "tests/unit/proto/helper_batch.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
@@ -17,7 +17,7 @@ struct sample {
     size_t header_count;
 };
 
-/* A random piece of the pool, null at times. */
+/* Returns a random range of the pool, or occasionally NULL. */
 static const unsigned char *sample_bytes(struct prng *p, const unsigned char *pool, size_t *size)
 {
     *size = 0;
@@ -82,7 +82,7 @@ static void assert_batch_is(const struct bytes *batch, const struct sample *samp
     batch_reader_close(&r);
 }
 
-static void records_survive(void **state)
+static void test_random_records_survive_round_trip(void **state)
 {
     (void)state;
     static struct sample samples[MAX_RECORDS];
@@ -92,7 +92,7 @@ static void records_survive(void **state)
     struct bytes batch;
 
     random_init(&p, __func__);
-    random_fill(&p, pool, POOL_SIZE / 4); /* the rest is zeros: some compresses, some does not */
+    random_fill(&p, pool, POOL_SIZE / 4); /* The rest stays zero, so only some records compress. */
     batch_builder_init(&b);
     bytes_init(&batch);
     for (int round = 0; round < ROUNDS; round++) {
@@ -119,7 +119,7 @@ static void records_survive(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(records_survive),
+        cmocka_unit_test(test_random_records_survive_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

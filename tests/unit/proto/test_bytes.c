@@ -1,3 +1,4 @@
+/* Tests the byte buffer, the reader and varints. */
 #include "proto/bytes.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
@@ -29,7 +30,7 @@ static void put_varint(struct bytes *b, int64_t value)
     b->size = (size_t)(varint_store(b->data + b->size, value) - b->data);
 }
 
-static void varints_have_their_known_bytes(void **state)
+static void test_varint_encoding_matches_known_bytes(void **state)
 {
     (void)state;
     for (size_t i = 0; i < VARINT_COUNT; i++) {
@@ -49,7 +50,7 @@ static void varints_have_their_known_bytes(void **state)
     }
 }
 
-static void random_varints_survive(void **state)
+static void test_random_varints_survive_round_trip(void **state)
 {
     (void)state;
     struct prng p;
@@ -71,7 +72,7 @@ static void random_varints_survive(void **state)
     bytes_close(&b);
 }
 
-static void truncated_varints_fail(void **state)
+static void test_truncated_varint_is_rejected(void **state)
 {
     (void)state;
     for (size_t i = 0; i < VARINT_COUNT; i++) {
@@ -84,7 +85,7 @@ static void truncated_varints_fail(void **state)
     }
 }
 
-static void varints_over_64_bits_fail(void **state)
+static void test_varint_over_64_bits_is_rejected(void **state)
 {
     (void)state;
     const unsigned char too_big[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02};
@@ -99,7 +100,7 @@ static void varints_over_64_bits_fail(void **state)
     assert_true(r.failed);
 }
 
-static void a_reader_that_failed_stays_failed(void **state)
+static void test_reader_after_failure_stays_failed(void **state)
 {
     (void)state;
     const unsigned char data[] = {1, 2, 3};
@@ -115,7 +116,7 @@ static void a_reader_that_failed_stays_failed(void **state)
     assert_true(r.failed);
 }
 
-static void a_reader_takes_exactly_to_its_end(void **state)
+static void test_reader_fails_only_past_end_of_input(void **state)
 {
     (void)state;
     struct bytes b;
@@ -128,7 +129,7 @@ static void a_reader_takes_exactly_to_its_end(void **state)
     bytes_put_u64(&b, 0x0102030405060708);
     bytes_append(&b, "xyz", 3);
     assert_int_equal(b.size, 18);
-    assert_int_equal(b.data[1], 0x34); /* big-endian */
+    assert_int_equal(b.data[1], 0x34); /* The encoding is big-endian. */
 
     reader_init(&r, b.data, b.size);
     assert_int_equal(reader_u8(&r), 0x12);
@@ -143,7 +144,7 @@ static void a_reader_takes_exactly_to_its_end(void **state)
     bytes_close(&b);
 }
 
-static void loads_and_stores_work_unaligned(void **state)
+static void test_unaligned_loads_and_stores_keep_byte_order(void **state)
 {
     (void)state;
     unsigned char data[16];
@@ -162,7 +163,7 @@ static void loads_and_stores_work_unaligned(void **state)
     }
 }
 
-static void growth_keeps_what_was_there(void **state)
+static void test_buffer_growth_preserves_contents(void **state)
 {
     (void)state;
     struct bytes b;
@@ -183,14 +184,14 @@ static void growth_keeps_what_was_there(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(varints_have_their_known_bytes),
-        cmocka_unit_test(random_varints_survive),
-        cmocka_unit_test(truncated_varints_fail),
-        cmocka_unit_test(varints_over_64_bits_fail),
-        cmocka_unit_test(a_reader_that_failed_stays_failed),
-        cmocka_unit_test(a_reader_takes_exactly_to_its_end),
-        cmocka_unit_test(loads_and_stores_work_unaligned),
-        cmocka_unit_test(growth_keeps_what_was_there),
+        cmocka_unit_test(test_varint_encoding_matches_known_bytes),
+        cmocka_unit_test(test_random_varints_survive_round_trip),
+        cmocka_unit_test(test_truncated_varint_is_rejected),
+        cmocka_unit_test(test_varint_over_64_bits_is_rejected),
+        cmocka_unit_test(test_reader_after_failure_stays_failed),
+        cmocka_unit_test(test_reader_fails_only_past_end_of_input),
+        cmocka_unit_test(test_unaligned_loads_and_stores_keep_byte_order),
+        cmocka_unit_test(test_buffer_growth_preserves_contents),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the compression codecs with valid, corrupt and oversized input. */
 #include "proto/codec.h"
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
@@ -16,7 +17,7 @@ static void compress(enum batch_codec codec, int level, const void *data, size_t
     codec_encoder_destroy(e);
 }
 
-/* Half noise, half repetition. */
+/* Returns data that is half random and half repetitive. The caller frees it. */
 static unsigned char *make_data(struct prng *p, size_t size)
 {
     unsigned char *data = malloc(size + 1);
@@ -34,7 +35,7 @@ static void assert_round_trip(enum batch_codec codec, int level, const unsigned 
     bytes_init(&packed);
     bytes_init(&unpacked);
     compress(codec, level, data, size, &packed);
-    /* Exactly as much as is allowed is allowed. */
+    /* Output of exactly the maximum size is accepted. */
     assert_int_equal(codec_decompress(codec, packed.data, packed.size, size, &unpacked, NULL), 0);
     assert_int_equal(unpacked.size, size);
     assert_memory_equal(unpacked.data, data, size);
@@ -45,7 +46,7 @@ static void assert_round_trip(enum batch_codec codec, int level, const unsigned 
     bytes_close(&unpacked);
 }
 
-static void data_of_all_sizes_survives(void **state)
+static void test_data_of_various_sizes_survives_round_trip(void **state)
 {
     (void)state;
     const size_t sizes[] = {1, 2, 100, 4095, 4096, 32768, 32769, 65536, 65537, 300000, 1500000};
@@ -60,7 +61,7 @@ static void data_of_all_sizes_survives(void **state)
     }
 }
 
-static void levels_are_clamped(void **state)
+static void test_out_of_range_level_is_clamped(void **state)
 {
     (void)state;
     const int levels[] = {-1000, -1, 1, 9, 22, 1000};
@@ -74,7 +75,7 @@ static void levels_are_clamped(void **state)
     free(data);
 }
 
-static void a_bomb_is_stopped_before_it_takes_memory(void **state)
+static void test_decompression_bomb_is_rejected_without_large_allocation(void **state)
 {
     (void)state;
     enum { BOMB = 256 * MEBIBYTE, ALLOWED = MEBIBYTE };
@@ -103,13 +104,13 @@ static void a_bomb_is_stopped_before_it_takes_memory(void **state)
     bytes_close(&batch);
 }
 
-/* A few bytes that claim gigabytes must not make us reserve them, even where that much is allowed. */
-static void a_claimed_size_is_not_believed(void **state)
+/* A tiny input that declares gigabytes must not cause a large allocation, even if the limit allows it. */
+static void test_huge_declared_size_causes_no_large_allocation(void **state)
 {
     (void)state;
-    const unsigned char zstd[] = {0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0,
-                                  0,    0,    0x80, 0x01, 0,    0};         /* 2 GiB, one empty block */
-    const unsigned char snappy[] = {0x80, 0x80, 0x80, 0x80, 0x08, 0, 0, 0}; /* 2 GiB */
+    /* Declares 2 GiB and has one empty block. */
+    const unsigned char zstd[] = {0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x80, 0x01, 0, 0};
+    const unsigned char snappy[] = {0x80, 0x80, 0x80, 0x80, 0x08, 0, 0, 0}; /* Declares 2 GiB. */
     const unsigned char lz4[] = {0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 0, 0, 0, 0x80,
                                  0,    0,    0,    0,    0x2b, 0,    0, 0, 0};
     struct bytes out;
@@ -122,7 +123,7 @@ static void a_claimed_size_is_not_believed(void **state)
     bytes_close(&out);
 }
 
-static void every_truncation_is_caught(void **state)
+static void test_truncation_at_any_byte_is_detected(void **state)
 {
     (void)state;
     struct prng p;
@@ -141,7 +142,8 @@ static void every_truncation_is_caught(void **state)
             memcpy(copy, packed.data, size);
             bytes_clear(&out);
             int rc = codec_decompress(codecs[c], copy, size, MEBIBYTE, &out, NULL);
-            /* Xerial's stream has no end mark: a bare header is an empty one. The record count catches it. */
+            /* The xerial format has no end marker, so a bare header is a valid empty stream. The batch's
+             * record count detects that truncation. */
             if (rc != ERR_CORRUPT)
                 assert_true(codecs[c] == BATCH_SNAPPY && size == 16 && out.size == 0);
             free(copy);
@@ -152,7 +154,7 @@ static void every_truncation_is_caught(void **state)
     bytes_close(&out);
 }
 
-static void random_damage_never_escapes(void **state)
+static void test_corrupt_input_never_exceeds_output_limit(void **state)
 {
     (void)state;
     struct prng p;
@@ -181,7 +183,7 @@ static void random_damage_never_escapes(void **state)
     bytes_close(&out);
 }
 
-static void members_and_frames_may_follow_each_other(void **state)
+static void test_concatenated_frames_are_decompressed(void **state)
 {
     (void)state;
     const enum batch_codec chained[] = {BATCH_GZIP, BATCH_LZ4, BATCH_ZSTD};
@@ -206,7 +208,7 @@ static void members_and_frames_may_follow_each_other(void **state)
     bytes_close(&out);
 }
 
-static void unknown_codecs_are_refused(void **state)
+static void test_unknown_codec_is_rejected(void **state)
 {
     (void)state;
     struct bytes batch;
@@ -221,14 +223,14 @@ static void unknown_codecs_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(data_of_all_sizes_survives),
-        cmocka_unit_test(levels_are_clamped),
-        cmocka_unit_test(a_bomb_is_stopped_before_it_takes_memory),
-        cmocka_unit_test(a_claimed_size_is_not_believed),
-        cmocka_unit_test(every_truncation_is_caught),
-        cmocka_unit_test(random_damage_never_escapes),
-        cmocka_unit_test(members_and_frames_may_follow_each_other),
-        cmocka_unit_test(unknown_codecs_are_refused),
+        cmocka_unit_test(test_data_of_various_sizes_survives_round_trip),
+        cmocka_unit_test(test_out_of_range_level_is_clamped),
+        cmocka_unit_test(test_decompression_bomb_is_rejected_without_large_allocation),
+        cmocka_unit_test(test_huge_declared_size_causes_no_large_allocation),
+        cmocka_unit_test(test_truncation_at_any_byte_is_detected),
+        cmocka_unit_test(test_corrupt_input_never_exceeds_output_limit),
+        cmocka_unit_test(test_concatenated_frames_are_decompressed),
+        cmocka_unit_test(test_unknown_codec_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

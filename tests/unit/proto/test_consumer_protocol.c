@@ -1,3 +1,4 @@
+/* Tests reading and writing Kafka consumer subscriptions and assignments. */
 #include "proto/kafka/consumer_protocol.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>

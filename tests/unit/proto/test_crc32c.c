@@ -1,10 +1,11 @@
+/* Tests CRC-32C against known vectors and a bitwise reference implementation. */
 #include "proto/crc32c.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
 #include <string.h>
 
-/* RFC 3720, B.4, and the usual check value. */
-static void known_vectors(void **state)
+/* The vectors are from RFC 3720, appendix B.4, plus the standard check value. */
+static void test_crc_matches_known_vectors(void **state)
 {
     (void)state;
     unsigned char data[48];
@@ -35,7 +36,7 @@ static uint32_t crc32c_bit_by_bit(const unsigned char *data, size_t size)
     return ~crc;
 }
 
-static void agrees_with_the_definition_at_every_size_and_alignment(void **state)
+static void test_crc_at_any_size_and_alignment_matches_reference(void **state)
 {
     (void)state;
     struct prng p;
@@ -48,7 +49,7 @@ static void agrees_with_the_definition_at_every_size_and_alignment(void **state)
             assert_int_equal(crc32c(0, data + from, size), crc32c_bit_by_bit(data + from, size));
 }
 
-static void chains_at_every_split(void **state)
+static void test_incremental_crc_matches_single_pass(void **state)
 {
     (void)state;
     struct prng p;
@@ -56,17 +57,17 @@ static void chains_at_every_split(void **state)
 
     random_init(&p, __func__);
     random_fill(&p, data, sizeof(data));
-    uint32_t whole = crc32c(0, data, sizeof(data));
+    uint32_t complete = crc32c(0, data, sizeof(data));
     for (size_t split = 0; split <= sizeof(data); split++)
-        assert_int_equal(crc32c(crc32c(0, data, split), data + split, sizeof(data) - split), whole);
+        assert_int_equal(crc32c(crc32c(0, data, split), data + split, sizeof(data) - split), complete);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(known_vectors),
-        cmocka_unit_test(agrees_with_the_definition_at_every_size_and_alignment),
-        cmocka_unit_test(chains_at_every_split),
+        cmocka_unit_test(test_crc_matches_known_vectors),
+        cmocka_unit_test(test_crc_at_any_size_and_alignment_matches_reference),
+        cmocka_unit_test(test_incremental_crc_matches_single_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the error table and the translation of errno values. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <ctype.h>
@@ -14,7 +15,7 @@ static const struct {
 };
 enum { COUNT = sizeof(table) / sizeof(table[0]) };
 
-static void names_and_numbers_are_unique(void **state)
+static void test_error_names_and_codes_are_unique(void **state)
 {
     (void)state;
     for (int i = 0; i < COUNT; i++) {
@@ -26,15 +27,15 @@ static void names_and_numbers_are_unique(void **state)
     }
 }
 
-/* The look-up relies on it, and so does everybody who stored a number. */
-static void numbers_count_down_from_minus_one(void **state)
+/* The lookup by index relies on consecutive codes, and stored codes must keep their meaning. */
+static void test_error_codes_count_down_from_minus_one(void **state)
 {
     (void)state;
     for (int i = 0; i < COUNT; i++)
         assert_int_equal(table[i].code, -(i + 1));
 }
 
-static void names_are_the_table_s_in_lower_case(void **state)
+static void test_error_name_is_lowercase_table_name(void **state)
 {
     (void)state;
     for (int i = 0; i < COUNT; i++) {
@@ -47,19 +48,19 @@ static void names_are_the_table_s_in_lower_case(void **state)
     assert_string_equal(error_name(0), "ok");
 }
 
-static void texts_are_sentences_without_full_stop(void **state)
+static void test_error_text_has_no_final_period(void **state)
 {
     (void)state;
     for (int i = 0; i < COUNT; i++) {
         const char *text = error_text(table[i].code);
         assert_true(strlen(text) > 0);
-        /* "not . or .." is the one that may end in dots */
+        /* The text of ERR_INVALID_TOPIC ends with the forbidden name "..". */
         if (table[i].code != ERR_INVALID_TOPIC)
             assert_int_not_equal(text[strlen(text) - 1], '.');
     }
 }
 
-static void numbers_outside_the_table_are_unknown(void **state)
+static void test_code_outside_table_maps_to_unknown(void **state)
 {
     (void)state;
     const int outside[] = {1, 4711, -(COUNT + 1), -4711, INT32_MIN, INT32_MAX};
@@ -70,7 +71,7 @@ static void numbers_outside_the_table_are_unknown(void **state)
     }
 }
 
-static void classes_say_what_to_do_next(void **state)
+static void test_common_errors_have_expected_class(void **state)
 {
     (void)state;
     assert_int_equal(error_class_of(0), ERROR_NONE);
@@ -78,12 +79,12 @@ static void classes_say_what_to_do_next(void **state)
     assert_int_equal(error_class_of(ERR_TIMED_OUT), ERROR_OUTCOME_UNKNOWN);
     assert_int_equal(error_class_of(ERR_CORRUPT), ERROR_BAD_ARGUMENT);
     assert_int_equal(error_class_of(ERR_UNKNOWN_TOPIC),
-                     ERROR_BAD_ARGUMENT); /* a slip is not to be repeated */
+                     ERROR_BAD_ARGUMENT); /* Retrying cannot fix a mistyped name. */
     assert_int_equal(error_class_of(ERR_FENCED_PRODUCER), ERROR_FENCED);
     assert_int_equal(error_class_of(ERR_IO), ERROR_FATAL);
 }
 
-static void errno_of_either_sign_is_translated(void **state)
+static void test_errno_of_either_sign_is_translated(void **state)
 {
     (void)state;
     assert_int_equal(error_from_errno(0), 0);
@@ -94,7 +95,7 @@ static void errno_of_either_sign_is_translated(void **state)
     assert_int_equal(error_from_errno(-EHOSTUNREACH), ERR_UNREACHABLE);
     assert_int_equal(error_from_errno(ENOENT), ERR_NOT_FOUND);
     assert_int_equal(error_from_errno(EIO), ERR_IO);
-    assert_int_equal(error_from_errno(-4095), ERR_CLOSED); /* libuv's end of file */
+    assert_int_equal(error_from_errno(-4095), ERR_CLOSED); /* -4095 is UV_EOF. */
     assert_int_equal(error_from_errno(12345), ERR_UNKNOWN);
     for (int e = 1; e < 134; e++)
         assert_true(error_from_errno(e) < 0);
@@ -103,13 +104,13 @@ static void errno_of_either_sign_is_translated(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(names_and_numbers_are_unique),
-        cmocka_unit_test(numbers_count_down_from_minus_one),
-        cmocka_unit_test(names_are_the_table_s_in_lower_case),
-        cmocka_unit_test(texts_are_sentences_without_full_stop),
-        cmocka_unit_test(numbers_outside_the_table_are_unknown),
-        cmocka_unit_test(classes_say_what_to_do_next),
-        cmocka_unit_test(errno_of_either_sign_is_translated),
+        cmocka_unit_test(test_error_names_and_codes_are_unique),
+        cmocka_unit_test(test_error_codes_count_down_from_minus_one),
+        cmocka_unit_test(test_error_name_is_lowercase_table_name),
+        cmocka_unit_test(test_error_text_has_no_final_period),
+        cmocka_unit_test(test_code_outside_table_maps_to_unknown),
+        cmocka_unit_test(test_common_errors_have_expected_class),
+        cmocka_unit_test(test_errno_of_either_sign_is_translated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

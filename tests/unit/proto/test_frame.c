@@ -1,10 +1,11 @@
+/* Tests frame heads and the detection of other protocols. */
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <string.h>
 
-static void the_head_s_bytes_are_as_documented(void **state)
+static void test_frame_head_matches_documented_layout(void **state)
 {
     (void)state;
     unsigned char head[FRAME_HEAD_SIZE];
@@ -16,7 +17,7 @@ static void the_head_s_bytes_are_as_documented(void **state)
     assert_memory_equal(head, expected, sizeof(head));
 }
 
-static void what_is_encoded_is_decoded(void **state)
+static void test_decode_after_encode_returns_same_fields(void **state)
 {
     (void)state;
     const size_t sizes[][2] = {{0, 0}, {1, 0}, {0, 1}, {100, 1 << 20}, {FRAME_MAX_HEADER_SIZE, 0}};
@@ -46,7 +47,7 @@ static int decode_lengths(uint32_t length, uint32_t header_length, size_t max_si
     return frame_head_decode(head, max_size, &h);
 }
 
-static void over_long_frames_are_refused(void **state)
+static void test_oversized_frame_is_rejected(void **state)
 {
     (void)state;
     assert_int_equal(decode_lengths(96, 0, 100), 0);
@@ -59,7 +60,7 @@ static void over_long_frames_are_refused(void **state)
                      ERR_TOO_LARGE);
 }
 
-static void contradicting_lengths_are_refused(void **state)
+static void test_frame_with_inconsistent_lengths_is_rejected(void **state)
 {
     (void)state;
     assert_int_equal(decode_lengths(20, 0, 1000), 0);
@@ -81,17 +82,17 @@ static void assert_sniffed(const void *data, const char *expected)
     assert_string_equal(name, expected);
 }
 
-static void foreign_protocols_are_named(void **state)
+static void test_http_tls_and_kafka_bytes_are_detected(void **state)
 {
     (void)state;
-    /* kcat 1.7.1's first bytes: ApiVersions v3, client id "rdkafka" */
+    /* These are the first bytes that kcat 1.7.1 sends: ApiVersions v3 with client id "rdkafka". */
     const unsigned char kafka[] = {0, 0, 0, 0x25, 0, 0x12, 0, 3, 0, 0, 0, 1, 0, 7, 'r', 'd'};
-    /* a length whose first byte could be a native frame's last */
+    /* This big-endian length is small when read as a little-endian frame length. */
     const unsigned char kafka_large[] = {0x04, 0, 0, 0, 0, 0, 0, 9};
     const unsigned char tls[] = {0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc};
     const unsigned char tls_short[] = {0x16, 0x03, 0x03, 0x00, 0xa5, 0x01, 0x00, 0x00, 0xa1};
-    const unsigned char frame_like_tls[] = {0x16, 0x03, 0, 0,
-                                            0x02, 0x01, 0, 0}; /* 790 bytes, 258 of header */
+    /* A valid frame of length 790 with a 258-byte header. */
+    const unsigned char frame_like_tls[] = {0x16, 0x03, 0, 0, 0x02, 0x01, 0, 0};
     const unsigned char noise[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
 
     assert_sniffed("GET / HTTP/1.1\r\n", "HTTP");
@@ -105,8 +106,8 @@ static void foreign_protocols_are_named(void **state)
     assert_sniffed(frame_like_tls, NULL);
 }
 
-/* Whatever a client may put into its HELLO, it is never taken for something else. */
-static void no_hello_is_foreign(void **state)
+/* A HELLO frame of any size must not be mistaken for another protocol. */
+static void test_hello_frame_is_never_detected_as_other_protocol(void **state)
 {
     (void)state;
     for (size_t header_size = 0; header_size < 65536; header_size++) {
@@ -116,7 +117,7 @@ static void no_hello_is_foreign(void **state)
     }
 }
 
-static void types_have_names(void **state)
+static void test_frame_type_name_is_lowercase_or_unknown(void **state)
 {
     (void)state;
     assert_string_equal(frame_type_name(FRAME_PRODUCE), "produce");
@@ -128,13 +129,13 @@ static void types_have_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_head_s_bytes_are_as_documented),
-        cmocka_unit_test(what_is_encoded_is_decoded),
-        cmocka_unit_test(over_long_frames_are_refused),
-        cmocka_unit_test(contradicting_lengths_are_refused),
-        cmocka_unit_test(foreign_protocols_are_named),
-        cmocka_unit_test(no_hello_is_foreign),
-        cmocka_unit_test(types_have_names),
+        cmocka_unit_test(test_frame_head_matches_documented_layout),
+        cmocka_unit_test(test_decode_after_encode_returns_same_fields),
+        cmocka_unit_test(test_oversized_frame_is_rejected),
+        cmocka_unit_test(test_frame_with_inconsistent_lengths_is_rejected),
+        cmocka_unit_test(test_http_tls_and_kafka_bytes_are_detected),
+        cmocka_unit_test(test_hello_frame_is_never_detected_as_other_protocol),
+        cmocka_unit_test(test_frame_type_name_is_lowercase_or_unknown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* The interpreter against itself (random messages there and back) and against peers that lie about lengths
- * and counts. */
+/* Tests the Kafka codec with round trips of random messages, and with inputs that have invalid lengths and
+ * counts. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_kafka.h"
@@ -25,14 +25,14 @@ static void check_type(const struct kafka_type *type, int depth)
             assert_true(f->tag > last_tag);
             last_tag = f->tag;
         }
-        if (f->kind == KAFKA_KIND_OPTIONAL) /* else nothing on the wire says that it is absent */
+        if (f->kind == KAFKA_KIND_OPTIONAL) /* Only a tag or a null marker can encode its absence. */
             assert_true(kafka_field_is_tagged(f) || f->nullable_since <= f->since);
         if (f->of != NULL)
             check_type(f->of(), depth + 1);
     }
 }
 
-static void test_table_is_sound(void **state)
+static void test_message_table_is_consistent(void **state)
 {
     (void)state;
     for (size_t i = 0; i < kafka_api_count(); i++) {
@@ -44,12 +44,12 @@ static void test_table_is_sound(void **state)
         check_type(api->response_type(), 1);
     }
     assert_null(kafka_api_find(-1));
-    assert_null(kafka_api_find(4)); /* between brokers: never spoken */
+    assert_null(kafka_api_find(4)); /* Key 4 is an inter-broker API, which is not supported. */
     assert_null(kafka_api_find(INT16_MAX));
 }
 
-/* docs/reference/kafka.md says what is served. */
-static void test_documentation_names_every_version(void **state)
+/* docs/reference/kafka.md must list every supported API with its version range. */
+static void test_documentation_lists_every_api_version(void **state)
 {
     char *text = calloc(1, GOLDEN_MAX_SIZE), row[128];
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/kafka.md", "r");
@@ -68,7 +68,7 @@ static void test_documentation_names_every_version(void **state)
     free(text);
 }
 
-/* ---- there and back ---- */
+/* ---- round trips ---- */
 
 static void round_trip(struct prng *p, const struct kafka_api *api, enum kafka_direction direction,
                        int16_t version)
@@ -86,13 +86,13 @@ static void round_trip(struct prng *p, const struct kafka_api *api, enum kafka_d
     assert_int_equal(kafka_decode(direction, api->key, version, first.data, first.size, &arena, decoded), 0);
     assert_int_equal(kafka_encode(direction, api->key, version, decoded, &second), 0);
     if (!bytes_hold(&first, second.data, second.size))
-        fail_msg("%s version %d comes back changed", type->name, version);
+        fail_msg("%s version %d changed in a round trip", type->name, version);
     bytes_close(&second);
     bytes_close(&first);
     arena_close(&arena);
 }
 
-static void test_random_messages_come_back(void **state)
+static void test_random_messages_survive_round_trip(void **state)
 {
     struct prng p;
 
@@ -108,7 +108,7 @@ static void test_random_messages_come_back(void **state)
     }
 }
 
-static void test_fields_of_other_versions_have_their_defaults(void **state)
+static void test_field_absent_from_version_decodes_to_default(void **state)
 {
     struct kafka_metadata_request sent = kafka_metadata_request_default, got;
     struct arena arena;
@@ -117,13 +117,13 @@ static void test_fields_of_other_versions_have_their_defaults(void **state)
     (void)state;
     arena_init(&arena, KAFKA_TEST_ARENA);
     bytes_init(&out);
-    sent.allow_auto_topic_creation = false; /* which version 3 cannot say */
+    sent.allow_auto_topic_creation = false; /* Version 3 lacks this field. */
     sent.topics.count = KAFKA_NULL;
     assert_int_equal(kafka_encode(KAFKA_REQUEST, KAFKA_API_METADATA, 3, &sent, &out), 0);
     assert_int_equal(kafka_decode(KAFKA_REQUEST, KAFKA_API_METADATA, 3, out.data, out.size, &arena, &got), 0);
     assert_true(got.allow_auto_topic_creation);
     assert_int_equal(got.topics.count, KAFKA_NULL);
-    bytes_clear(&out); /* version 0 has no null: empty */
+    bytes_clear(&out); /* Version 0 encodes null as an empty array. */
     assert_int_equal(kafka_encode(KAFKA_REQUEST, KAFKA_API_METADATA, 0, &sent, &out), 0);
     assert_int_equal(kafka_decode(KAFKA_REQUEST, KAFKA_API_METADATA, 0, out.data, out.size, &arena, &got), 0);
     assert_int_equal(got.topics.count, 0);
@@ -131,7 +131,7 @@ static void test_fields_of_other_versions_have_their_defaults(void **state)
     arena_close(&arena);
 }
 
-static void test_text_too_long_for_an_old_version(void **state)
+static void test_string_too_long_for_old_version_fails_to_encode(void **state)
 {
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
     char *key = calloc(1, INT16_MAX + 1);
@@ -165,39 +165,39 @@ static void see_gap(void *data, size_t position, struct kafka_bytes records)
     seen->count++;
 }
 
-static void test_records_stay_out_of_the_way(void **state)
+static void test_encode_with_gaps_omits_record_bytes(void **state)
 {
     struct kafka_produce_request_partition partition = kafka_produce_request_partition_default;
     struct kafka_produce_request_topic topic = kafka_produce_request_topic_default;
     struct kafka_produce_request request = kafka_produce_request_default;
-    struct bytes whole, holed;
-    struct gap_seen seen = {.out = &holed};
+    struct bytes complete, with_gaps;
+    struct gap_seen seen = {.out = &with_gaps};
     static const unsigned char records[300] = "records";
 
     (void)state;
-    bytes_init(&whole);
-    bytes_init(&holed);
+    bytes_init(&complete);
+    bytes_init(&with_gaps);
     partition.records = (struct kafka_bytes){records, sizeof(records)};
     topic.partition_data.items = &partition;
     topic.partition_data.count = 1;
     request.topic_data.items = &topic;
     request.topic_data.count = 1;
-    assert_int_equal(kafka_encode(KAFKA_REQUEST, KAFKA_API_PRODUCE, 9, &request, &whole), 0);
-    partition.records.data = NULL; /* only the size counts */
+    assert_int_equal(kafka_encode(KAFKA_REQUEST, KAFKA_API_PRODUCE, 9, &request, &complete), 0);
+    partition.records.data = NULL; /* The encoder must use only the size. */
     assert_int_equal(
-        kafka_encode_with_gaps(KAFKA_REQUEST, KAFKA_API_PRODUCE, 9, &request, &holed, see_gap, &seen), 0);
+        kafka_encode_with_gaps(KAFKA_REQUEST, KAFKA_API_PRODUCE, 9, &request, &with_gaps, see_gap, &seen), 0);
     assert_int_equal(seen.count, 1);
     assert_int_equal(seen.size, sizeof(records));
-    assert_int_equal(holed.size + sizeof(records), whole.size);
-    assert_memory_equal(whole.data, holed.data, seen.position);
-    assert_memory_equal(whole.data + seen.position, records, sizeof(records));
-    assert_memory_equal(whole.data + seen.position + sizeof(records), holed.data + seen.position,
-                        holed.size - seen.position);
-    bytes_close(&holed);
-    bytes_close(&whole);
+    assert_int_equal(with_gaps.size + sizeof(records), complete.size);
+    assert_memory_equal(complete.data, with_gaps.data, seen.position);
+    assert_memory_equal(complete.data + seen.position, records, sizeof(records));
+    assert_memory_equal(complete.data + seen.position + sizeof(records), with_gaps.data + seen.position,
+                        with_gaps.size - seen.position);
+    bytes_close(&with_gaps);
+    bytes_close(&complete);
 }
 
-/* ---- peers that lie ---- */
+/* ---- malformed input ---- */
 
 static int decode_limited(int16_t key, int16_t version, const void *data, size_t size, size_t arena_limit)
 {
@@ -219,17 +219,17 @@ static int decode(int16_t key, int16_t version, const void *data, size_t size)
 #define DECODE(key, version, ...)                                                                            \
     decode(key, version, (const unsigned char[]){__VA_ARGS__}, sizeof((const unsigned char[]){__VA_ARGS__}))
 
-static void test_hostile_lengths(void **state)
+static void test_invalid_string_length_is_rejected(void **state)
 {
     (void)state;
-    /* the key of FindCoordinator v0 */
+    /* The body of FindCoordinator v0 is one string. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0, 1, 'a'), 0);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0, 2, 'a'), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0x7f, 0xff, 'a'), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0xff, 0xff),
-                     ERR_PROTOCOL); /* null where none may be */
+                     ERR_PROTOCOL); /* The string is not nullable. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0xff, 0xfe), ERR_PROTOCOL);
-    /* and compact, v3 */
+    /* Version 3 uses a compact string. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 0), 0);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 0, 0, 0), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0), ERR_PROTOCOL);
@@ -237,10 +237,10 @@ static void test_hostile_lengths(void **state)
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0, 0), ERR_PROTOCOL);
 }
 
-static void test_hostile_counts(void **state)
+static void test_invalid_array_count_is_rejected(void **state)
 {
     (void)state;
-    /* topics of Metadata v0: an array of strings in structs */
+    /* The body of Metadata v0 is an array of structs that each hold one string. */
     assert_int_equal(DECODE(KAFKA_API_METADATA, 0, 0, 0, 0, 1, 0, 1, 'a'), 0);
     assert_int_equal(DECODE(KAFKA_API_METADATA, 0, 0x7f, 0xff, 0xff, 0xff, 0, 1, 'a'), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_METADATA, 0, 0, 0, 0, 2, 0, 1, 'a'), ERR_PROTOCOL);
@@ -250,7 +250,8 @@ static void test_hostile_counts(void **state)
     assert_int_equal(DECODE(KAFKA_API_METADATA, 9, 0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0, 0), ERR_PROTOCOL);
 }
 
-/* OffsetFetch v1 with so many partitions in each of its topics. */
+/* Decodes an OffsetFetch v1 request with the given numbers of topics and partitions per topic, and returns
+ * the result. */
 static int decode_topics(unsigned topics, unsigned partitions)
 {
     struct kafka_offset_fetch_request_topic asked[2] = {0};
@@ -272,7 +273,7 @@ static int decode_topics(unsigned topics, unsigned partitions)
     return rv;
 }
 
-/* ApiVersions v3 with so many tagged fields that nobody knows, each of two bytes. */
+/* Decodes an ApiVersions v3 request with `count` unknown two-byte tagged fields, and returns the result. */
 static int decode_tags(uint32_t count)
 {
     struct bytes body;
@@ -287,8 +288,8 @@ static int decode_tags(uint32_t count)
     return rv;
 }
 
-/* Everything is there, but it is more than anybody needs. */
-static void test_counts_are_capped(void **state)
+/* These messages are well-formed but exceed the element limit. */
+static void test_request_beyond_element_limit_is_rejected(void **state)
 {
     size_t size = 4 + ((size_t)KAFKA_REQUEST_MAX_COUNT + 1) * 2;
     unsigned char *data = calloc(1, size);
@@ -306,7 +307,7 @@ static void test_counts_are_capped(void **state)
     assert_int_equal(decode_tags(KAFKA_REQUEST_MAX_COUNT + 1), ERR_TOO_LARGE);
 }
 
-/* FindCoordinator v3 with a key of that size. */
+/* Decodes a FindCoordinator v3 request with a key of `size` bytes, and returns the result. */
 static int decode_compact_text(uint32_t size)
 {
     struct bytes body;
@@ -319,33 +320,34 @@ static int decode_compact_text(uint32_t size)
     return rv;
 }
 
-static void test_compact_text_is_no_longer_than_any(void **state)
+static void test_compact_string_over_32767_bytes_is_rejected(void **state)
 {
     (void)state;
     assert_int_equal(decode_compact_text(INT16_MAX), 0);
     assert_int_equal(decode_compact_text(INT16_MAX + 1), ERR_TOO_LARGE);
 }
 
-static void test_tagged_fields(void **state)
+static void test_unknown_tagged_fields_are_skipped_unless_malformed(void **state)
 {
     (void)state;
-    /* FindCoordinator v3, "a", type 0, then: two unknown fields */
+    /* This is FindCoordinator v3 with key "a" and type 0, followed by two unknown tagged fields. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 2, 5, 1, 9, 100, 2, 9, 9), 0);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 2, 5, 1, 9), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 1, 5, 3, 9), ERR_PROTOCOL);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 0xff, 0xff, 0xff, 0xff, 0x0f),
                      ERR_PROTOCOL);
-    /* bytes after the message are somebody newer's */
+    /* Trailing bytes may come from a newer version and are ignored. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 0, 1, 2, 3), 0);
 }
 
-/* The cluster id of Fetch v12: tag 0, a nullable string within bytes of its own. */
+/* Decodes a Fetch v12 request with one tagged field. Tag 0 is the cluster id, a nullable string. */
 static int decode_fetch_tag(const unsigned char *tag, size_t size, struct kafka_fetch_request *request)
 {
     unsigned char data[64] = {0};
     struct arena arena;
 
-    data[25] = 1; /* 25 fixed bytes, two empty arrays, an empty rack, and how many tags */
+    /* The 25 fixed bytes are followed by two empty arrays, an empty rack and the tag count. */
+    data[25] = 1;
     data[26] = 1;
     data[27] = 1;
     data[28] = 1;
@@ -356,7 +358,7 @@ static int decode_fetch_tag(const unsigned char *tag, size_t size, struct kafka_
     return rc;
 }
 
-static void test_a_tagged_field_stays_within_its_size(void **state)
+static void test_tagged_field_cannot_exceed_declared_size(void **state)
 {
     struct kafka_fetch_request request;
 
@@ -370,7 +372,7 @@ static void test_a_tagged_field_stays_within_its_size(void **state)
     assert_int_equal(decode_fetch_tag((const unsigned char[]){0, 0}, 2, &request), ERR_PROTOCOL);
 }
 
-static void test_unknown_keys_and_versions(void **state)
+static void test_unknown_key_or_version_is_rejected(void **state)
 {
     (void)state;
     assert_int_equal(DECODE(4, 0, 0), ERR_UNSUPPORTED_VERSION);
@@ -382,7 +384,7 @@ static void test_unknown_keys_and_versions(void **state)
 
 /* ---- headers ---- */
 
-static void test_request_headers_come_back(void **state)
+static void test_request_header_survives_round_trip(void **state)
 {
     struct kafka_request_header sent = {KAFKA_API_METADATA, 8, 77, kafka_string_of("client")}, got;
     struct bytes out;
@@ -390,7 +392,8 @@ static void test_request_headers_come_back(void **state)
 
     (void)state;
     bytes_init(&out);
-    for (sent.api_version = 8; sent.api_version <= 9; sent.api_version++) { /* not flexible, flexible */
+    /* Version 8 is not flexible, and version 9 is. */
+    for (sent.api_version = 8; sent.api_version <= 9; sent.api_version++) {
         bytes_clear(&out);
         kafka_request_header_encode(&sent, &out);
         assert_int_equal(kafka_request_header_decode(out.data, out.size, &got, &size), 0);
@@ -403,8 +406,8 @@ static void test_request_headers_come_back(void **state)
     bytes_close(&out);
 }
 
-/* All that can be known of a request from the future: whom to tell that it is not understood. */
-static void test_header_of_an_unknown_version(void **state)
+/* For an unknown version, the decoder must still return the fields needed for an error response. */
+static void test_header_of_unknown_version_yields_correlation_id(void **state)
 {
     static const unsigned char data[] = {0, 18, 0, 99, 0, 0, 0, 5, 0xee};
     struct kafka_request_header got;
@@ -418,7 +421,7 @@ static void test_header_of_an_unknown_version(void **state)
     assert_int_equal(got.correlation_id, 5);
 }
 
-static void test_response_headers(void **state)
+static void test_response_header_survives_round_trip(void **state)
 {
     static const struct {
         int16_t key, version;
@@ -449,22 +452,22 @@ static void test_response_headers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_table_is_sound),
-        cmocka_unit_test(test_documentation_names_every_version),
-        cmocka_unit_test(test_random_messages_come_back),
-        cmocka_unit_test(test_fields_of_other_versions_have_their_defaults),
-        cmocka_unit_test(test_text_too_long_for_an_old_version),
-        cmocka_unit_test(test_records_stay_out_of_the_way),
-        cmocka_unit_test(test_hostile_lengths),
-        cmocka_unit_test(test_hostile_counts),
-        cmocka_unit_test(test_counts_are_capped),
-        cmocka_unit_test(test_compact_text_is_no_longer_than_any),
-        cmocka_unit_test(test_tagged_fields),
-        cmocka_unit_test(test_a_tagged_field_stays_within_its_size),
-        cmocka_unit_test(test_unknown_keys_and_versions),
-        cmocka_unit_test(test_request_headers_come_back),
-        cmocka_unit_test(test_header_of_an_unknown_version),
-        cmocka_unit_test(test_response_headers),
+        cmocka_unit_test(test_message_table_is_consistent),
+        cmocka_unit_test(test_documentation_lists_every_api_version),
+        cmocka_unit_test(test_random_messages_survive_round_trip),
+        cmocka_unit_test(test_field_absent_from_version_decodes_to_default),
+        cmocka_unit_test(test_string_too_long_for_old_version_fails_to_encode),
+        cmocka_unit_test(test_encode_with_gaps_omits_record_bytes),
+        cmocka_unit_test(test_invalid_string_length_is_rejected),
+        cmocka_unit_test(test_invalid_array_count_is_rejected),
+        cmocka_unit_test(test_request_beyond_element_limit_is_rejected),
+        cmocka_unit_test(test_compact_string_over_32767_bytes_is_rejected),
+        cmocka_unit_test(test_unknown_tagged_fields_are_skipped_unless_malformed),
+        cmocka_unit_test(test_tagged_field_cannot_exceed_declared_size),
+        cmocka_unit_test(test_unknown_key_or_version_is_rejected),
+        cmocka_unit_test(test_request_header_survives_round_trip),
+        cmocka_unit_test(test_header_of_unknown_version_yields_correlation_id),
+        cmocka_unit_test(test_response_header_survives_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
+/* Tests the mapping from Flotilla's error codes to Kafka's. */
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/proto/helper_cmocka.h"
 
-/* What a client must do next survives the translation. */
-static void test_codes_that_clients_act_on(void **state)
+/* The Kafka code must make a client take the same action as the original error. */
+static void test_errors_map_to_equivalent_kafka_codes(void **state)
 {
     (void)state;
     assert_int_equal(kafka_error_from(0), KAFKA_ERR_NONE);
@@ -23,7 +24,7 @@ static void test_codes_that_clients_act_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_codes_that_clients_act_on),
+        cmocka_unit_test(test_errors_map_to_equivalent_kafka_codes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
-/* Bytes that the Java client's own classes made of every version of every message: each field holds a value
- * made from its name, so that a field that is missing, too much, or changed places with a neighbour of the
- * same kind shows. */
+/* Tests against every version of every message as encoded by the Java client. Each field's value derives from
+ * its name, which exposes missing, extra and swapped fields. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_kafka.h"
@@ -10,7 +9,7 @@
 
 enum { FILLED_ITEMS = 2 };
 
-/* The schemas' name where ours is another one. */
+/* Returns the field's name in Kafka's schemas, which differs from the table's in one case. */
 static const char *schema_name(const struct kafka_type *type, const struct kafka_field *f)
 {
     if (strcmp(type->name, "offset_commit_request") == 0 && strcmp(f->name, "generation_id") == 0)
@@ -94,7 +93,7 @@ static void check_filled(const struct kafka_type *type, const void *message, int
     }
 }
 
-/* A null is there exactly where the table says that it may be. */
+/* Asserts that the strings and arrays that the table marks as nullable are null. */
 static void check_nulls(const struct kafka_type *type, const void *message, int16_t version)
 {
     for (size_t i = 0; i < type->field_count; i++) {
@@ -134,7 +133,7 @@ static void check_golden(const struct golden *g, void *data)
     ++*(size_t *)data;
 }
 
-static void test_every_version_of_every_message(void **state)
+static void test_every_message_version_matches_java_client(void **state)
 {
     size_t expected = 0, checked = 0;
 
@@ -147,7 +146,7 @@ static void test_every_version_of_every_message(void **state)
     assert_int_equal(checked, expected);
 }
 
-/* No message is whole without its last byte. */
+/* Asserts that every proper prefix of the message is rejected. */
 static void check_truncated(const struct golden *g, void *data)
 {
     const struct kafka_type *type = kafka_api_type(g->api, g->direction);
@@ -169,15 +168,16 @@ static void check_truncated(const struct golden *g, void *data)
     free(copy);
 }
 
-static void test_truncation_at_every_byte(void **state)
+static void test_message_truncated_at_any_byte_is_rejected(void **state)
 {
     (void)state;
     golden_each(check_truncated, NULL);
 }
 
-/* ---- what clients sent ---- */
+/* ---- requests captured from real clients ---- */
 
-/* Header and body come back byte for byte: nothing of it was skipped or taken for something else. */
+/* Asserts that decoding and encoding the request reproduces it byte for byte, so no field was skipped or
+ * misread. */
 static void check_request(const char *client, const unsigned char *data, size_t size)
 {
     struct kafka_request_header header;
@@ -224,7 +224,7 @@ static size_t check_client(const char *client)
     return count;
 }
 
-static void test_requests_of_real_clients(void **state)
+static void test_requests_from_real_clients_survive_round_trip(void **state)
 {
     (void)state;
     assert_int_equal(check_client("java_4.1.1"), 13);
@@ -236,9 +236,9 @@ static void test_requests_of_real_clients(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_version_of_every_message),
-        cmocka_unit_test(test_truncation_at_every_byte),
-        cmocka_unit_test(test_requests_of_real_clients),
+        cmocka_unit_test(test_every_message_version_matches_java_client),
+        cmocka_unit_test(test_message_truncated_at_any_byte_is_rejected),
+        cmocka_unit_test(test_requests_from_real_clients_survive_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests suggestions for mistyped names. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +12,7 @@
 static const char *const names[] = {"retention.ms", "retention.bytes", "segment.bytes", "segment.ms", "acks"};
 enum { NAMES = sizeof names / sizeof names[0] };
 
-static void finds_the_slip(void **state)
+static void test_typo_returns_nearest_name(void **state)
 {
     (void)state;
     assert_string_equal(nearest_name("retention.m", names, NAMES), "retention.ms");
@@ -21,7 +22,7 @@ static void finds_the_slip(void **state)
     assert_string_equal(nearest_name("ack", names, NAMES), "acks");
 }
 
-static void says_nothing_about_strangers(void **state)
+static void test_unrelated_name_returns_no_suggestion(void **state)
 {
     (void)state;
     assert_null(nearest_name("zookeeper", names, NAMES));
@@ -29,7 +30,7 @@ static void says_nothing_about_strangers(void **state)
     assert_null(nearest_name("retention.ms", names, 0));
 }
 
-static void takes_names_of_any_length(void **state)
+static void test_very_long_name_returns_no_suggestion(void **state)
 {
     (void)state;
     char long_name[4096];
@@ -41,9 +42,9 @@ static void takes_names_of_any_length(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(finds_the_slip),
-        cmocka_unit_test(says_nothing_about_strangers),
-        cmocka_unit_test(takes_names_of_any_length),
+        cmocka_unit_test(test_typo_returns_nearest_name),
+        cmocka_unit_test(test_unrelated_name_returns_no_suggestion),
+        cmocka_unit_test(test_very_long_name_returns_no_suggestion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the signal mask of new threads. */
 #include "proto/util/thread.h"
 #include <setjmp.h>
 #include <signal.h>
@@ -7,18 +8,18 @@
 
 #include <cmocka.h>
 
-static void *look_at_mask(void *data)
+static void *read_signal_mask(void *data)
 {
     pthread_sigmask(SIG_BLOCK, NULL, data);
     return NULL;
 }
 
-static void a_thread_takes_no_signals_and_its_starter_still_does(void **state)
+static void test_thread_start_blocks_signals_only_in_new_thread(void **state)
 {
     (void)state;
     pthread_t thread;
     sigset_t inside, outside;
-    assert_int_equal(thread_start(&thread, look_at_mask, &inside), 0);
+    assert_int_equal(thread_start(&thread, read_signal_mask, &inside), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(sigismember(&inside, SIGTERM), 1);
     assert_int_equal(sigismember(&inside, SIGPIPE), 1);
@@ -29,7 +30,7 @@ static void a_thread_takes_no_signals_and_its_starter_still_does(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_thread_takes_no_signals_and_its_starter_still_does),
+        cmocka_unit_test(test_thread_start_blocks_signals_only_in_new_thread),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests parsing sizes with units. */
 #include "proto/util/units.h"
 #include <setjmp.h>
 #include <stdarg.h>
