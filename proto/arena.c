@@ -1,3 +1,4 @@
+/* Implements the arena allocator and its protobuf-c adapter. */
 #include "proto/arena.h"
 #include <stdalign.h>
 #include <stdint.h>
@@ -8,7 +9,7 @@ enum { ALIGNMENT = alignof(max_align_t), BLOCK_SIZE = 8 * 1024 };
 
 struct arena_block {
     alignas(max_align_t) struct arena_block *next;
-    size_t size; /* of the block, this header included */
+    size_t size; /* Size of the block, including this header. */
 };
 
 static unsigned char *block_data(struct arena_block *block)
@@ -50,7 +51,7 @@ void arena_reset(struct arena *a)
 {
     struct arena_block *kept = a->blocks;
 
-    /* A block that one large request needed must not stay for the connection's life. */
+    /* Do not keep an oversized block from one large request for the lifetime of the connection. */
     if (kept == NULL || kept->size > BLOCK_SIZE) {
         arena_close(a);
         return;
@@ -63,7 +64,7 @@ void arena_reset(struct arena *a)
     a->end = block_end(kept);
 }
 
-/* Makes a block with room for `size` bytes the newest. */
+/* Adds a block with at least `size` usable bytes. Returns false if the limit is reached or malloc fails. */
 static bool arena_add_block(struct arena *a, size_t size)
 {
     size_t left = a->limit_bytes - a->allocated_bytes;
@@ -85,7 +86,7 @@ static bool arena_add_block(struct arena *a, size_t size)
     return true;
 }
 
-static void *arena_refuse(struct arena *a)
+static void *arena_fail(struct arena *a)
 {
     a->ran_out = true;
     return NULL;
@@ -94,11 +95,11 @@ static void *arena_refuse(struct arena *a)
 void *arena_alloc(struct arena *a, size_t size)
 {
     if (size > SIZE_MAX - ALIGNMENT)
-        return arena_refuse(a);
+        return arena_fail(a);
     size = (size + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
     if (a->at == NULL || size > (size_t)(a->end - a->at))
         if (!arena_add_block(a, size))
-            return arena_refuse(a);
+            return arena_fail(a);
     void *p = a->at;
     a->at += size;
     return p;
@@ -106,7 +107,7 @@ void *arena_alloc(struct arena *a, size_t size)
 
 char *arena_strndup(struct arena *a, const char *text, size_t size)
 {
-    char *copy = size < SIZE_MAX ? arena_alloc(a, size + 1) : arena_refuse(a);
+    char *copy = size < SIZE_MAX ? arena_alloc(a, size + 1) : arena_fail(a);
     if (copy == NULL)
         return NULL;
     memcpy(copy, text, size);

@@ -1,3 +1,4 @@
+/* Encodes, decodes and validates batch headers and control batches. */
 #include "proto/batch.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -9,7 +10,7 @@ enum {
     LEADER_EPOCH_AT = 12,
     MAGIC_AT = 16,
     CRC_AT = 17,
-    ATTRIBUTES_AT = 21, /* the CRC covers all from here */
+    ATTRIBUTES_AT = 21, /* The CRC covers everything from this offset on. */
     LAST_OFFSET_DELTA_AT = 23,
     BASE_TIMESTAMP_AT = 27,
     MAX_TIMESTAMP_AT = 35,
@@ -49,7 +50,7 @@ int batch_header_decode(const void *data, size_t available, size_t max_size, str
     return 0;
 }
 
-/* Writes all but the CRC; batch_seal follows once the records stand behind it. */
+/* Writes all header fields except the CRC, which batch_seal computes. */
 static void batch_header_encode(unsigned char *p, const struct batch_header *header)
 {
     store_be64(p, (uint64_t)header->base_offset);
@@ -123,7 +124,7 @@ static const char *batch_check_header(const struct batch_header *header)
     if (batch_codec_of(header) > BATCH_ZSTD)
         return "unknown compression codec";
     if (batch_is_control(header))
-        return "control batches are not for clients";
+        return "clients may not produce control batches";
     if (header->record_count < 1)
         return "no records";
     if (header->last_offset_delta != header->record_count - 1)

@@ -1,40 +1,40 @@
-/* The record batch: Kafka's message format v2, byte for byte, with CRC-32C from the attributes to the end
- * (https://kafka.apache.org/documentation/#recordbatch). One batch is one Raft entry, one piece of a segment
- * file and one piece of a fetch. All integers are big-endian:
+/* Encodes, decodes and validates record batches. The format is Kafka's message format v2, byte for byte
+ * (https://kafka.apache.org/documentation/#recordbatch). The same bytes are one Raft entry, are stored in a
+ * segment file and are returned by a fetch. All integers are big-endian:
  *
- *   offset size field
- *        0    8 baseOffset            stamped by the leader; not covered by the CRC
- *        8    4 batchLength           bytes after this field
- *       12    4 partitionLeaderEpoch  the Raft term; stamped by the leader; not covered by the CRC
- *       16    1 magic                 2
- *       17    4 crc                   CRC-32C of everything from offset 21 on
- *       21    2 attributes            bits 0-2 codec, 3 log-append time, 4 transactional, 5 control,
- *                                     6 delete horizon
- *       23    4 lastOffsetDelta       records - 1; -1 in our control batches, which take no offset
- *       27    8 baseTimestamp         ms since the epoch
- *       35    8 maxTimestamp
- *       43    8 producerId            -1: not idempotent
- *       51    2 producerEpoch
- *       53    4 baseSequence
- *       57    4 recordCount
- *       61      records               compressed as a whole by the codec
+ *    offset size field
+ *         0    8 baseOffset            set by the leader; not covered by the CRC
+ *         8    4 batchLength           bytes after this field
+ *        12    4 partitionLeaderEpoch  the Raft term; set by the leader; not covered by the CRC
+ *        16    1 magic                 2
+ *        17    4 crc                   CRC-32C of everything from offset 21 on
+ *        21    2 attributes            bits 0-2 codec, 3 log-append time, 4 transactional, 5 control,
+ *                                      6 delete horizon
+ *        23    4 lastOffsetDelta       records - 1; -1 in control batches, which use no offset
+ *        27    8 baseTimestamp         ms since the epoch
+ *        35    8 maxTimestamp
+ *        43    8 producerId            -1 if the producer is not idempotent
+ *        51    2 producerEpoch
+ *        53    4 baseSequence
+ *        57    4 recordCount
+ *        61      records               compressed together by the codec
  *
- * A *control batch* stores an entry of Raft's own (barrier, configuration), or a command of the partition's
- * leader: where the log begins from now on, or which idempotent producers expire. It is never served to a
- * client. Its record count is 0, its lastOffsetDelta -1, its producer id -1, and its body, big-endian, is:
+ * A control batch stores either a Raft-internal entry (barrier or configuration change) or a command of the
+ * partition's leader (advance the log start offset, or expire idempotent producers). It is never served to a
+ * client. Its record count is 0, its lastOffsetDelta and producer id are -1, and its body is:
  *
- *       61    2 type                  enum batch_control_type
- *       63    2 version               0
- *       65    8 index                 Raft index of this entry
- *       73    8 term                  Raft term of this entry
- *       81    8 nextOffset            offset that the next data batch will take (equals baseOffset)
- *       89      payload               opaque bytes of the consensus core; START: the offset (8) of the first
- *                                     record kept; EXPIRE_PRODUCERS: an offset (8); producers whose last
- *                                     batch begins below it expire. Both are at most nextOffset.
+ *        61    2 type                  enum batch_control_type
+ *        63    2 version               0
+ *        65    8 index                 Raft index of this entry
+ *        73    8 term                  Raft term of this entry
+ *        81    8 nextOffset            offset of the next data batch (equals baseOffset)
+ *        89      payload               BARRIER, CHANGE: opaque libraft bytes. START: the offset (8) of the
+ *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
+ *                                      last batch begins below it expire. Both are at most nextOffset.
  *
- * Every term begins with a control batch (the leader's barrier), so the fields that the CRC leaves out of the
- * data batches that follow it - epoch and base offset - are checked against a CRC-covered copy when a log is
- * read back. */
+ * Every term begins with a control batch, the leader's barrier. When a log is read back, the epoch and base
+ * offset of the data batches, which their CRC does not cover, are checked against the CRC-protected copy in
+ * that control batch. */
 #ifndef PROTO_BATCH_H
 #define PROTO_BATCH_H
 
@@ -45,8 +45,8 @@
 
 enum {
     BATCH_HEADER_SIZE = 61,
-    BATCH_LENGTH_OFFSET = 12,     /* size of baseOffset and batchLength: batchLength counts what follows */
-    BATCH_CONTROL_BODY_SIZE = 28, /* of a control batch, before its payload */
+    BATCH_LENGTH_OFFSET = 12,     /* Size of baseOffset and batchLength, which batchLength excludes. */
+    BATCH_CONTROL_BODY_SIZE = 28, /* Size of a control batch's body without its payload. */
     BATCH_COMMAND_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
     /* The limit for a stored batch, and for its records after decompression. */
     BATCH_MAX_SIZE = 64 * 1024 * 1024,
@@ -63,7 +63,7 @@ enum batch_control_type {
 
 struct batch_header {
     int64_t base_offset;
-    uint32_t size; /* of the whole batch, header included */
+    uint32_t size; /* Size of the batch in bytes, including the header. */
     int32_t leader_epoch;
     int8_t magic;
     uint32_t crc;
@@ -77,8 +77,9 @@ struct batch_header {
     int32_t record_count;
 };
 
-/* Reads the fixed header from at least BATCH_HEADER_SIZE bytes. Returns 0, or ERR_CORRUPT when magic is not 2
- * or the length is below the header's size or above `max_size`. Does not look at the CRC. */
+/* Decodes the fixed header without checking the CRC. Returns 0, or ERR_CORRUPT if fewer than
+ * BATCH_HEADER_SIZE bytes are available, magic is not 2, or the length is smaller than the header or larger
+ * than `max_size`. */
 int batch_header_decode(const void *data, size_t available, size_t max_size, struct batch_header *header);
 
 static inline enum batch_codec batch_codec_of(const struct batch_header *h)
@@ -97,10 +98,10 @@ static inline bool batch_is_transactional(const struct batch_header *h)
 {
     return (h->attributes & 0x10) != 0;
 }
-/* The offset after the batch's last record; base_offset itself for a control batch. */
+/* Returns the offset after the batch's last record, which is base_offset for a control batch. */
 static inline int64_t batch_next_offset(const struct batch_header *h)
 {
-    /* Unsigned: a client's base offset may be anything, and must not overflow a signed sum. */
+    /* Use unsigned arithmetic, because a client's arbitrary base offset could overflow a signed sum. */
     return (int64_t)((uint64_t)h->base_offset + (uint64_t)(int64_t)h->last_offset_delta + 1);
 }
 
@@ -112,7 +113,7 @@ static inline bool sequence_is_before(int32_t a, int32_t b)
     return ahead != 0 && ahead <= INT32_MAX / 2;
 }
 
-/* Whether `data` (whole batch, header->size bytes) matches its CRC. */
+/* Returns true if the header->size bytes at `data` match the batch's CRC. */
 bool batch_crc_ok(const void *data, const struct batch_header *header);
 
 /* Validates everything but the records of a batch that a client sent: exact size, CRC, a known codec, not a
@@ -135,24 +136,24 @@ struct batch_timestamps {
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
                            struct batch_timestamps *timestamps, char *reason, size_t reason_size);
 
-/* Writes `header` in front of the records at data + BATCH_HEADER_SIZE, and computes the CRC. Ignores the
- * `magic` and `crc` fields of `header`. */
+/* Writes `header` before the records, which start at data + BATCH_HEADER_SIZE, and computes the CRC. Ignores
+ * the `magic` and `crc` fields of `header`. */
 void batch_seal(void *data, const struct batch_header *header);
 
-/* In-place patches. The first touches nothing that the CRC covers; the second sets the log-append-time bit
- * and recomputes the CRC. */
+/* These two functions modify a batch in place. batch_stamp changes only fields outside the CRC.
+ * batch_set_log_append_time sets the timestamp and the log-append-time bit, and recomputes the CRC. */
 void batch_stamp(void *data, int64_t base_offset, int32_t leader_epoch);
 void batch_set_log_append_time(void *data, size_t size, int64_t timestamp_ms);
 
-/* Control batches. */
+/* The decoded body of a control batch. */
 struct batch_control {
     enum batch_control_type type;
     uint64_t index;
     uint64_t term;
     int64_t next_offset;
-    const unsigned char *payload; /* into the batch */
+    const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
-    int64_t offset; /* the argument of a command, when decoded */
+    int64_t offset; /* The argument of a command; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
  * libraft's own entries. */
@@ -160,48 +161,48 @@ static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS;
 }
-/* Appends a whole control batch to `out`. */
+/* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
 /* Appends a command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
 void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
                           int64_t next_offset, int64_t offset);
-/* `data` is a whole batch whose CRC has been checked. Returns 0 or ERR_CORRUPT. */
+/* Decodes a complete control batch whose CRC the caller has checked. Returns 0 or ERR_CORRUPT. */
 int batch_control_decode(const void *data, size_t size, struct batch_control *control);
 
 /* ---- records ---- */
 
 struct record_header {
-    const char *key; /* not terminated */
+    const char *key; /* Not zero-terminated. */
     size_t key_size;
-    const unsigned char *value; /* NULL: null */
+    const unsigned char *value; /* NULL for a null value. */
     size_t value_size;
 };
 
 struct record {
     int64_t offset;
     int64_t timestamp_ms;
-    const unsigned char *key; /* NULL: null, which differs from empty */
+    const unsigned char *key; /* NULL for a null key, which differs from an empty key. */
     size_t key_size;
-    const unsigned char *value; /* NULL: null (a tombstone) */
+    const unsigned char *value; /* NULL for a null value (a tombstone). */
     size_t value_size;
     const struct record_header *headers;
     size_t header_count;
 };
 
-/* Builds one batch. Usage: init, add..., finish, close. A builder is reusable after batch_builder_reset, and
- * then keeps its memory and its codec's context: use one builder for many batches. */
+/* Builds a batch: call init, add for each record, finish and close. batch_builder_reset keeps the buffer and
+ * the codec context, so reuse one builder for many batches. */
 struct codec_encoder;
 struct batch_builder {
-    struct bytes bytes;            /* private: room for the header, then the records */
-    struct codec_encoder *encoder; /* private; created when first needed */
-    int64_t base_timestamp_ms;     /* private */
-    int64_t max_timestamp_ms;      /* private */
-    int32_t count;                 /* read-only */
+    struct bytes bytes;            /* Private: space for the header, followed by the records. */
+    struct codec_encoder *encoder; /* Private: created on first use. */
+    int64_t base_timestamp_ms;     /* Private. */
+    int64_t max_timestamp_ms;      /* Private. */
+    int32_t count;                 /* Read-only: number of records added. */
 };
 
 struct batch_options {
     enum batch_codec codec;
-    int level; /* 0: the codec's default */
+    int level; /* Compression level; 0 selects the codec's default. */
     int64_t producer_id;
     int16_t producer_epoch;
     int32_t base_sequence;
@@ -210,50 +211,50 @@ struct batch_options {
 void batch_builder_init(struct batch_builder *b);
 void batch_builder_close(struct batch_builder *b);
 void batch_builder_reset(struct batch_builder *b);
-/* The records are not needed any more, and the next batch may be built in the memory of `memory`, which the
- * builder takes over when it is larger than its own. Only a reset or close may follow. */
+/* Discards the records and offers `memory` for the next batch. The builder takes ownership of that buffer if
+ * it is larger than its own. Only a reset or close may follow. */
 void batch_builder_give(struct batch_builder *b, struct bytes *memory);
 void batch_builder_add(struct batch_builder *b, int64_t timestamp_ms, const void *key, size_t key_size,
                        const void *value, size_t value_size, const struct record_header *headers,
                        size_t header_count);
-/* Size of the finished batch if it were not compressed. */
+/* Returns the size that the finished batch would have without compression. */
 size_t batch_builder_size(const struct batch_builder *b);
-/* Upper bound of what one more such record adds. */
+/* Returns an upper bound on the number of bytes that such a record adds to a batch. */
 size_t batch_record_size_bound(size_t key_size, size_t value_size, const struct record_header *headers,
                                size_t header_count);
-/* Appends the finished batch (base offset 0, epoch -1, CRC set) to `out`; falls back to no compression when
- * that is smaller. Returns 0, ERR_OUT_OF_MEMORY, or ERR_TOO_LARGE for more than a batch's length field can
- * say; `out` is then as it was. `count` must be >= 1. */
+/* Appends the finished batch (base offset 0, epoch -1, CRC set) to `out`, uncompressed if compression does
+ * not reduce its size. The builder must hold at least one record. Returns 0, ERR_OUT_OF_MEMORY, or
+ * ERR_TOO_LARGE if the size overflows the length field. `out` is unchanged after an error. */
 int batch_builder_finish(struct batch_builder *b, const struct batch_options *options, struct bytes *out);
-/* The same into an empty `out`, which gets the builder's own memory instead of a copy when nothing is
- * compressed, and gives its memory to the builder. Only a reset or close may follow. */
+/* Works like batch_builder_finish, but `out` must be empty. For an uncompressed batch, it swaps buffers with
+ * `out` instead of copying. Only a reset or close may follow. */
 int batch_builder_finish_into(struct batch_builder *b, const struct batch_options *options,
                               struct bytes *out);
 
-/* Walks the records of a whole batch whose CRC has been checked; a control batch has none. Uncompressed
- * records are read where they stand, so the batch must outlive the reader; compressed ones are decompressed
- * at init into memory of the reader's own, at most `max_uncompressed` bytes. */
+/* Iterates over the records of a complete batch whose CRC has been checked. A control batch has no records.
+ * Uncompressed records are read in place, so the batch must outlive the reader. Compressed records are
+ * decompressed at init into the reader's buffer, up to `max_uncompressed` bytes. */
 struct batch_reader {
-    struct batch_header header;    /* read-only */
-    struct bytes uncompressed;     /* private */
-    struct reader at;              /* private */
-    int32_t index;                 /* private */
-    int64_t last_delta;            /* private */
-    struct record_header *headers; /* private */
-    size_t header_capacity;        /* private */
+    struct batch_header header; /* Read-only. */
+    struct bytes uncompressed;  /* The remaining fields are private. */
+    struct reader at;
+    int32_t index;
+    int64_t last_delta;
+    struct record_header *headers;
+    size_t header_capacity;
 };
 
 /* Returns 0, ERR_CORRUPT, ERR_TOO_LARGE (a decompression bomb), ERR_OUT_OF_MEMORY, or ERR_UNSUPPORTED for an
  * unknown codec. After an error nothing needs closing, but closing is harmless. */
 int batch_reader_init(struct batch_reader *r, const void *data, size_t size, size_t max_uncompressed);
-/* Like close and init, but keeps the memory: for one reader that walks many batches. */
+/* Starts reading another batch. Equivalent to close followed by init, but reuses the reader's memory. */
 int batch_reader_reset(struct batch_reader *r, const void *data, size_t size, size_t max_uncompressed);
-/* 1: `record` filled. Its key and value are valid until reset or close, its headers until the next call. 0:
- * end; negative: ERR_CORRUPT. */
+/* Reads the next record. Returns 1 on success, 0 at the end of the batch, or ERR_CORRUPT. The key and value
+ * are valid until reset or close, and the headers until the next call. */
 int batch_reader_next(struct batch_reader *r, struct record *record);
 void batch_reader_close(struct batch_reader *r);
 
-/* "gzip" <-> BATCH_GZIP; returns -1 for an unknown name. */
+/* Returns the codec with the given name, such as BATCH_GZIP for "gzip", or -1 for an unknown name. */
 int batch_codec_parse(const char *name);
 const char *batch_codec_name(enum batch_codec codec);
 

@@ -1,3 +1,4 @@
+/* Implements struct batch_builder, which encodes and compresses records into a batch. */
 #include "proto/batch.h"
 #include "proto/codec.h"
 #include "proto/error.h"
@@ -31,13 +32,14 @@ void batch_builder_give(struct batch_builder *b, struct bytes *memory)
     bytes_clear(&b->bytes);
 }
 
-/* Lengths and counts fit this many bytes: they are bounded by int32. */
+/* Maximum encoded size of a length or count, which is an int32. */
 enum { VARINT32_MAX_SIZE = 5 };
 
 size_t batch_record_size_bound(size_t key_size, size_t value_size, const struct record_header *headers,
                                size_t header_count)
 {
-    /* length, attributes, two deltas (the offset's is an int32), two lengths, header count */
+    /* Five 32-bit varints (record length, offset delta, key length, value length and header count), the
+     * attributes byte and the 64-bit timestamp delta. */
     size_t bound = 5 * VARINT32_MAX_SIZE + 1 + VARINT_MAX_SIZE + key_size + value_size;
 
     for (size_t i = 0; i < header_count; i++)
@@ -82,7 +84,8 @@ static unsigned char *headers_store(unsigned char *at, const struct record_heade
     return at;
 }
 
-/* Timestamps may be any int64; their difference wraps here and wraps back in the reader. */
+/* Returns the record's timestamp delta and updates the batch's timestamps. The subtraction may wrap around;
+ * the reader's addition reverses that. */
 static int64_t batch_builder_timestamp_delta(struct batch_builder *b, int64_t timestamp_ms)
 {
     if (b->count == 0) {
@@ -109,7 +112,7 @@ void batch_builder_add(struct batch_builder *b, int64_t timestamp_ms, const void
     bytes_reserve(&b->bytes, VARINT_MAX_SIZE + size);
     unsigned char *at = b->bytes.data + b->bytes.size;
     at = varint_store(at, (int64_t)size);
-    *at++ = 0; /* attributes */
+    *at++ = 0; /* Record attributes, which are unused. */
     at = varint_store(at, timestamp_delta);
     at = varint_store(at, offset_delta);
     at = nullable_store(at, key, key_size);
@@ -124,8 +127,8 @@ size_t batch_builder_size(const struct batch_builder *b)
     return b->bytes.size > 0 ? b->bytes.size : BATCH_HEADER_SIZE;
 }
 
-/* Puts the compressed records behind the header's place, or nothing when that would not make them smaller.
- * Sets the codec that was really used. */
+/* Appends space for the header and the compressed records to `out`. If compression does not reduce the size,
+ * appends nothing and sets `*codec` to BATCH_NONE. Returns 0 or an error. */
 static int batch_builder_compress(struct batch_builder *b, enum batch_codec *codec, int level,
                                   struct bytes *out)
 {

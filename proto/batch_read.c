@@ -1,3 +1,4 @@
+/* Implements struct batch_reader, which iterates over the records of a batch. */
 #include "proto/batch.h"
 #include "proto/codec.h"
 #include "proto/error.h"
@@ -19,7 +20,7 @@ int batch_reader_reset(struct batch_reader *r, const void *data, size_t size, si
 
     r->index = 0;
     r->last_delta = -1;
-    r->header.record_count = 0; /* so that a reader that failed to start has nothing to read */
+    r->header.record_count = 0; /* A reader that fails to start must yield no records. */
     reader_init(&r->at, data, 0);
     bytes_clear(&r->uncompressed);
 
@@ -46,7 +47,8 @@ void batch_reader_close(struct batch_reader *r)
     *r = (struct batch_reader){0};
 }
 
-/* Bounded by the record's size: each header takes at least RECORD_HEADER_MIN_SIZE bytes of it. */
+/* Grows the header array. The record's size limits `count`, because each header takes at least
+ * RECORD_HEADER_MIN_SIZE bytes. */
 static void batch_reader_reserve_headers(struct batch_reader *r, size_t count)
 {
     if (count <= r->header_capacity)
@@ -67,7 +69,8 @@ static bool batch_reader_read_headers(struct batch_reader *r, struct record_fiel
     return reader_left(&f->headers) == 0;
 }
 
-/* Compaction leaves gaps between the deltas, and may leave none at the end, but never changes their order. */
+/* Returns true if the offset delta is increasing and in range. Compaction may leave gaps, also at the end,
+ * but never reorders records. */
 static bool batch_reader_accept_delta(struct batch_reader *r, int64_t delta)
 {
     if (delta <= r->last_delta || delta > r->header.last_offset_delta)

@@ -1,3 +1,4 @@
+/* Implements the growable byte buffer and the slow path of varint decoding. */
 #include "proto/bytes.h"
 #include <stdlib.h>
 
@@ -43,7 +44,8 @@ void bytes_reserve(struct bytes *b, size_t size)
 unsigned char *bytes_extend(struct bytes *b, size_t size)
 {
     bytes_reserve(b, size);
-    unsigned char *at = b->size > 0 ? b->data + b->size : b->data; /* to NULL not even 0 may be added */
+    /* Adding even 0 to NULL is undefined. */
+    unsigned char *at = b->size > 0 ? b->data + b->size : b->data;
     b->size += size;
     return at;
 }
@@ -83,7 +85,7 @@ int64_t reader_varint_long(struct reader *r)
             break;
         uint8_t byte = *r->at++;
         if (shift == 63 && byte > 1)
-            break; /* does not fit 64 bits */
+            break; /* The value overflows 64 bits. */
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80)
             return zigzag_decode(value);

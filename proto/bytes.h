@@ -1,5 +1,6 @@
-/* A growable byte buffer to encode into, and a bounded reader to decode from. No I/O, no reference counts:
- * for those see node/base/buf.h. Growth aborts on out-of-memory; callers bound what they put in. */
+/* A growable byte buffer for encoding (struct bytes) and a bounds-checked cursor for decoding (struct
+ * reader). For reference-counted buffers, see node/base/buf.h. Growing a buffer aborts if memory runs out, so
+ * callers must limit how much they append. */
 #ifndef PROTO_BYTES_H
 #define PROTO_BYTES_H
 
@@ -19,12 +20,12 @@ struct bytes {
 
 void bytes_init(struct bytes *b);
 void bytes_close(struct bytes *b);
-void bytes_clear(struct bytes *b); /* keeps the memory */
-/* Makes room for `size` more bytes and returns where they go; `b->size` grows by `size`. */
+void bytes_clear(struct bytes *b); /* Sets the size to 0 and keeps the memory. */
+/* Grows the buffer by `size` uninitialized bytes and returns a pointer to them. */
 unsigned char *bytes_extend(struct bytes *b, size_t size);
 void bytes_reserve(struct bytes *b, size_t size);
 void bytes_append(struct bytes *b, const void *data, size_t size);
-/* Big-endian, as in the record batch; the native frame is little-endian and encodes itself. */
+/* These functions append big-endian integers, as used in record batches and the Kafka protocol. */
 void bytes_put_u8(struct bytes *b, uint8_t value);
 void bytes_put_u16(struct bytes *b, uint16_t value);
 void bytes_put_u32(struct bytes *b, uint32_t value);
@@ -38,7 +39,7 @@ static inline size_t varint_size(int64_t value)
     unsigned bits = 64u - (unsigned)__builtin_clzll(zigzag_encode(value) | 1);
     return (bits + 6) / 7;
 }
-/* Writes at most VARINT_MAX_SIZE bytes and returns where the next byte goes. */
+/* Writes a zigzag varint of at most VARINT_MAX_SIZE bytes and returns a pointer past its end. */
 static inline unsigned char *varint_store(unsigned char *out, int64_t value)
 {
     uint64_t rest = zigzag_encode(value);
@@ -50,7 +51,7 @@ static inline unsigned char *varint_store(unsigned char *out, int64_t value)
     return out;
 }
 
-/* Unaligned big-endian and little-endian access. */
+/* Defines unaligned big-endian and little-endian loads and stores. */
 #define BYTES_DEFINE_ACCESS(bits)                                                                            \
     static inline uint##bits##_t load_be##bits(const void *p)                                                \
     {                                                                                                        \
@@ -79,8 +80,8 @@ BYTES_DEFINE_ACCESS(32)
 BYTES_DEFINE_ACCESS(64)
 #undef BYTES_DEFINE_ACCESS
 
-/* A reader never passes its end: once a read does not fit, `failed` is set and all later reads return 0 /
- * NULL. Inline, because walking a batch is nothing but calls of these. */
+/* A cursor that never reads past its end. After a read that does not fit, `failed` is set and all later reads
+ * return 0 or NULL. The functions are inline because they dominate batch parsing. */
 struct reader {
     const unsigned char *at;
     const unsigned char *end;
@@ -90,14 +91,14 @@ struct reader {
 static inline void reader_init(struct reader *r, const void *data, size_t size)
 {
     r->at = (const unsigned char *)data;
-    r->end = size > 0 ? r->at + size : r->at; /* to NULL not even 0 may be added */
+    r->end = size > 0 ? r->at + size : r->at; /* Adding even 0 to NULL is undefined. */
     r->failed = false;
 }
 static inline size_t reader_left(const struct reader *r)
 {
     return (size_t)(r->end - r->at);
 }
-/* The next `size` bytes, which stay where they are; NULL when fewer are left. */
+/* Consumes `size` bytes and returns a pointer to them, without copying. Returns NULL if fewer remain. */
 static inline const unsigned char *reader_bytes(struct reader *r, size_t size)
 {
     const unsigned char *at = r->at;
@@ -133,7 +134,7 @@ static inline int64_t zigzag_decode(uint64_t value)
 {
     return (int64_t)(value >> 1) ^ -(int64_t)(value & 1);
 }
-int64_t reader_varint_long(struct reader *r); /* private: the general case */
+int64_t reader_varint_long(struct reader *r); /* Private: the slow path of reader_varint. */
 static inline int64_t reader_varint(struct reader *r)
 {
     const unsigned char *p = r->at;

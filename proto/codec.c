@@ -1,3 +1,4 @@
+/* Dispatches compression and decompression to the individual codecs. */
 #include "proto/codec.h"
 #include "proto/codec_internal.h"
 #include "proto/error.h"
@@ -88,10 +89,10 @@ int codec_decompress(enum batch_codec codec, const void *data, size_t size, size
     return rc;
 }
 
-size_t codec_output_room(struct codec_output *o, size_t input_size, unsigned char **at)
+size_t codec_output_reserve(struct codec_output *o, size_t input_size, unsigned char **at)
 {
     enum { MIN_STEP = 4096, USUAL_RATIO = 4 };
-    size_t step = o->out->size + input_size * USUAL_RATIO; /* at least doubles what is there */
+    size_t step = o->out->size + input_size * USUAL_RATIO; /* This at least doubles the output. */
 
     if (step < MIN_STEP)
         step = MIN_STEP;

@@ -1,8 +1,12 @@
+/* The gzip codec, based on zlib. */
 #include "proto/codec_internal.h"
 #include "proto/error.h"
 #include <limits.h>
 
-enum { GZIP_WINDOW_BITS = 15 + 16 /* the largest window, with a gzip header */, GZIP_MEMORY_LEVEL = 8 };
+enum {
+    GZIP_WINDOW_BITS = 15 + 16 /* the largest window, plus 16 to select the gzip format */,
+    GZIP_MEMORY_LEVEL = 8
+};
 
 static int gzip_encoder_prepare(struct gzip_encoder *e, int level)
 {
@@ -51,27 +55,27 @@ int gzip_compress(struct gzip_encoder *e, int level, const void *data, size_t si
     return 0;
 }
 
-/* Inflates into the room there is. Returns 1 at the end of the last member, 0 to go on, or an error. */
+/* Inflates one chunk. Returns 1 at the end of the last gzip member, 0 if more remains, or an error. */
 static int gzip_step(z_stream *stream, struct codec_output *o)
 {
     unsigned char *at;
-    size_t room = codec_output_room(o, stream->avail_in, &at);
-    if (room > UINT_MAX)
-        room = UINT_MAX;
-    unsigned char probe; /* tells "exactly full" from "more to come" */
-    bool full = room == 0;
+    size_t available = codec_output_reserve(o, stream->avail_in, &at);
+    if (available > UINT_MAX)
+        available = UINT_MAX;
+    unsigned char probe; /* Detects whether more output follows once the limit is reached. */
+    bool full = available == 0;
 
     stream->next_out = full ? &probe : at;
-    stream->avail_out = full ? 1 : (uInt)room;
+    stream->avail_out = full ? 1 : (uInt)available;
     int rc = inflate(stream, Z_NO_FLUSH);
     if (full && stream->avail_out == 0)
         return ERR_TOO_LARGE;
     if (!full)
-        codec_output_advance(o, room - stream->avail_out);
+        codec_output_advance(o, available - stream->avail_out);
     if (rc == Z_STREAM_END && stream->avail_in == 0)
         return 1;
     if (rc == Z_STREAM_END) {
-        o->portable = false; /* librdkafka stops after the first member */
+        o->portable = false; /* librdkafka reads only the first member. */
         return inflateReset(stream) == Z_OK ? 0 : ERR_UNKNOWN;
     }
     if (rc == Z_MEM_ERROR)

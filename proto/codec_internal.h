@@ -1,5 +1,5 @@
-/* Private to codec*.c: one pair of functions per codec, with the contracts of codec_compress and
- * codec_decompress. */
+/* Private interface of the individual codecs. Each has a pair of functions with the contracts of
+ * codec_compress and codec_decompress. */
 #ifndef PROTO_CODEC_INTERNAL_H
 #define PROTO_CODEC_INTERNAL_H
 
@@ -9,11 +9,11 @@
 #include <zlib.h>
 #include <zstd.h>
 
-/* An output that grows step by step up to a maximum, for codecs that do not say how much will come. */
+/* An output buffer that grows incrementally up to a limit, because the decompressed size may be unknown. */
 struct codec_output {
     struct bytes *out;
-    size_t left;   /* of the maximum */
-    bool portable; /* cleared if the input uses a feature that some Kafka client cannot read */
+    size_t left;   /* Number of bytes that may still be written. */
+    bool portable; /* Cleared if the input uses a feature that some Kafka client cannot read. */
 };
 
 struct gzip_encoder {
@@ -36,9 +36,9 @@ int lz4_frame_decompress(const void *data, size_t size, struct codec_output *o);
 int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t size, struct bytes *out);
 int zstd_frame_decompress(const void *data, size_t size, struct codec_output *o);
 
-/* Room for the next piece: begins at the end of `out`; at least one byte, or 0 when the maximum is reached.
- */
-size_t codec_output_room(struct codec_output *o, size_t input_size, unsigned char **at);
+/* Reserves space for the next chunk at the end of `out` and stores its address in `at`. Returns its size,
+ * which is 0 only if the limit is reached. */
+size_t codec_output_reserve(struct codec_output *o, size_t input_size, unsigned char **at);
 void codec_output_advance(struct codec_output *o, size_t size);
 
 #endif

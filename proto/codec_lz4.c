@@ -1,3 +1,4 @@
+/* The LZ4 codec, based on liblz4's frame format. */
 #include "proto/codec_internal.h"
 #include "proto/error.h"
 #include <lz4frame.h>
@@ -21,22 +22,23 @@ int lz4_frame_compress(int level, const void *data, size_t size, struct bytes *o
     return 0;
 }
 
-/* Returns 1 when all input is used and the last frame is complete, 0 to go on, or an error. */
+/* Decompresses one chunk. Returns 1 when the input is consumed and the last frame is complete, 0 if more
+ * remains, or an error. */
 static int lz4_step(LZ4F_dctx *context, struct reader *r, struct codec_output *o)
 {
     unsigned char *at;
-    unsigned char probe; /* tells "exactly full" from "more to come" */
-    size_t room = codec_output_room(o, reader_left(r), &at);
-    size_t written = room > 0 ? room : 1;
+    unsigned char probe; /* Detects whether more output follows once the limit is reached. */
+    size_t available = codec_output_reserve(o, reader_left(r), &at);
+    size_t written = available > 0 ? available : 1;
     size_t used = reader_left(r);
 
-    size_t hint = LZ4F_decompress(context, room > 0 ? at : &probe, &written, r->at, &used, NULL);
+    size_t hint = LZ4F_decompress(context, available > 0 ? at : &probe, &written, r->at, &used, NULL);
     if (LZ4F_isError(hint))
         return ERR_CORRUPT;
     r->at += used;
-    if (room == 0 && written > 0)
+    if (available == 0 && written > 0)
         return ERR_TOO_LARGE;
-    if (room > 0)
+    if (available > 0)
         codec_output_advance(o, written);
     if (hint == 0 && reader_left(r) == 0)
         return 1;
@@ -64,10 +66,10 @@ static bool lz4_is_portable(const void *data, size_t size)
     uint8_t flags = reader_u8(&r);
     if (magic != MAGIC || !(flags & FLAG_INDEPENDENT) || (flags & FLAG_DICTIONARY))
         return false;
-    reader_u8(&r); /* maximum block size */
+    reader_u8(&r); /* Skip the maximum block size. */
     if (flags & FLAG_CONTENT_SIZE)
         reader_u64(&r);
-    reader_u8(&r); /* header checksum */
+    reader_u8(&r); /* Skip the header checksum. */
     for (;;) {
         size_t block_size = __builtin_bswap32(reader_u32(&r)) & BLOCK_SIZE_MASK;
         if (block_size == 0)

@@ -1,6 +1,6 @@
-/* Snappy as Kafka's Java client frames it (xerial's SnappyOutputStream): a magic of 8 bytes, two versions of
- * 4 bytes, then blocks, each with its compressed size in front, big-endian. librdkafka writes one bare snappy
- * block instead; every client reads both. */
+/* The snappy codec, framed as by Kafka's Java client (xerial's SnappyOutputStream): an 8-byte magic, two
+ * 4-byte versions, and blocks that are each preceded by their big-endian compressed size. librdkafka writes
+ * one bare snappy block instead. Every client reads both forms. */
 #include "proto/codec_internal.h"
 #include "proto/error.h"
 #include <snappy-c.h>
@@ -15,7 +15,7 @@ int snappy_frame_compress(const void *data, size_t size, struct bytes *out)
 
     bytes_append(out, xerial_magic, sizeof(xerial_magic));
     bytes_put_u32(out, XERIAL_VERSION);
-    bytes_put_u32(out, XERIAL_VERSION); /* the oldest version that can read this */
+    bytes_put_u32(out, XERIAL_VERSION); /* The oldest compatible version. */
     while (size > 0) {
         size_t step = size < XERIAL_BLOCK_SIZE ? size : XERIAL_BLOCK_SIZE;
         size_t compressed_size = bound;
@@ -32,8 +32,8 @@ int snappy_frame_compress(const void *data, size_t size, struct bytes *out)
     return 0;
 }
 
-/* Snappy's best ratio: a 3-byte copy element makes 64 bytes. A block that claims more than this is lying, and
- * must not make us allocate. */
+/* Limit on snappy's compression ratio: a 3-byte copy element yields at most 64 bytes. A block that declares a
+ * higher ratio is corrupt and is rejected before any allocation. */
 enum { SNAPPY_MAX_RATIO = 64 };
 
 static int snappy_block_decompress(const void *data, size_t size, struct codec_output *o)
@@ -46,7 +46,7 @@ static int snappy_block_decompress(const void *data, size_t size, struct codec_o
         return ERR_CORRUPT;
     if (length > o->left)
         return ERR_TOO_LARGE;
-    bytes_reserve(o->out, length + 1); /* + 1: never a null pointer, which snappy does not like */
+    bytes_reserve(o->out, length + 1); /* The extra byte avoids passing NULL to snappy. */
     if (snappy_uncompress(data, size, (char *)o->out->data + o->out->size, &length) != SNAPPY_OK)
         return ERR_CORRUPT;
     codec_output_advance(o, length);
@@ -63,7 +63,7 @@ int snappy_frame_decompress(const void *data, size_t size, struct codec_output *
     reader_bytes(&r, sizeof(xerial_magic));
     uint32_t version = reader_u32(&r);
     uint32_t oldest_version = reader_u32(&r);
-    /* kafka-python takes a header with other versions for a bare block. */
+    /* kafka-python misreads a header with other versions as a bare block. */
     o->portable = version == XERIAL_VERSION && oldest_version == XERIAL_VERSION;
     while (reader_left(&r) > 0) {
         uint32_t block_size = reader_u32(&r);

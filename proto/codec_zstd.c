@@ -1,3 +1,4 @@
+/* The Zstandard codec, based on libzstd. */
 #include "proto/codec_internal.h"
 #include "proto/error.h"
 
@@ -24,7 +25,8 @@ int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t
     size_t bound = ZSTD_compressBound(size);
     bytes_reserve(out, bound);
     ZSTD_CCtx_reset(*context, ZSTD_reset_session_and_parameters);
-    ZSTD_CCtx_setParameter(*context, ZSTD_c_compressionLevel, level); /* 0 is its default, too */
+    /* Level 0 also selects libzstd's default. */
+    ZSTD_CCtx_setParameter(*context, ZSTD_c_compressionLevel, level);
     if (level > ZSTD_LAST_NORMAL_LEVEL)
         ZSTD_CCtx_setParameter(*context, ZSTD_c_windowLog, ZSTD_NORMAL_WINDOW_LOG);
     size_t compressed_size = ZSTD_compress2(*context, out->data + out->size, bound, data, size);
@@ -34,25 +36,26 @@ int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t
     return 0;
 }
 
-/* Returns 1 when all input is used and the last frame is complete, 0 to go on, or an error. */
+/* Decompresses one chunk. Returns 1 when the input is consumed and the last frame is complete, 0 if more
+ * remains, or an error. */
 static int zstd_step(ZSTD_DCtx *context, ZSTD_inBuffer *in, struct codec_output *o)
 {
     unsigned char *at;
-    unsigned char probe; /* tells "exactly full" from "more to come" */
-    size_t room = codec_output_room(o, in->size - in->pos, &at);
-    ZSTD_outBuffer piece = {room > 0 ? at : &probe, room > 0 ? room : 1, 0};
+    unsigned char probe; /* Detects whether more output follows once the limit is reached. */
+    size_t available = codec_output_reserve(o, in->size - in->pos, &at);
+    ZSTD_outBuffer chunk = {available > 0 ? at : &probe, available > 0 ? available : 1, 0};
     size_t before = in->pos;
 
-    size_t hint = ZSTD_decompressStream(context, &piece, in);
+    size_t hint = ZSTD_decompressStream(context, &chunk, in);
     if (ZSTD_isError(hint))
         return ERR_CORRUPT;
-    if (room == 0 && piece.pos > 0)
+    if (available == 0 && chunk.pos > 0)
         return ERR_TOO_LARGE;
-    if (room > 0)
-        codec_output_advance(o, piece.pos);
+    if (available > 0)
+        codec_output_advance(o, chunk.pos);
     if (hint == 0 && in->pos == in->size)
         return 1;
-    return in->pos == before && piece.pos == 0 ? ERR_CORRUPT : 0;
+    return in->pos == before && chunk.pos == 0 ? ERR_CORRUPT : 0;
 }
 
 static int zstd_decompress_stream(ZSTD_DCtx *context, const void *data, size_t size, struct codec_output *o)
@@ -66,16 +69,17 @@ static int zstd_decompress_stream(ZSTD_DCtx *context, const void *data, size_t s
     return rc > 0 ? 0 : rc;
 }
 
-/* A single frame that names its size needs no window of its own: it is decompressed in one go, straight into
- * place. A claim is believed only as far as it can be true of this much input, or is small anyway. */
+/* Returns true if the input is one frame that declares its size, so it can be decompressed directly into the
+ * output without a window buffer. The declared size is trusted only if it is small or plausible for the size
+ * of the input. */
 static bool zstd_one_shot_size(const void *data, size_t size, size_t max_size, size_t *content_size)
 {
-    enum { SMALL = 1024 * 1024, BELIEVABLE_RATIO = 64 };
+    enum { SMALL = 1024 * 1024, PLAUSIBLE_RATIO = 64 };
     unsigned long long claimed = ZSTD_getFrameContentSize(data, size);
 
     if (claimed == ZSTD_CONTENTSIZE_UNKNOWN || claimed == ZSTD_CONTENTSIZE_ERROR || claimed > max_size)
         return false;
-    if (claimed > SMALL && claimed / BELIEVABLE_RATIO > size)
+    if (claimed > SMALL && claimed / PLAUSIBLE_RATIO > size)
         return false;
     *content_size = (size_t)claimed;
     return ZSTD_findFrameCompressedSize(data, size) == size;
@@ -108,7 +112,7 @@ int zstd_frame_decompress(const void *data, size_t size, struct codec_output *o)
         return ERR_OUT_OF_MEMORY;
 
     if (zstd_one_shot_size(data, size, o->left, &content_size)) {
-        bytes_reserve(out, content_size + 1); /* so that an empty frame has a place too */
+        bytes_reserve(out, content_size + 1); /* The extra byte avoids NULL for an empty frame. */
         size_t n = ZSTD_decompressDCtx(context, out->data + out->size, content_size, data, size);
         if (ZSTD_isError(n))
             rc = ERR_CORRUPT;

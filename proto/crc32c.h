@@ -1,4 +1,4 @@
-/* CRC-32C (Castagnoli, RFC 3720), in hardware through ISA-L. */
+/* Computes CRC-32C (Castagnoli, RFC 3720) with hardware acceleration from ISA-L. */
 #ifndef PROTO_CRC32C_H
 #define PROTO_CRC32C_H
 

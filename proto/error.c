@@ -1,3 +1,4 @@
+/* Looks up error names, texts and classes, and translates errno values. */
 #include "proto/error.h"
 #include "proto/lower_name.h"
 #include <errno.h>
@@ -23,7 +24,7 @@ ERROR_TABLE(X)
 static const struct error_entry *entry_find(int code)
 {
     size_t count = sizeof(entries) / sizeof(entries[0]);
-    /* The table only ever grows at its end, in order, so the number is the place. */
+    /* The codes are consecutive, so a code gives its index in the table. */
     if (code < 0 && code >= -(int)count) {
         const struct error_entry *entry = &entries[-code - 1];
         if (entry->code == code)
@@ -71,7 +72,7 @@ static int error_from_network_errno(int errnum)
     }
 }
 
-enum { LIBUV_EOF = 4095 }; /* libuv's one everyday code that is no errno */
+enum { LIBUV_EOF = 4095 }; /* UV_EOF, the only common libuv error without an errno value. */
 
 int error_from_errno(int errnum)
 {

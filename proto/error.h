@@ -1,21 +1,21 @@
-/* The one error table. Every function of the node, the tool and the wire protocols that can fail returns 0 or
- * one of these negative codes; libuv's, libraft's and errno codes are translated where they enter. The
- * numbers cross the wire and stand in client/include/flotilla.h under the same values: never renumber, only
- * append. */
+/* The table of all error codes. Every fallible function of the node and the CLI, and every wire protocol
+ * response, reports 0 or one of these negative codes. Codes from libuv, libraft and errno are translated
+ * where they enter. The numbers are sent on the wire and repeated in client/include/flotilla.h, so only
+ * append to the table and never renumber it. */
 #ifndef PROTO_ERROR_H
 #define PROTO_ERROR_H
 
-/* What the caller should do next. */
+/* Classifies errors by the action that the caller should take. */
 enum error_class {
     ERROR_NONE = 0,
-    ERROR_RETRIABLE,       /* try again, after refreshing metadata */
-    ERROR_OUTCOME_UNKNOWN, /* it may or may not have taken effect: only an idempotent retry is safe */
-    ERROR_BAD_ARGUMENT,    /* the request itself is wrong; repeating it cannot help */
-    ERROR_FENCED,          /* somebody newer has taken this caller's place; stop */
-    ERROR_FATAL,           /* this object cannot go on */
+    ERROR_RETRIABLE,       /* Refresh the metadata and retry. */
+    ERROR_OUTCOME_UNKNOWN, /* The request may have taken effect, so only an idempotent retry is safe. */
+    ERROR_BAD_ARGUMENT,    /* The request is invalid, so retrying cannot help. */
+    ERROR_FENCED,          /* A newer instance has replaced the caller, which must stop. */
+    ERROR_FATAL,           /* The object is no longer usable. */
 };
 
-/* X(NAME, number, class, text) */
+/* Each row is X(NAME, number, class, text). */
 #define ERROR_TABLE(X)                                                                                       \
     X(UNKNOWN, -1, FATAL, "unexpected internal error")                                                       \
     X(INVALID_ARGUMENT, -2, BAD_ARGUMENT, "invalid argument")                                                \
@@ -26,7 +26,7 @@ enum error_class {
     X(NO_SPACE, -7, RETRIABLE, "no space left on the node's disk")                                           \
     X(CORRUPT, -8, BAD_ARGUMENT, "data is corrupt: its checksum or structure does not match")                \
     X(CLOSED, -9, RETRIABLE, "connection closed")                                                            \
-    X(CONNECTION_REFUSED, -10, RETRIABLE, "connection refused: nobody listens there")                        \
+    X(CONNECTION_REFUSED, -10, RETRIABLE, "connection refused: nothing is listening at this address")        \
     X(CONNECTION_LOST, -11, RETRIABLE, "connection lost")                                                    \
     X(UNREACHABLE, -12, RETRIABLE, "host unreachable")                                                       \
     X(ADDRESS_IN_USE, -13, FATAL, "address already in use")                                                  \
@@ -50,27 +50,28 @@ enum error_class {
     X(TOPIC_EXISTS, -31, BAD_ARGUMENT, "topic already exists")                                               \
     X(INVALID_TOPIC, -32, BAD_ARGUMENT, "invalid topic name: 1 to 249 of a-z A-Z 0-9 . _ - , not . or ..")   \
     X(INVALID_PARTITIONS, -33, BAD_ARGUMENT, "invalid number of partitions")                                 \
-    X(INVALID_REPLICATION, -34, BAD_ARGUMENT, "more replicas asked for than there are nodes, or none")       \
+    X(INVALID_REPLICATION, -34, BAD_ARGUMENT,                                                                \
+      "the number of replicas must be between 1 and the number of nodes")                                    \
     X(INVALID_CONFIG, -35, BAD_ARGUMENT, "invalid configuration")                                            \
     X(OFFSET_OUT_OF_RANGE, -36, BAD_ARGUMENT, "offset out of range")                                         \
     X(OUT_OF_ORDER_SEQUENCE, -37, FATAL, "producer sequence out of order")                                   \
     X(FENCED_PRODUCER, -38, FENCED, "a newer instance of this producer is active")                           \
     X(FENCED_EPOCH, -39, RETRIABLE, "the leader epoch is older than the partition's")                        \
     X(READ_ONLY, -40, RETRIABLE, "the partition is read-only: the leader's disk is full")                    \
-    X(NOT_ENOUGH_REPLICAS, -41, RETRIABLE, "fewer replicas in reach than min.insync.replicas asks for")      \
-    X(OVERLOADED, -42, RETRIABLE, "too much in flight")                                                      \
+    X(NOT_ENOUGH_REPLICAS, -41, RETRIABLE, "fewer replicas are reachable than min.insync.replicas requires") \
+    X(OVERLOADED, -42, RETRIABLE, "overloaded: too many requests or bytes in flight")                        \
     X(SHUTTING_DOWN, -43, RETRIABLE, "the node is shutting down")                                            \
-    X(INVALID_TIMESTAMP, -44, BAD_ARGUMENT, "record timestamp out of bounds")                                \
+    X(INVALID_TIMESTAMP, -44, BAD_ARGUMENT, "record timestamp is out of range")                              \
     X(REPLICA_FAILED, -45, RETRIABLE, "this replica stopped after a disk failure")                           \
     X(COORDINATOR_LOADING, -46, RETRIABLE, "the group's coordinator is still loading")                       \
     X(UNKNOWN_GROUP, -47, BAD_ARGUMENT, "unknown group")                                                     \
     X(INTERRUPTED, -48, RETRIABLE, "interrupted")                                                            \
-    X(UNKNOWN_MEMBER, -49, FENCED, "not a member of the group: join it anew")                                \
-    X(FENCED_MEMBER, -50, FENCED, "another member owns the partition, or has taken this member's place")     \
+    X(UNKNOWN_MEMBER, -49, FENCED, "not a member of the group: join it again")                               \
+    X(FENCED_MEMBER, -50, FENCED, "another member owns the partition or has replaced this member")           \
     X(GROUP_NOT_EMPTY, -51, BAD_ARGUMENT, "the group has members")                                           \
     X(INVALID_GROUP, -52, BAD_ARGUMENT, "invalid group name: 1 to 255 bytes")                                \
     X(MIXED_PROTOCOLS, -53, BAD_ARGUMENT, "the group has members of the other protocol")                     \
-    X(GROUP_FULL, -54, RETRIABLE, "the group has as many members as it may have")                            \
+    X(GROUP_FULL, -54, RETRIABLE, "the group has reached its member limit")                                  \
     X(NOT_A_FILE, -55, FATAL, "not a regular file")                                                          \
     X(EARLIER_BATCH_MISSING, -56, RETRIABLE, "an earlier batch of this producer must be retried first")      \
     X(TOO_MANY_PRODUCERS, -57, RETRIABLE, "the limit on idempotent producers is reached")                    \
@@ -84,12 +85,13 @@ enum error_code {
 #undef X
 };
 
-/* "not_leader" (stable, for logs, JSON and metrics); "unknown" for a number outside the table. */
+/* Returns the stable name used in logs, JSON and metrics, such as "not_leader", or "unknown" for a code that
+ * is not in the table. */
 const char *error_name(int code);
-/* A sentence without full stop; never NULL. */
+/* Returns a description without a final period. Never returns NULL. */
 const char *error_text(int code);
 enum error_class error_class_of(int code);
-/* Translates an errno value (positive) or libuv's negated one; 0 stays 0. */
+/* Returns the error code for a positive errno value or a negative libuv error, and 0 for 0. */
 int error_from_errno(int errnum);
 
 #endif

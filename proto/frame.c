@@ -1,10 +1,11 @@
+/* Encodes and decodes frame heads, and detects clients that connect with the wrong protocol. */
 #include "proto/frame.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/lower_name.h"
 
 enum { HEADER_LENGTH_AT = 4, TYPE_AT = 8, FLAGS_AT = 10, RESERVED_AT = 12, CORRELATION_AT = 16 };
-/* Bytes that `length` counts before the protobuf header. */
+/* Number of bytes before the protobuf header that `length` includes. */
 enum { FRAME_FIXED_LENGTH = FRAME_HEAD_SIZE - FRAME_LENGTH_SIZE };
 
 void frame_head_encode(void *out, uint16_t type, uint16_t flags, uint64_t correlation, size_t header_size,
@@ -43,7 +44,7 @@ int frame_head_decode(const void *data, size_t max_size, struct frame_head *head
     return frame_check_lengths(head->length, head->header_length, max_size);
 }
 
-static bool looks_like_http(const unsigned char *p)
+static bool is_http(const unsigned char *p)
 {
     static const char verbs[][5] = {"GET ", "HEAD", "POST", "PUT ", "DELE",
                                     "OPTI", "PATC", "CONN", "TRAC", "PRI "};
@@ -54,15 +55,15 @@ static bool looks_like_http(const unsigned char *p)
     return false;
 }
 
-/* A handshake record of TLS 1.0 to 1.3 with a ClientHello. Read as a frame's length it would be over 64 KiB,
- * which no connection begins with. */
-static bool looks_like_tls(const unsigned char *p)
+/* Returns true for a TLS 1.0 to 1.3 handshake record with a ClientHello. As a frame length, these bytes would
+ * exceed 64 KiB, and the first frame of a connection is never that large. */
+static bool is_tls(const unsigned char *p)
 {
     return p[0] == 0x16 && p[1] == 0x03 && p[2] >= 1 && p[2] <= 4 && p[5] == 0x01;
 }
 
-/* A request header: length, API key, API version, all big-endian. */
-static bool looks_like_kafka(const unsigned char *p)
+/* Returns true for a plausible Kafka request header: big-endian length, API key and API version. */
+static bool is_kafka(const unsigned char *p)
 {
     enum { MIN_LENGTH = 8, MAX_LENGTH = 100 * 1024 * 1024, MAX_KEY = 100, MAX_VERSION = 24 };
     uint32_t length = load_be32(p);
@@ -75,24 +76,24 @@ const char *frame_sniff_foreign(const void *data)
 {
     const unsigned char *p = data;
 
-    if (looks_like_http(p))
+    if (is_http(p))
         return "HTTP";
-    if (looks_like_tls(p))
+    if (is_tls(p))
         return "TLS";
     if (frame_check_lengths(load_le32(p), load_le32(p + HEADER_LENGTH_AT), FRAME_MAX_SIZE) == 0)
         return NULL;
-    return looks_like_kafka(p) ? "Kafka" : NULL;
+    return is_kafka(p) ? "Kafka" : NULL;
 }
 
 const char *frame_sniff_foreign_to_kafka(const void *data)
 {
     const unsigned char *p = data;
 
-    if (looks_like_http(p))
+    if (is_http(p))
         return "HTTP";
-    if (looks_like_tls(p))
+    if (is_tls(p))
         return "TLS";
-    if (looks_like_kafka(p))
+    if (is_kafka(p))
         return NULL;
     bool frame = frame_check_lengths(load_le32(p), load_le32(p + HEADER_LENGTH_AT), FRAME_MAX_SIZE) == 0;
     return frame ? "native" : NULL;

@@ -1,17 +1,17 @@
-/* Native framing, for clients and peers alike. Little-endian:
+/* The frame format of the native protocol, used by clients and peers. All integers are little-endian:
  *
- *   offset size field
- *        0    4 length        bytes after this field: 20 + header_length + payload length
- *        4    4 header_length bytes of the protobuf header
- *        8    2 type          enum frame_type
- *       10    2 flags         FRAME_*; unknown bits are ignored
- *       12    4 reserved      0
- *       16    8 correlation   chosen by the requester and echoed in the answer; 0 where nothing is answered
- *       24      header        protobuf message, by type
- *               payload       raw record batches, by type
+ *    offset size field
+ *         0    4 length        bytes after this field: 20 + header_length + payload length
+ *         4    4 header_length size of the protobuf header
+ *         8    2 type          enum frame_type
+ *        10    2 flags         FRAME_*; unknown bits are ignored
+ *        12    4 reserved      0
+ *        16    8 correlation   chosen by the requester and echoed in the response; 0 if there is no response
+ *        24      header        protobuf message, depending on the type
+ *                payload       raw record batches, depending on the type
  *
- * The first frame in either direction is HELLO / HELLO_RESPONSE, which settles the version: each side names
- * the range it speaks and the highest common one is used. */
+ * The first frame in each direction is a HELLO request or response. Each side sends the range of versions
+ * that it supports, and the highest common version is used. */
 #ifndef PROTO_FRAME_H
 #define PROTO_FRAME_H
 
@@ -35,7 +35,7 @@ enum {
 
 enum frame_flag { FRAME_RESPONSE = 1 };
 
-/* X(NAME, number). A response has its request's type and FRAME_RESPONSE set. */
+/* Each row is X(NAME, number). A response has its request's type and the FRAME_RESPONSE flag. */
 #define FRAME_TABLE(X)                                                                                       \
     X(HELLO, 1)                                                                                              \
     X(ERROR, 2)                                                                                              \
@@ -89,7 +89,7 @@ struct frame_head {
     uint64_t correlation;
 };
 
-/* Total bytes of the frame on the wire, and of its payload. */
+/* Returns the total size of the frame on the wire. */
 static inline size_t frame_size(const struct frame_head *h)
 {
     return (size_t)FRAME_LENGTH_SIZE + h->length;
@@ -99,18 +99,19 @@ static inline size_t frame_payload_size(const struct frame_head *h)
     return frame_size(h) - FRAME_HEAD_SIZE - h->header_length;
 }
 
-/* Fills `length` from the two sizes and writes FRAME_HEAD_SIZE bytes. */
+/* Writes a frame head of FRAME_HEAD_SIZE bytes, computing `length` from the header and payload sizes. */
 void frame_head_encode(void *out, uint16_t type, uint16_t flags, uint64_t correlation, size_t header_size,
                        size_t payload_size);
-/* Reads FRAME_HEAD_SIZE bytes. Returns 0; ERR_TOO_LARGE when length or header length is over the maximum
- * (`max_size` bounds the whole frame); ERR_PROTOCOL when the lengths contradict each other. */
+/* Decodes FRAME_HEAD_SIZE bytes. Returns 0, ERR_TOO_LARGE if the frame exceeds `max_size` or its header
+ * exceeds FRAME_MAX_HEADER_SIZE, or ERR_PROTOCOL if the lengths are inconsistent. */
 int frame_head_decode(const void *data, size_t max_size, struct frame_head *head);
-/* What plain HTTP, TLS or Kafka bytes on the wrong port look like: a name for the log line ("HTTP", "TLS",
- * "Kafka"), or NULL when it may be a frame. For the first bytes of a connection only (a later frame could
- * look like TLS); `data` holds at least 8. */
+/* Detects a client of another protocol on a native port. Returns "HTTP", "TLS" or "Kafka" for logging, or
+ * NULL if the bytes may be a frame. `data` must be the first 8 or more bytes of the connection, because a
+ * later frame could resemble TLS. */
 const char *frame_sniff_foreign(const void *data);
-/* The same for a port that speaks Kafka: "HTTP", "TLS", or "native" for a HELLO. */
+/* Detects a client of another protocol on a Kafka port. Returns "HTTP", "TLS", "native" or NULL. */
 const char *frame_sniff_foreign_to_kafka(const void *data);
-const char *frame_type_name(uint16_t type); /* "produce"; "unknown" */
+/* Returns a lowercase name such as "produce", or "unknown". */
+const char *frame_type_name(uint16_t type);
 
 #endif

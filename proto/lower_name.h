@@ -1,5 +1,5 @@
-/* Private to proto's tables: the lower-case form of a table entry's NAME, made by the compiler, so that it is
- * spelled once and the names need neither mutable storage nor a buffer from the caller. */
+/* Private macros that convert a table entry's NAME to lowercase at compile time. Each name is then spelled
+ * once and needs neither mutable storage nor a caller's buffer. */
 #ifndef PROTO_LOWER_NAME_H
 #define PROTO_LOWER_NAME_H
 
@@ -12,7 +12,7 @@
         LOWER_NAME_CHAR(s, (i) + 3)
 #define LOWER_NAME_MAX 28
 
-/* Initialiser of a char array of LOWER_NAME_MAX bytes. */
+/* Expands to the initializer of a char array of LOWER_NAME_MAX bytes. */
 #define LOWER_NAME(s)                                                                                        \
     {                                                                                                        \
         LOWER_NAME_4(s, 0), LOWER_NAME_4(s, 4), LOWER_NAME_4(s, 8), LOWER_NAME_4(s, 12),                     \

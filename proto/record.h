@@ -1,22 +1,22 @@
-/* Private to batch*.c: the encoding of one record within a batch.
+/* Parses one record within a batch. Private to batch*.c. The encoding is:
  *
- *   length          varint   of what follows
- *   attributes      int8     unused
- *   timestampDelta  varint   to the batch's base timestamp
- *   offsetDelta     varint   to the batch's base offset
- *   keyLength       varint   -1: null
- *   key
- *   valueLength     varint   -1: null
- *   value
- *   headerCount     varint
- *   headers         keyLength varint, key, valueLength varint (-1: null), value */
+ *    length          varint   size of the remaining fields
+ *    attributes      int8     unused
+ *    timestampDelta  varint   relative to the batch's base timestamp
+ *    offsetDelta     varint   relative to the batch's base offset
+ *    keyLength       varint   -1 for null
+ *    key
+ *    valueLength     varint   -1 for null
+ *    value
+ *    headerCount     varint
+ *    headers         keyLength varint, key, valueLength varint (-1 for null), value */
 #ifndef PROTO_RECORD_H
 #define PROTO_RECORD_H
 
 #include "proto/batch.h"
 #include "proto/bytes.h"
 
-/* The smallest header is two lengths, the smallest record a length and six fields of one byte. */
+/* The smallest header has two one-byte lengths. The smallest record has a length and six one-byte fields. */
 enum { RECORD_HEADER_MIN_SIZE = 2, RECORD_MIN_SIZE = 7 };
 
 struct record_fields {
@@ -27,7 +27,7 @@ struct record_fields {
     const unsigned char *value;
     size_t value_size;
     size_t header_count;
-    struct reader headers; /* exactly the encoded headers, not walked yet */
+    struct reader headers; /* Covers exactly the encoded headers, which are not parsed yet. */
 };
 
 /* Reads a varint that the format defines as 32 bits wide. The Java client fails on more than five bytes. */
@@ -40,7 +40,7 @@ static inline int64_t record_read_int(struct reader *r)
     return value;
 }
 
-/* A length and that many bytes; NULL for the length -1. Other negative lengths fail. */
+/* Reads a length-prefixed byte string. Returns NULL for length -1; other negative lengths fail the reader. */
 static inline const unsigned char *record_read_nullable(struct reader *r, size_t *size)
 {
     int64_t length = record_read_int(r);
@@ -53,7 +53,7 @@ static inline const unsigned char *record_read_nullable(struct reader *r, size_t
     return reader_bytes(r, (size_t)length);
 }
 
-/* Reads one record and moves `r` behind it. Returns false on malformed bytes. */
+/* Reads one record and advances `r` past it. Returns false if it is malformed. */
 static inline bool record_read(struct reader *r, struct record_fields *f)
 {
     int64_t length = record_read_int(r);
@@ -62,7 +62,7 @@ static inline bool record_read(struct reader *r, struct record_fields *f)
 
     struct reader body = {r->at, r->at + length, false};
     r->at = body.end;
-    body.at++; /* attributes */
+    body.at++; /* Skip the attributes. */
     f->timestamp_delta = reader_varint(&body);
     f->offset_delta = record_read_int(&body);
     f->key = record_read_nullable(&body, &f->key_size);

@@ -1,3 +1,4 @@
+/* Looks up Kafka APIs by key. */
 #include "proto/kafka/apis.h"
 #include "proto/kafka/tables.h"
 
@@ -9,14 +10,14 @@ static const struct kafka_api apis[] = {
 };
 
 enum {
-#define X(ENUM, ...) PLACE_##ENUM,
+#define X(ENUM, ...) INDEX_##ENUM,
     KAFKA_API_TABLE(X)
 #undef X
 };
 
-/* Place in `apis` plus one, by key. */
-static const uint8_t places[] = {
-#define X(ENUM, ...) [KAFKA_API_##ENUM] = PLACE_##ENUM + 1,
+/* Maps an API key to its index in `apis` plus one, or to 0 if it is not supported. */
+static const uint8_t indexes[] = {
+#define X(ENUM, ...) [KAFKA_API_##ENUM] = INDEX_##ENUM + 1,
     KAFKA_API_TABLE(X)
 #undef X
 };
@@ -33,9 +34,9 @@ const struct kafka_api *kafka_api_at(size_t index)
 
 const struct kafka_api *kafka_api_find(int16_t key)
 {
-    if (key < 0 || (size_t)key >= sizeof(places) || places[key] == 0)
+    if (key < 0 || (size_t)key >= sizeof(indexes) || indexes[key] == 0)
         return NULL;
-    return &apis[places[key] - 1];
+    return &apis[indexes[key] - 1];
 }
 
 const struct kafka_type *kafka_api_type(const struct kafka_api *api, enum kafka_direction direction)

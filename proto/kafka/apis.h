@@ -1,4 +1,5 @@
-/* The Kafka APIs that Flotilla speaks: what ApiVersions advertises, and what requests are dispatched by. */
+/* The table of the Kafka APIs and versions that Flotilla supports. It drives both the ApiVersions response
+ * and request dispatch. */
 #ifndef PROTO_KAFKA_APIS_H
 #define PROTO_KAFKA_APIS_H
 
@@ -6,9 +7,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { KAFKA_NEVER = INT8_MAX }; /* no version */
+enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real version. */
 
-/* X(ENUM, message, name, key, oldest version, newest version, first flexible version), by key */
+/* Each row is X(ENUM, message, name, key, oldest version, newest version, first flexible version). Rows are
+ * sorted by key. */
 #define KAFKA_API_TABLE(X)                                                                                   \
     X(PRODUCE, produce, "Produce", 0, 0, 11, 9)                                                              \
     X(FETCH, fetch, "Fetch", 1, 4, 17, 12)                                                                   \
@@ -52,15 +54,15 @@ struct kafka_api {
     int16_t key;
     int16_t oldest_version;
     int16_t newest_version;
-    int16_t flexible_since; /* KAFKA_NEVER: no version is */
-    const char *name;       /* "ListOffsets" */
+    int16_t flexible_since; /* KAFKA_NEVER if no version is flexible. */
+    const char *name;       /* Kafka's name for the API, such as "ListOffsets". */
     const struct kafka_type *(*request_type)(void);
     const struct kafka_type *(*response_type)(void);
 };
 
-/* NULL for a key that is not in the table. */
+/* Returns the API with this key, or NULL if it is not supported. */
 const struct kafka_api *kafka_api_find(int16_t key);
-/* All of them, by key. */
+/* These two functions enumerate the supported APIs in key order. */
 size_t kafka_api_count(void);
 const struct kafka_api *kafka_api_at(size_t index);
 

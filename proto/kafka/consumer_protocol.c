@@ -1,3 +1,4 @@
+/* Parses and encodes consumer subscriptions and assignments. */
 #include "proto/kafka/consumer_protocol.h"
 
 /* ---- reading ---- */

@@ -1,12 +1,12 @@
-/* The consumer protocol: the subscriptions and assignments that members of a group of protocol type
- * "consumer" embed as bytes in JoinGroup and SyncGroup.
+/* Reads and writes Kafka's consumer protocol: the subscriptions and assignments that members of a group of
+ * protocol type "consumer" embed as bytes in JoinGroup and SyncGroup.
  *
- *   subscription   version, [topic], user data, from version 1: owned [topic, [partition]], ...
- *   assignment     version, [topic, [partition]], user data, ...
+ *    subscription   version, [topic], user data, from version 1: owned [topic, [partition]], ...
+ *    assignment     version, [topic, [partition]], user data, ...
  *
  * Later versions only append fields (generation, rack). Like Kafka's coordinator, the readers ignore
- * whatever follows the fields they need, so they accept versions that do not exist yet.
- * They allocate nothing and accept untrusted bytes. */
+ * everything after the fields they need, so they accept future versions. They allocate nothing and accept
+ * untrusted bytes. */
 #ifndef PROTO_KAFKA_CONSUMER_PROTOCOL_H
 #define PROTO_KAFKA_CONSUMER_PROTOCOL_H
 
@@ -17,9 +17,9 @@
 
 /* One topic of a subscription or an assignment. Points into the decoded bytes. */
 struct consumer_topic {
-    struct kafka_string name;        /* never null */
-    uint32_t partition_count;        /* 0 for a subscribed topic */
-    const unsigned char *partitions; /* private: see consumer_topic_partition */
+    struct kafka_string name;        /* Never null. */
+    uint32_t partition_count;        /* Always 0 in a subscription. */
+    const unsigned char *partitions; /* Private: use consumer_topic_partition. */
 };
 
 /* Returns the partition at `index`, which is below partition_count. */
@@ -31,8 +31,8 @@ static inline uint32_t consumer_topic_partition(const struct consumer_topic *top
 /* Returns false to stop the reader. */
 typedef bool (*consumer_topic_cb)(void *data, const struct consumer_topic *topic);
 
-/* Call `each` for every topic in turn. They return false if the bytes are malformed or `each` stopped them;
- * earlier topics have been reported by then. */
+/* These two functions call `each` for every topic in order. They return false if the bytes are malformed or
+ * `each` returned false; earlier topics have been reported by then. */
 bool consumer_subscription_read(const void *bytes, size_t size, consumer_topic_cb each, void *data);
 bool consumer_assignment_read(const void *bytes, size_t size, consumer_topic_cb each, void *data);
 
@@ -41,8 +41,8 @@ struct consumer_partition {
     uint32_t partition;
 };
 
-/* Append version 0 without user data. Names have at most 32767 bytes. The partitions of one topic must be
- * adjacent. */
+/* These two functions append version 0 without user data. Names may have at most 32767 bytes. The partitions
+ * of one topic must be adjacent. */
 void consumer_subscription_write(struct bytes *out, const char *const *topics, size_t count);
 void consumer_assignment_write(struct bytes *out, const struct consumer_partition *partitions, size_t count);
 

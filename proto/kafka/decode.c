@@ -1,3 +1,4 @@
+/* Decodes Kafka messages by interpreting their field tables. */
 #include "proto/error.h"
 #include "proto/kafka/tables.h"
 
@@ -6,13 +7,13 @@ struct decoder {
     struct arena *arena;
     int16_t version;
     bool flexible;
-    uint32_t room; /* for elements and tagged fields */
-    int error;     /* the first one, or 0 */
+    uint32_t elements_left; /* Number of array elements and tagged fields still allowed. */
+    int error;              /* The first error, or 0. */
 };
 
 static void decode_struct(struct decoder *d, const struct kafka_type *type, void *out);
 
-/* After this nothing more is read: all reads find the end. */
+/* Records an error and moves to the end of the input, so all further reads fail. */
 static void decoder_fail(struct decoder *d, int error)
 {
     if (d->error == 0)
@@ -39,7 +40,7 @@ uint32_t kafka_reader_uvarint(struct reader *r)
 
 /* ---- lengths and counts ---- */
 
-/* -1 is null. `width`: bytes of the length in versions that are not flexible. */
+/* Returns a length, or -1 for null. `width` is the size of the length field in non-flexible versions. */
 static int64_t decode_length(struct decoder *d, size_t width)
 {
     if (d->flexible)
@@ -47,7 +48,7 @@ static int64_t decode_length(struct decoder *d, size_t width)
     return width == sizeof(int16_t) ? (int16_t)reader_u16(&d->in) : (int32_t)reader_u32(&d->in);
 }
 
-/* A length of at least `unit` bytes per element that are really there. */
+/* Returns a length or count after checking that the remaining input has at least `unit` bytes per element. */
 static int32_t decode_bounded(struct decoder *d, size_t width, size_t unit, bool nullable)
 {
     int64_t length = decode_length(d, width);
@@ -97,18 +98,18 @@ static void decode_value(struct decoder *d, enum kafka_kind kind, bool nullable,
     }
     case KAFKA_KIND_STRING:
         bytes = decode_bytes(d, sizeof(int16_t), nullable);
-        /* What one client says may have to be told to another, in an older version. */
+        /* A string from one client may be forwarded to another that uses a version with 16-bit lengths. */
         if (bytes.size > INT16_MAX)
             decoder_fail(d, ERR_TOO_LARGE);
         *(struct kafka_string *)out = (struct kafka_string){(const char *)bytes.data, bytes.size};
         break;
-    default: /* BYTES, RECORDS */
+    default: /* BYTES or RECORDS. */
         *(struct kafka_bytes *)out = decode_bytes(d, sizeof(int32_t), nullable);
         break;
     }
 }
 
-/* The fewest bytes that a value takes on the wire. */
+/* Returns the minimum encoded size of a value. */
 static size_t value_min_size(enum kafka_kind kind, bool flexible)
 {
     switch (kind) {
@@ -131,10 +132,11 @@ static size_t value_min_size(enum kafka_kind kind, bool flexible)
     }
 }
 
-/* Without the structs within, which a null or an empty array leaves out. */
+/* Returns the minimum encoded size of a struct, assuming that nested arrays are empty and optional structs
+ * absent. */
 static size_t struct_min_size(const struct decoder *d, const struct kafka_type *type)
 {
-    size_t size = d->flexible ? 1 : 0; /* the number of tagged fields */
+    size_t size = d->flexible ? 1 : 0; /* The count of tagged fields. */
 
     for (size_t i = 0; i < type->field_count; i++) {
         const struct kafka_field *f = &type->fields[i];
@@ -146,12 +148,12 @@ static size_t struct_min_size(const struct decoder *d, const struct kafka_type *
 
 /* ---- arrays and structs ---- */
 
-static bool take_room(struct decoder *d, uint32_t count)
+static bool count_elements(struct decoder *d, uint32_t count)
 {
-    if (count > d->room)
+    if (count > d->elements_left)
         decoder_fail(d, ERR_TOO_LARGE);
     else
-        d->room -= count;
+        d->elements_left -= count;
     return !d->in.failed;
 }
 
@@ -162,7 +164,7 @@ static void decode_array(struct decoder *d, const struct kafka_field *f, bool nu
     struct kafka_items array = {NULL, decode_bounded(d, sizeof(int32_t), unit, nullable)};
 
     if (array.count > 0) {
-        if (!take_room(d, (uint32_t)array.count))
+        if (!count_elements(d, (uint32_t)array.count))
             return;
         array.items = arena_alloc(d->arena, (size_t)array.count * element_size);
         if (array.items == NULL) {
@@ -228,7 +230,7 @@ static void decode_tagged_field(struct decoder *d, const struct kafka_type *type
         decoder_fail(d, ERR_PROTOCOL);
         return;
     }
-    /* Its own bytes are all that the field may take; what it leaves was put there by somebody newer. */
+    /* Confine the field to its declared size. Skip any bytes left over, which come from a newer version. */
     d->in.end = d->in.at + size;
     const struct kafka_field *f = field_with_tag(type, tag, d->version);
     if (f != NULL)
@@ -247,7 +249,7 @@ static void decode_struct(struct decoder *d, const struct kafka_type *type, void
             decode_field(d, f, out);
     }
     if (d->flexible)
-        for (uint32_t left = kafka_reader_uvarint(&d->in); left > 0 && take_room(d, 1); left--)
+        for (uint32_t left = kafka_reader_uvarint(&d->in); left > 0 && count_elements(d, 1); left--)
             decode_tagged_field(d, type, out);
 }
 
@@ -257,7 +259,7 @@ int kafka_decode(enum kafka_direction direction, int16_t key, int16_t version, c
     const struct kafka_api *api = kafka_api_find(key);
     struct decoder d = {.arena = arena, .version = version};
 
-    d.room = direction == KAFKA_REQUEST ? KAFKA_REQUEST_MAX_COUNT : KAFKA_MAX_COUNT;
+    d.elements_left = direction == KAFKA_REQUEST ? KAFKA_REQUEST_MAX_COUNT : KAFKA_MAX_COUNT;
 
     if (api == NULL || !kafka_api_has_version(api, version))
         return ERR_UNSUPPORTED_VERSION;

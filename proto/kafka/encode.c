@@ -1,13 +1,14 @@
+/* Encodes Kafka messages by interpreting their field tables. */
 #include "proto/error.h"
 #include "proto/kafka/tables.h"
 
 struct encoder {
     struct bytes *out;
-    kafka_gap_cb gap; /* or NULL */
+    kafka_gap_cb gap; /* May be NULL. */
     void *gap_data;
     int16_t version;
     bool flexible;
-    int error; /* the first one, or 0 */
+    int error; /* The first error, or 0. */
 };
 
 static void encode_struct(struct encoder *e, const struct kafka_type *type, const void *message);
@@ -36,7 +37,7 @@ void kafka_put_uvarint(struct bytes *out, uint32_t value)
 
 /* ---- values ---- */
 
-/* `width`: bytes of the length in versions that are not flexible. */
+/* Appends a length. `width` is the size of the length field in non-flexible versions. */
 static void encode_length(struct encoder *e, int32_t length, size_t width, bool nullable)
 {
     if (length < 0)
@@ -156,7 +157,7 @@ static void encode_field(struct encoder *e, const struct kafka_field *f, const v
         encode_value(e, f->kind, nullable, value);
 }
 
-/* ---- tagged fields: only those that are not at their default are sent ---- */
+/* ---- tagged fields, which are sent only if they differ from their default ---- */
 
 static int32_t length_of(enum kafka_kind kind, const void *value)
 {
@@ -186,7 +187,7 @@ static bool field_is_default(const struct kafka_type *type, const struct kafka_f
         return memcmp(value, wanted, sizeof(struct kafka_uuid)) == 0;
     case KAFKA_KIND_OPTIONAL:
         return optional_load(value) == NULL;
-    default: /* by default these are null or empty */
+    default: /* The default of the other kinds is null or empty. */
         return length_of(f->kind, value) == length_of(f->kind, wanted);
     }
 }
@@ -198,7 +199,8 @@ static bool tagged_field_is_sent(const struct encoder *e, const struct kafka_typ
            !field_is_default(type, f, message);
 }
 
-/* The size stands before the content and is known only after it: the content moves up to let it in. */
+/* Appends a tagged field. Its size precedes its content but is known only after encoding, so the content is
+ * shifted to insert the size. */
 static void encode_tagged_field(struct encoder *e, const struct kafka_field *f, const void *message)
 {
     kafka_put_uvarint(e->out, (uint32_t)f->tag);

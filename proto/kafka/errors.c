@@ -1,8 +1,9 @@
+/* Maps Flotilla's error codes to Kafka's. */
 #include "proto/kafka/errors.h"
 #include "proto/error.h"
 #include <stddef.h>
 
-/* X(ours, theirs) */
+/* Each row is X(Flotilla error, Kafka error). */
 #define MAPPING(X)                                                                                           \
     X(INVALID_ARGUMENT, INVALID_REQUEST)                                                                     \
     X(OUT_OF_MEMORY, REQUEST_TIMED_OUT)                                                                      \

@@ -1,10 +1,11 @@
-/* Kafka's error codes, and what our own (proto/error.h) are on its wire. */
+/* Kafka's error codes, and the mapping from Flotilla's codes (proto/error.h) to them. */
 #ifndef PROTO_KAFKA_ERRORS_H
 #define PROTO_KAFKA_ERRORS_H
 
 #include <stdint.h>
 
-/* X(NAME, code). Those that only inter-broker APIs, tiered storage or telemetry know are left out. */
+/* Each row is X(NAME, code). Codes used only by inter-broker APIs, tiered storage or telemetry are
+ * omitted. */
 #define KAFKA_ERROR_TABLE(X)                                                                                 \
     X(UNKNOWN_SERVER_ERROR, -1)                                                                              \
     X(NONE, 0)                                                                                               \
@@ -114,9 +115,9 @@ enum kafka_error {
 #undef X
 };
 
-/* Which of Kafka's codes tells a client to do what our own code asks for; UNKNOWN_SERVER_ERROR where Kafka
- * has none. What may have taken effect becomes REQUEST_TIMED_OUT, which clients repeat without taking the
- * first try for undone. */
+/* Returns the Kafka error code that makes a client react as `error` requires, or UNKNOWN_SERVER_ERROR if
+ * there is none. An unknown outcome becomes REQUEST_TIMED_OUT, which clients retry without assuming that the
+ * first attempt failed. */
 int16_t kafka_error_from(int error);
 
 #endif

@@ -1,7 +1,8 @@
+/* Encodes and decodes Kafka request and response headers. */
 #include "proto/error.h"
 #include "proto/kafka/tables.h"
 
-enum { CORRELATION_END = 8 }; /* the part of a request header that every version of everything shares */
+enum { CORRELATION_END = 8 }; /* Size of the prefix that all request header versions share. */
 
 static void reader_skip_tagged_fields(struct reader *r)
 {
@@ -11,7 +12,7 @@ static void reader_skip_tagged_fields(struct reader *r)
     }
 }
 
-/* Even in flexible versions not a compact string. */
+/* Reads the client id, which is not a compact string even in flexible versions. */
 static struct kafka_string reader_client_id(struct reader *r)
 {
     int16_t size = (int16_t)reader_u16(r);

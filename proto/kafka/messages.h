@@ -1,28 +1,27 @@
-/* One C struct per Kafka message, made from the table in messages.def; what is in it is read there. For
- * example
+/* Declares one C struct per Kafka message, generated from the table in messages.def, which lists the fields.
+ * For example:
  *
- *     struct kafka_metadata_request {
- *         struct { struct kafka_metadata_request_topic *items; int32_t count; } topics;      count -1: null
- *         bool allow_auto_topic_creation;
- *         ...
- *     };
+ *      struct kafka_metadata_request {
+ *          struct { struct kafka_metadata_request_topic *items; int32_t count; } topics;      count -1: null
+ *          bool allow_auto_topic_creation;
+ *          ...
+ *      };
  *
- * A message covers all versions of its API: a field that a version does not have holds its default after
- * decoding and is left out when encoding. OPTIONAL members are pointers, NULL when absent.
+ * One struct covers all versions of a message. A field that a version lacks has its default value after
+ * decoding and is omitted when encoding. OPTIONAL members are pointers that are NULL when absent.
  *
- * A message to send starts from its defaults, because an epoch or an offset that is not known is -1 and not
- * 0:
+ * Initialize an outgoing message from its defaults, because an unknown epoch or offset is -1, not 0:
  *
- *     struct kafka_metadata_response response = kafka_metadata_response_default;
- *     response.topics.items = KAFKA_NEW(arena, metadata_response_topic, n);      n elements with their
- * defaults response.topics.count = n; */
+ *      struct kafka_metadata_response response = kafka_metadata_response_default;
+ *      response.topics.items = KAFKA_NEW(arena, metadata_response_topic, n);
+ *      response.topics.count = n; */
 #ifndef PROTO_KAFKA_MESSAGES_H
 #define PROTO_KAFKA_MESSAGES_H
 
 #include "proto/arena.h"
 #include "proto/kafka/types.h"
 
-struct kafka_type; /* how a message is laid out, in memory and on the wire: private to the codec */
+struct kafka_type; /* Describes a message's memory and wire layout. Private to the codec. */
 
 #define KAFKA_MEMBER_BOOL    bool
 #define KAFKA_MEMBER_INT8    int8_t
@@ -54,8 +53,8 @@ struct kafka_type; /* how a message is laid out, in memory and on the wire: priv
     const struct kafka_type *kafka_##name##_type(void);
 #include "proto/kafka/messages.def"
 
-/* `count` elements of `type` in the arena, each with its defaults. NULL when they do not fit into it; not
- * NULL for none. */
+/* Allocates `count` elements of `type` in the arena and sets them to their defaults. Returns NULL only if
+ * they do not fit, so a `count` of 0 succeeds. */
 void *kafka_new(const struct kafka_type *type, size_t count, struct arena *arena);
 #define KAFKA_NEW(arena, name, count) ((struct kafka_##name *)kafka_new(kafka_##name##_type(), count, arena))
 

@@ -1,6 +1,7 @@
+/* Generates the default value and the field table of every struct in messages.def. */
 #include "proto/kafka/tables.h"
 
-/* The words that messages.def uses in its columns. */
+/* Constants used in the columns of messages.def. */
 enum { LAST = INT8_MAX, NEVER = KAFKA_NEVER, NO_TAG = -1 };
 #define EMPTY                                                                                                \
     {                                                                                                        \
@@ -38,8 +39,7 @@ enum { LAST = INT8_MAX, NEVER = KAFKA_NEVER, NO_TAG = -1 };
 #define KIND_ARRAY(of)    kafka_##of##_type, KAFKA_KIND_ARRAY, KAFKA_KIND_STRUCT
 #define KIND_OPTIONAL(of) kafka_##of##_type, KAFKA_KIND_OPTIONAL, KAFKA_KIND_STRUCT
 
-/* A function per struct, because only inside of one can a field's row say `self` for the struct it stands in.
- */
+/* Generates one function per struct. The function scope lets each field row refer to its struct as `self`. */
 #define STRUCT(name)                                                                                         \
     const struct kafka_type *kafka_##name##_type(void)                                                       \
     {                                                                                                        \

@@ -1,4 +1,4 @@
-/* Private to proto/kafka: the field tables that messages.def yields. */
+/* The types of the field tables that are generated from messages.def. Private to proto/kafka. */
 #ifndef PROTO_KAFKA_TABLES_H
 #define PROTO_KAFKA_TABLES_H
 
@@ -14,22 +14,22 @@ enum kafka_kind {
     KAFKA_KIND_UUID,
     KAFKA_KIND_STRING,
     KAFKA_KIND_BYTES,
-    KAFKA_KIND_RECORDS, /* bytes, in a place of their own so that a tool may look inside */
+    KAFKA_KIND_RECORDS, /* Encoded like BYTES, but holds record batches. */
     KAFKA_KIND_STRUCT,
-    KAFKA_KIND_OPTIONAL, /* a pointer to a struct */
-    KAFKA_KIND_ARRAY,    /* of structs or of values, see kafka_items */
+    KAFKA_KIND_OPTIONAL, /* A pointer to a struct. */
+    KAFKA_KIND_ARRAY,    /* An array of structs or values; see struct kafka_items. */
 };
 
 struct kafka_field {
     const char *name;
-    const struct kafka_type *(*of)(void); /* the struct's type; NULL for values */
-    uint16_t offset;                      /* of the member */
+    const struct kafka_type *(*of)(void); /* Returns the nested struct's type. NULL for plain values. */
+    uint16_t offset;                      /* Offset of the member in its struct. */
     uint8_t kind;
-    uint8_t element_kind; /* of an array: STRUCT, or the kind of its values */
+    uint8_t element_kind; /* For an array, STRUCT or the kind of its values. */
     int8_t since;
     int8_t until;
     int8_t nullable_since;
-    int8_t tag; /* -1: none */
+    int8_t tag; /* -1 if the field is not tagged. */
 };
 
 struct kafka_type {
@@ -40,8 +40,7 @@ struct kafka_type {
     const void *defaults;
 };
 
-/* The members of kind ARRAY all have this layout, with a pointer of another type; so they are copied out and
- * in. */
+/* The layout of every ARRAY member. The actual pointer types differ, so access these members with memcpy. */
 struct kafka_items {
     void *items;
     int32_t count;
@@ -67,9 +66,9 @@ static inline bool kafka_field_is_tagged(const struct kafka_field *f)
     return f->tag >= 0;
 }
 
-/* In memory. */
+/* Returns the in-memory size of one element of an array field. */
 size_t kafka_element_size(const struct kafka_field *f);
-/* NULL if the key is unknown. */
+/* Returns the type of the API's request or response. */
 const struct kafka_type *kafka_api_type(const struct kafka_api *api, enum kafka_direction direction);
 
 #endif

@@ -1,6 +1,6 @@
-/* The values that Kafka messages are made of. Strings and bytes are views: of the request's buffer after
- * decoding, of whatever the sender points to when encoding. They are not zero-terminated and may hold any
- * byte. */
+/* The value types of Kafka messages. Strings and bytes are views: after decoding they point into the input
+ * buffer, and for encoding they point to the sender's memory. They are not zero-terminated and may contain
+ * any byte. */
 #ifndef PROTO_KAFKA_TYPES_H
 #define PROTO_KAFKA_TYPES_H
 
@@ -9,12 +9,12 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Sizes and counts: -1 is null. So `for (int32_t i = 0; i < list.count; i++)` is right for null too. */
+/* A size or count of -1 means null, so `for (int32_t i = 0; i < list.count; i++)` also handles null. */
 enum { KAFKA_NULL = -1 };
 
 struct kafka_string {
     const char *data;
-    int32_t size; /* bytes */
+    int32_t size; /* Size in bytes, or KAFKA_NULL. */
 };
 
 struct kafka_bytes {
@@ -22,7 +22,7 @@ struct kafka_bytes {
     int32_t size;
 };
 
-/* All zero: none. */
+/* An all-zero UUID means no id. */
 struct kafka_uuid {
     unsigned char bytes[16];
 };
@@ -32,7 +32,7 @@ static inline struct kafka_string kafka_string_null(void)
     return (struct kafka_string){NULL, KAFKA_NULL};
 }
 
-/* A view of a zero-terminated text of less than 2 GiB; NULL makes null. */
+/* Returns a view of a zero-terminated string shorter than 2 GiB, or a null string for NULL. */
 static inline struct kafka_string kafka_string_of(const char *text)
 {
     return text != NULL ? (struct kafka_string){text, (int32_t)strlen(text)} : kafka_string_null();
@@ -43,7 +43,7 @@ static inline bool kafka_string_is_null(struct kafka_string s)
     return s.size < 0;
 }
 
-/* Null and empty. */
+/* Returns true if the string is null or empty. */
 static inline bool kafka_string_is_empty(struct kafka_string s)
 {
     return s.size <= 0;
@@ -62,7 +62,7 @@ static inline int kafka_string_compare(struct kafka_string a, struct kafka_strin
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }
 
-/* False for null. */
+/* Returns true if the string equals `text`. A null string equals nothing. */
 static inline bool kafka_string_is(struct kafka_string s, const char *text)
 {
     return s.size >= 0 && kafka_string_equal(s, kafka_string_of(text));

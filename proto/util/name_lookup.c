@@ -1,3 +1,4 @@
+/* Runs each getaddrinfo call on a detached thread. */
 #include "proto/util/name_lookup.h"
 #include "proto/util/thread.h"
 #include <stdbool.h>
@@ -5,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Freed by the thread or by the caller, whichever ends last. */
+/* A lookup in progress. It is freed by its thread or by the caller, whichever finishes last. */
 struct name_lookup {
-    pthread_mutex_t lock; /* guards the next three */
+    pthread_mutex_t lock; /* Protects the next three fields. */
     bool finished;
     bool abandoned;
     struct addrinfo *addresses;

@@ -1,9 +1,10 @@
+/* Finds the nearest name by edit distance. */
 #include "proto/util/nearest.h"
 #include <ctype.h>
 #include <stdint.h>
 #include <string.h>
 
-enum { NAME_MAX_SIZE = 128 }; /* longer ones are cut: no name of ours comes near */
+enum { NAME_MAX_SIZE = 128 }; /* Longer input is truncated; all valid names are much shorter. */
 
 static char folded(char c)
 {
@@ -16,7 +17,7 @@ static unsigned least(unsigned a, unsigned b, unsigned c)
     return smaller < c ? smaller : c;
 }
 
-/* Wagner and Fischer's table, one row at a time. */
+/* Returns the Levenshtein distance, computed row by row with the Wagner-Fischer algorithm. */
 static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_t b_size)
 {
     unsigned row[NAME_MAX_SIZE + 1];
@@ -44,7 +45,7 @@ const char *nearest_name(const char *name, const char *const *names, size_t coun
     for (size_t i = 0; i < count; i++) {
         size_t other = strnlen(names[i], NAME_MAX_SIZE);
         unsigned distance = edit_distance(name, size, names[i], other);
-        /* Up to a third of the letters may be wrong; a very short name still allows for one slip. */
+        /* About a third of the letters may differ, and even a very short name may have one typo. */
         size_t longer = size > other ? size : other;
         if (distance < best_distance && distance <= (longer < 3 ? 1 : longer / 3 + 1) && distance < longer) {
             best = names[i];

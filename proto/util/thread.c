@@ -1,3 +1,4 @@
+/* Starts threads with all signals blocked. */
 #include "proto/util/thread.h"
 #include <signal.h>
 

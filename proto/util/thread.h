@@ -4,9 +4,9 @@
 
 #include <pthread.h>
 
-/* Starts a thread that handles no signals: they are for the loop, or for the application that a client is a
- * part of; nor does a write to a closed socket raise SIGPIPE in it. 0 or an errno value, as pthread_create.
- */
+/* Starts a thread with all signals blocked, which leaves them to the event loop or the embedding application.
+ * A write to a closed socket does not deliver SIGPIPE on this thread. Returns 0 or an errno value, like
+ * pthread_create. */
 int thread_start(pthread_t *thread, void *(*run)(void *data), void *data);
 
 #endif

@@ -1,3 +1,4 @@
+/* Parses sizes with unit suffixes. */
 #include "proto/util/units.h"
 #include <stddef.h>
 
@@ -34,7 +35,7 @@ static int64_t unit_bytes(const char *name)
 
 bool units_parse_size(const char *text, int64_t *bytes)
 {
-    enum { DENOMINATOR_MAX = 1000000000 }; /* keeps numerator * unit within 63 bits */
+    enum { DENOMINATOR_MAX = 1000000000 }; /* Keeps numerator * unit within 63 bits. */
     int64_t total = 0, numerator = 0, denominator = 1;
 
     if (!is_digit(*text))
