@@ -22,7 +22,7 @@ groups:
         expr: flotilla_controller_id == 0
         for: 10s
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} knows no controller: a majority of the nodes is not in reach"}
+        annotations: {summary: "{{ $labels.instance }} knows no controller: a majority of the nodes is unreachable"}
       - alert: FlotillaPartitionsLeaderless
         expr: flotilla_partitions_leaderless > 0
         for: 10s
@@ -38,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} could not start, or their disk failed"}
       - alert: FlotillaDiskFull
-        expr: flotilla_replicas_without_room > 0
+        expr: flotilla_replicas_disk_full > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} can't write: its disk is full"}
       - alert: FlotillaClockSkewed

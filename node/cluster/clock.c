@@ -1,5 +1,5 @@
-/* The cluster's wall-clock time: feeds clock_check.h with this node's clocks and its peers' samples, and logs
- * changes of the verdict. */
+/* Provides the cluster's wall-clock time. This file passes the local clock readings and the peers' samples to
+ * clock_check.h, and logs each change of the verdict. */
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include <inttypes.h>
@@ -35,7 +35,8 @@ static void log_verdict(const struct cluster *c, struct clock_verdict verdict)
         "offset_ms=%" PRId64, verdict.offset_ms);
 }
 
-/* Unreachable peers are logged elsewhere, so an unconfirmed clock is not. */
+/* Updates the verdict and logs a change. CLOCK_UNCONFIRMED is not logged, because its cause, an unreachable
+ * peer, is logged elsewhere. */
 static void update(struct cluster *c)
 {
     struct clock_verdict verdict = clock_check_update(&c->clock.check, read_clocks(c));

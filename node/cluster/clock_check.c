@@ -1,11 +1,12 @@
+/* Compares the nodes' wall clocks, finds the time that a majority agrees on, and detects clock steps. */
 #include "node/cluster/clock_check.h"
 #include "node/base/assert.h"
 #include <stdlib.h>
 
-/* The year 10000. Sums and differences of smaller times cannot overflow. */
+/* The start of the year 10000. Sums and differences of earlier times cannot overflow. */
 static const int64_t wall_max_ms = INT64_C(253402300800000);
 
-/* The clocks that count now, the local one included, as offsets from the uptime in ascending order. */
+/* The local clock and all recent peer samples, as offsets from the local uptime in ascending order. */
 struct ballot {
     int64_t bases_ms[CLOCK_NODES_MAX + 1];
     unsigned count;
@@ -32,7 +33,7 @@ static void ballot_add(struct ballot *b, int64_t base_ms)
     b->bases_ms[at] = base_ms;
 }
 
-/* The majority's time is the median of the `quorum` clocks that are closest to each other. */
+/* Computes the majority's time, which is the median of the `quorum` clocks that are closest to each other. */
 static void ballot_count(struct ballot *b, unsigned quorum)
 {
     int64_t narrowest_ms = CLOCK_TOLERANCE_MS;
@@ -60,8 +61,9 @@ static struct ballot ballot_of(const struct clock_check *c, struct clock_reading
     return b;
 }
 
-/* A step is accepted once it has lasted as long as it is large. By then, every record that a step forward
- * makes look old enough to delete has reached that age. */
+/* Returns true if the majority's time has stepped and the step is not accepted yet. A step of N ms is
+ * accepted after N ms. By then, every record that a forward step made look old enough to delete has really
+ * reached that age. */
 static bool step_is_pending(const struct clock_check *c, int64_t majority_ms, int64_t uptime_ms)
 {
     if (!c->has_accepted || agree(majority_ms, c->accepted_base_ms)) {

@@ -11,21 +11,22 @@
 
 enum {
     CLOCK_NODES_MAX = 7,
-    /* Clocks that differ by at most this much agree. It exceeds the longest delay of a sample. */
+    /* Two clocks agree if they differ by at most this much. The value exceeds the longest delay of a
+     * sample. */
     CLOCK_TOLERANCE_MS = 5000,
-    /* An older sample does not count. Peers send one every 500 ms. */
+    /* Samples older than this are ignored. Peers send a sample every 500 ms. */
     CLOCK_SAMPLE_AGE_MAX_MS = 5000,
 };
 
 enum clock_state {
-    CLOCK_UNCONFIRMED, /* too few nodes are reachable; those that are agree */
-    CLOCK_TRUSTED,     /* a majority agrees, this node included */
-    CLOCK_OUTVOTED,    /* a majority agrees on another time */
-    CLOCK_DISPUTED,    /* a peer has another time, and no majority agrees on any */
-    CLOCK_STEPPED,     /* the majority's time has stepped, and the step is not accepted yet */
+    CLOCK_UNCONFIRMED, /* The reachable nodes agree, but they are not a majority. */
+    CLOCK_TRUSTED,     /* A majority that includes this node agrees on the time. */
+    CLOCK_OUTVOTED,    /* A majority agrees on a time that differs from this node's. */
+    CLOCK_DISPUTED,    /* A peer disagrees with this node, and no majority agrees on any time. */
+    CLOCK_STEPPED,     /* The majority's time has jumped, and the jump is not accepted yet. */
 };
 
-/* Both local clocks, read together: env_uptime_ms and env_wall_ms. */
+/* A simultaneous reading of the two local clocks, env_uptime_ms and env_wall_ms. */
 struct clock_reading {
     int64_t uptime_ms;
     int64_t wall_ms;
@@ -33,33 +34,37 @@ struct clock_reading {
 
 struct clock_verdict {
     enum clock_state state;
-    int64_t time_ms; /* the time to use; when in doubt the later one, which cannot cause early deletion */
-    /* The local wall clock minus the time that it is compared with: the majority's, that of the most distant
-     * peer (disputed) or the time before the step (stepped). */
+    /* The time to use. If there are two candidates, this is the later one, because a later timestamp cannot
+     * cause early deletion. */
+    int64_t time_ms;
+    /* The local wall clock minus the reference time. The reference is the majority's time, the time of the
+     * most distant peer (CLOCK_DISPUTED), or the time before the step (CLOCK_STEPPED). */
     int64_t offset_ms;
 };
 
-/* Initialize with zeros and `node_count`; the other fields are private. */
+/* The state of the clock comparison. The caller zeroes it and sets `node_count`; the other fields are
+ * private. */
 struct clock_check {
-    unsigned node_count; /* 1 to CLOCK_NODES_MAX, this node included */
+    unsigned node_count; /* Number of nodes including this one, from 1 to CLOCK_NODES_MAX. */
     struct clock_sample {
         bool is_set;
-        int64_t received_ms; /* uptime */
-        int64_t base_ms;     /* the peer's wall clock minus the local uptime */
+        int64_t received_ms; /* Local uptime at which the sample arrived. */
+        int64_t base_ms;     /* The peer's wall clock minus the local uptime. */
     } samples[CLOCK_NODES_MAX];
     bool has_accepted;
-    int64_t accepted_base_ms; /* of the majority, when it last advanced without a step */
+    /* The majority's wall clock minus the local uptime, as of the last update without a pending step. */
+    int64_t accepted_base_ms;
     bool is_stepped;
-    int64_t stepped_at_ms; /* uptime */
+    int64_t stepped_at_ms; /* Local uptime at which the pending step was detected. */
 };
 
-/* Records a peer's wall clock. `peer` is below node_count and identifies the peer. Ignores an absurd value.
- */
+/* Records a sample of a peer's wall clock. `peer` is the peer's index and must be below node_count. A time
+ * before 1970 or after the year 9999 is ignored. */
 void clock_check_sample(struct clock_check *c, unsigned peer, int64_t peer_wall_ms, int64_t uptime_ms);
-/* Returns the verdict for this reading. */
+/* Returns the verdict for the given clock reading, without changing the state. */
 struct clock_verdict clock_check_verdict(const struct clock_check *c, struct clock_reading now);
-/* Returns the same verdict, and remembers the majority's time so that later steps are detected. Call it at
- * the start, after each sample, and about once a second. */
+/* Returns the same verdict as clock_check_verdict, and stores the majority's time in order to detect later
+ * steps. Call it at startup, after each sample, and about once a second. */
 struct clock_verdict clock_check_update(struct clock_check *c, struct clock_reading now);
 
 #endif

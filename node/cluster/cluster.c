@@ -1,4 +1,4 @@
-/* The life of the cluster object, and what it answers at once. */
+/* Starts and closes the cluster object, and implements the queries that need only local state. */
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "proto/error.h"
@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- the end of a loop turn ---- */
+/* ---- deferred work, run once per loop iteration ---- */
 
-static void on_turn(struct env_task *task)
+static void run_steps(struct env_task *task)
 {
-    struct cluster *c = container_of(task, struct cluster, turn);
+    struct cluster *c = container_of(task, struct cluster, step_task);
     if (c->is_opening || c->phase == CLUSTER_CLOSED) {
         return;
     }
@@ -20,14 +20,14 @@ static void on_turn(struct env_task *task)
     }
     if (c->phase == CLUSTER_RUNNING) {
         prepared_level_step(c);
-        group0_trim(&c->group0);
+        metadata_log_trim(&c->group0);
         membership_step(c);
         controller_step(c);
         requests_step(c);
         operations_step(c);
         ids_step(c);
         leadership_step(c);
-        hand_over_step(c);
+        transfer_all_step(c);
         readiness_step(c);
     }
     reconciler_run(c);
@@ -35,17 +35,17 @@ static void on_turn(struct env_task *task)
 
 void cluster_wake(struct cluster *c)
 {
-    env_defer(c->env, &c->turn, on_turn);
+    env_defer(c->env, &c->step_task, run_steps);
 }
 
-static void on_group0_changed(void *data)
+static void on_metadata_changed(void *data)
 {
     cluster_wake(data);
 }
 
-static void on_group0_joined(void *data)
+static void on_metadata_joined(void *data)
 {
-    reconciler_distrust_all(data);
+    reconciler_mark_all_wiped(data);
 }
 
 /* ---- start ---- */
@@ -57,7 +57,7 @@ static int compare_peers(const void *a, const void *b)
     return left->id < right->id ? -1 : left->id > right->id;
 }
 
-/* The reason why the static list cannot be used, into start_message; 0 when it can. */
+/* Validates the static peer list. Returns 0, or an error with the reason in c->start_message. */
 static int check_peers(struct cluster *c, const struct cluster_options *options)
 {
     bool has_self = false;
@@ -129,7 +129,7 @@ static struct cluster *create(const struct cluster_options *options,
     c->started = started;
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
-    queue_init(&c->peer_observer.node); /* it is removed even if the start fails */
+    queue_init(&c->peer_observer.node); /* Closing unlinks this node even if the start failed. */
     queue_init(&c->requests);
     queue_init(&c->operations);
     queue_init(&c->upgrades);
@@ -152,26 +152,27 @@ static void destroy(struct cluster *c)
     free(c->self.software);
     free(c->id);
     if (c->group0.metadata != NULL) {
-        group0_release(&c->group0);
+        metadata_log_release(&c->group0);
     }
     free(c);
 }
 
-/* Adds what to do. A node that ran alone knows all of its topics by now. */
+/* Returns `reason` extended with advice for the operator. The topic count is exact for a node that ran alone,
+ * because such a node has loaded all of its metadata by this point. */
 static const char *explain_mismatch(struct cluster *c, const char *reason)
 {
     const struct metadata *m = c->group0.metadata;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL);
     (void)snprintf(
         c->start_message, sizeof c->start_message,
-        "%s, and peers names others: a cluster keeps the nodes that it began with. To have its topics "
-        "again (known: %zu), set peers as it was, or not at all if this node ran alone; to join "
-        "another cluster without them, give this node an empty data directory",
+        "%s, but the peers setting lists different nodes: the set of nodes of a cluster cannot change. To "
+        "keep its topics (known: %zu), restore the previous peers setting, or remove it if this node ran "
+        "alone; to join another cluster without them, give this node an empty data directory",
         reason, topics);
     return c->start_message;
 }
 
-static void on_group0_opened(void *data, int status, const char *message)
+static void on_metadata_opened(void *data, int status, const char *message)
 {
     struct cluster *c = data;
     c->is_opening = false;
@@ -192,38 +193,38 @@ static void on_group0_opened(void *data, int status, const char *message)
 
 static void on_start_failed(struct env_task *task)
 {
-    struct cluster *c = container_of(task, struct cluster, turn);
+    struct cluster *c = container_of(task, struct cluster, step_task);
     c->started(c->options.data, c->start_status, c->start_message);
 }
 
-/* Before the first start of a new cluster somebody must stand first: the lowest id need not wait out a
- * time-out. */
-static bool is_fresh_and_first(const struct cluster *c)
+/* Returns true if the cluster is new and this node has the lowest id. That node campaigns immediately, so a
+ * new cluster does not have to wait for an election timeout. */
+static bool should_campaign_first(const struct cluster *c)
 {
     struct journal_group state;
     journal_get(c->options.journal, METADATA_GROUP_ID, &state);
     return state.term == 0 && c->peers[0].id == c->self.id;
 }
 
-static int open_group0(struct cluster *c)
+static int open_metadata_log(struct cluster *c)
 {
     uint32_t voters[STATIC_NODES_MAX];
     for (unsigned i = 0; i < c->peer_count; i++) {
         voters[i] = c->peers[i].id;
     }
-    const struct group0_options options = {
+    const struct metadata_log_options options = {
         .env = c->env,
         .logger = c->logger,
         .consensus = c->options.consensus,
         .data_dir = c->options.data_dir,
         .voters = voters,
         .voter_count = c->peer_count,
-        .campaign_at_once = is_fresh_and_first(c),
-        .joined = on_group0_joined,
-        .changed = on_group0_changed,
+        .campaign_at_once = should_campaign_first(c),
+        .joined = on_metadata_joined,
+        .changed = on_metadata_changed,
         .data = c,
     };
-    return group0_open(&c->group0, &options, on_group0_opened);
+    return metadata_log_open(&c->group0, &options, on_metadata_opened);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -263,14 +264,14 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
     c->start_status = check_peers(c, options);
     if (c->start_status != 0) {
         c->phase = CLUSTER_STOPPED;
-        env_defer(c->env, &c->turn, on_start_failed);
+        env_defer(c->env, &c->step_task, on_start_failed);
         *cluster = c;
         return 0;
     }
     copy_peers(c, options);
     prepared_level_start(c);
     connect_peers(c);
-    int rc = open_group0(c);
+    int rc = open_metadata_log(c);
     if (rc != 0) {
         destroy(c);
         return rc;
@@ -287,7 +288,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
 
 static void on_closed(struct env_task *task)
 {
-    struct cluster *c = container_of(task, struct cluster, turn);
+    struct cluster *c = container_of(task, struct cluster, step_task);
     void (*closed)(void *data) = c->closed;
     void *data = c->closed_data;
     rpc_remove_observer(&c->peer_observer);
@@ -297,21 +298,21 @@ static void on_closed(struct env_task *task)
     closed(data);
 }
 
-static void on_group0_closed(void *data)
+static void on_metadata_closed(void *data)
 {
     struct cluster *c = data;
-    env_task_cancel(c->env, &c->turn);
-    env_defer(c->env, &c->turn, on_closed);
+    env_task_cancel(c->env, &c->step_task);
+    env_defer(c->env, &c->step_task, on_closed);
 }
 
 void cluster_replicas_closed(struct cluster *c)
 {
     c->phase = CLUSTER_CLOSED;
-    if (!group0_is_open(&c->group0)) {
-        on_group0_closed(c);
+    if (!metadata_log_is_open(&c->group0)) {
+        on_metadata_closed(c);
         return;
     }
-    group0_close(&c->group0, c->close_clean, on_group0_closed, c);
+    metadata_log_close(&c->group0, c->close_clean, on_metadata_closed, c);
 }
 
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data)
@@ -330,7 +331,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     operations_close(c);
     ids_close(c);
     cluster_metrics_remove(c);
-    env_task_cancel(c->env, &c->turn);
+    env_task_cancel(c->env, &c->step_task);
     cluster_wake(c);
 }
 

@@ -1,9 +1,14 @@
-/* The cluster as one node sees it: group 0 and its tables, the controller's operations (on the node that
- * leads group 0), and the reconciler, which compares the tables with what runs here and starts, changes or
- * stops partition replicas.
+/* The cluster module manages this node's view of the cluster and the replicas that run on it.
  *
- * Leadership policy stands here too: leaders go back to the preferred replica when it is in sync, away from a
- * draining node, and away from this one before it stops. */
+ * `struct cluster` owns four parts:
+ * - The metadata log is the Raft group that replicates the cluster metadata (nodes, topics, partitions).
+ * - The controller validates and proposes metadata changes. It runs on the leader of the metadata log.
+ * - The reconciler starts, reconfigures and stops local replicas so that they match the metadata.
+ * - The leadership policy moves leadership to the preferred replica once that replica is in sync, and away
+ *   from a node that is draining or about to stop.
+ *
+ * Invariants: the metadata changes only by applying committed commands, and a replica's files are erased only
+ * if the metadata records its deletion. All functions must be called on the event loop. */
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
@@ -13,22 +18,24 @@
 
 struct cluster;
 
-/* How the room above runs a replica: one for each partition that the tables place on this node. */
+/* Options for starting a replica. This node runs one replica for each partition that the metadata assigns to
+ * it. */
 struct replica_start {
-    bool campaign_at_once; /* a new replica whose node is to lead first */
-    bool is_blank;         /* its directory has just been made, and is empty */
+    bool campaign_at_once; /* The replica is new and is the preferred leader. */
+    bool is_blank;         /* The replica's directory has just been created and is empty. */
 };
 
 struct cluster_replica_callbacks {
-    /* Opens the replica; calls cluster_replica_started(cluster, raft_group_id, status) exactly once, later or
-     * from inside. */
+    /* Opens a replica. The implementation must call cluster_replica_started exactly once, either before it
+     * returns or later. */
     void (*start)(void *data, const struct topic_meta *topic, const struct partition_meta *partition,
                   struct replica_start start);
-    /* The topic's configuration or the partition's start offset changed. */
+    /* Applies a change of the topic's configuration or of the partition's start offset. */
     void (*configure)(void *data, const struct topic_meta *topic, const struct partition_meta *partition);
-    /* Closes the replica and, when `erase`, removes its files; calls cluster_replica_stopped once. */
+    /* Closes a replica and, if `erase` is true, removes its files. The implementation must call
+     * cluster_replica_stopped exactly once. */
     void (*stop)(void *data, uint64_t raft_group_id, bool erase);
-    /* The Raft group of a running replica (for leadership policy), or NULL. */
+    /* Returns the Raft group of a running replica, or NULL if the replica is not running. */
     struct raft_group *(*group)(void *data, uint64_t raft_group_id);
 };
 
@@ -47,35 +54,41 @@ struct cluster_options {
     struct data_dir *data_dir;
     struct journal *journal;
     const char *cluster_id;
-    const struct node_meta *self;     /* what this node tells the others of itself */
-    const struct cluster_peer *peers; /* the static list, this node included */
+    const struct node_meta *self;     /* The record that this node publishes in the metadata. */
+    const struct cluster_peer *peers; /* The static peer list, including this node. */
     unsigned peer_count;
     uint32_t default_partitions;
-    uint32_t default_replicas;   /* capped by the number of nodes */
-    uint32_t offsets_partitions; /* of __consumer_offsets */
-    uint32_t open_replicas_max;  /* further replicas of this node wait; 0: unlimited */
+    uint32_t default_replicas;   /* Default replication factor, capped at the number of nodes. */
+    uint32_t offsets_partitions; /* Number of partitions of __consumer_offsets. */
+    uint32_t open_replicas_max;  /* Limit on open replicas; any others wait. 0 means no limit. */
     const struct cluster_replica_callbacks *replicas;
-    void *replicas_data; /* of these callbacks */
+    void *replicas_data; /* The `data` argument of the replica callbacks. */
     void *data;
 };
 
-/* Opens group 0 and goes on by itself: registers this node, creates __consumer_offsets once, reconciles. A
- * list of peers that cannot be used is reported through `started`, with the reason; after an error there the
- * cluster must still be closed. A nonzero return: there is nothing to close. */
+/* Opens the metadata log and calls `started`. In the background, the cluster then registers this node,
+ * creates __consumer_offsets if it is missing, and starts the local replicas.
+ *
+ * An invalid peer list is reported through `started`, with a message. The caller must call cluster_close even
+ * if `started` reports an error. A nonzero return value means that there is nothing to close. */
 int cluster_start(const struct cluster_options *options, struct cluster **cluster,
                   void (*started)(void *data, int status, const char *message));
-/* Planned stop: hands over every leadership (bounded by `timeout_ms`), waits until the new leaders serve,
- * then calls `cb`. Replicas keep running. */
+/* Prepares a planned stop: transfers all leaderships to other nodes and waits until the new leaders are
+ * ready, for at most `timeout_ms`. Then calls `cb` with the number of Raft groups that this node still leads.
+ * The replicas keep running. */
 void cluster_hand_over(struct cluster *c, uint64_t timeout_ms, void (*cb)(void *data, unsigned still_leads),
                        void *data);
-/* Stops the reconciler, closes all replicas through the callbacks, then group 0. */
+/* Stops the reconciler, closes all replicas through the callbacks, closes the metadata log, frees the
+ * cluster, and then calls `closed`. */
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);
 
+/* These two report the result of the `start` and `stop` replica callbacks. */
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status);
 void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
-/* A running replica has stopped by itself, and opening it again helps: it is closed, and opened soon. */
+/* Reports that a running replica has failed with an error that reopening can fix. The reconciler closes the
+ * replica and reopens it after a backoff. */
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);
-/* Forwarded by the owner of the consensus options. */
+/* Reports a leader change. The owner of the consensus layer must forward its leader_changed callback here. */
 void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
 
 const struct metadata *cluster_metadata(const struct cluster *c);
@@ -83,20 +96,23 @@ const char *cluster_id(const struct cluster *c);
 uint32_t cluster_self(const struct cluster *c);
 /* Returns this node as it is configured, which its record in the metadata may not reflect yet. */
 const struct node_meta *cluster_self_node(const struct cluster *c);
-/* The node that leads group 0; 0: nobody at the moment. */
+/* Returns the id of the controller (the leader of the metadata log), or 0 if none is known. */
 uint32_t cluster_controller(const struct cluster *c);
-/* The leader of a partition and its epoch, as far as this node knows; 0: nobody. */
+/* Returns the id of the Raft group's leader as known to this node, or 0 if none is known. Stores the leader
+ * epoch in `leader_epoch` unless it is NULL. */
 uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch);
-bool cluster_node_alive(const struct cluster *c, uint32_t node_id); /* itself, or its link is up */
+/* Returns true for this node and for connected peers. */
+bool cluster_node_alive(const struct cluster *c, uint32_t node_id);
 /* Returns true if the node is known to have been down for at least `for_ns`. A node that is cut off from the
  * controller cannot know this, and neither can one whose peers still reach the node. */
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);
-/* Writes the node ids of the partition's in-sync replicas, in replica order, and returns their number: the
- * replicas that the leader reports as caught up and that this node reaches. 0 while there is no leader. */
+/* Writes the node ids of the partition's in-sync replicas to `ids`, in replica order, and returns their
+ * number. A replica is in sync if the leader reports it as caught up and this node can reach it. Returns 0
+ * while there is no leader. */
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
                          uint32_t ids[PARTITION_REPLICAS_MAX]);
-/* All replicas that the tables place here run and have caught up; for /readyz. `reason` says what is
- * missing. Leaders that move don't change it. */
+/* Returns true if all replicas assigned to this node are running and have caught up; otherwise writes the
+ * cause to `reason`. /readyz reports this result. Leader changes do not affect it. */
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
 /* Returns true once this node's metadata has been current since the node started, and has the addresses of
  * the running nodes; it then stays true. Before that, the metadata is the last snapshot, which is empty or
@@ -104,16 +120,17 @@ bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
 bool cluster_metadata_loaded(const struct cluster *c);
 /* Returns true if the partition was created after this node loaded its metadata. */
 bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition);
-/* Whether what is missing in this node's tables is missing in the cluster, as far as anybody can tell: not
- * after a start or in a minority, before a controller has been heard of and what it announced is applied. */
+/* Returns true if this node knows the controller and has applied every entry that the controller has
+ * announced as committed. Only then can the caller conclude that a topic missing from the local metadata does
+ * not exist. Returns false just after startup and on a node that is cut off from the majority. */
 bool cluster_tables_current(const struct cluster *c);
-/* Worse, and not over in a moment: this node's replica of them has failed, and the others go on without it.
- */
+/* Returns true if this node's metadata replica has failed in a multi-node cluster. The other nodes keep
+ * changing the metadata, so the local copy stays stale until the replica is repaired. */
 bool cluster_tables_left_behind(const struct cluster *c);
 
-/* ---- feature levels (base/feature_level.h); the current one is metadata_feature_level ---- */
+/* ---- Feature levels (base/feature_level.h). metadata_feature_level returns the current level. ---- */
 
-/* Returns the highest level that the node's running binary supports, or 0 if this node does not reach it. */
+/* Returns the highest level that the node's running binary supports, or 0 if the node is unreachable. */
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id);
 /* Returns the level that cluster_upgrade would reach now: the current one while a node is down or too old. */
 uint32_t cluster_available_feature_level(const struct cluster *c);
@@ -134,16 +151,17 @@ bool cluster_clock_skewed(const struct cluster *c);
  * majority of the clocks has stepped together, returns the size of the step. */
 int64_t cluster_clock_offset_ms(const struct cluster *c);
 
-/* ---- operations ----
+/* Administrative operations.
  *
- * Each calls back exactly once, never from inside, and is forwarded to the controller when this node is not
- * it. After success the change stands in this node's tables too. None may begin after cluster_close. */
+ * Each operation is forwarded to the controller and calls its callback exactly once, never from inside the
+ * submitting call. After a success, the change is also visible in this node's metadata. The caller owns the
+ * cluster_op and must keep it in place until the callback. No operation may start after cluster_close. */
 
 struct cluster_op {
     void *data;
-    bool
-        only_check; /* of create, alter and upgrade: nothing is changed, the results are what they would be */
-    int status;     /* results, filled before cb */
+    /* For create, alter and upgrade: validate the request and fill in the results, but change nothing. */
+    bool only_check;
+    int status; /* This and the following result fields are set before `cb` is called. */
     char message[256];
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint32_t partitions;
@@ -152,19 +170,21 @@ struct cluster_op {
     uint32_t still_leads;
     uint32_t previous_feature_level;
     uint32_t feature_level;
-    void (*cb)(struct cluster_op *op); /* private from here */
+    void (*cb)(struct cluster_op *op); /* The remaining field is private. */
     void *private_;
 };
-/* A timeout of 0 stands for 15 s. Messages say what failed and why, also beside a status of 0 when there is
- * something to know.
+/* Creates a topic. The operation succeeds once every partition has a ready leader. It fails with
+ * ERR_TIMED_OUT if the topic was created but some partitions still have no leader at the deadline.
  *
- * Done once every partition has a ready leader, or with ERR_TIMED_OUT while the topic exists and is still on
- * its way. */
+ * For all operations, a timeout of 0 means 15 s. `op->message` describes a failure, and may also carry
+ * additional information after a success. */
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+/* Deletes a topic. Each node then stops its replicas and erases their files. */
 void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
                           void (*cb)(struct cluster_op *op));
+/* Changes a topic's settings and raises its partition count to `partitions`; 0 keeps the count. */
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                          const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
                          void (*cb)(struct cluster_op *op));
@@ -172,20 +192,22 @@ struct cluster_partition_start {
     uint32_t index;
     int64_t offset;
 };
-/* Records below the offsets, which must be committed ones, are served no more by whatever replica leads;
- * their files go with the segments. */
+/* Raises the log start offsets of the given partitions. The offsets must be committed. Afterwards no leader
+ * serves the records below them, and their disk space is freed when their segments are deleted. */
 void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint8_t topic_id[TOPIC_ID_SIZE],
                             const struct cluster_partition_start *starts, size_t count, uint64_t timeout_ms,
                             void (*cb)(struct cluster_op *op));
+/* Sets or clears a node's draining flag. With `drain`, waits until the node has given up every leadership
+ * that can be transferred, and stores the number of remaining ones in `op->still_leads`. */
 void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_id, bool drain,
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
-/* Raises the feature level to the highest that all nodes support; succeeds without a change if no node
- * supports a higher one. Fails with ERR_UPGRADE_BLOCKED, having changed nothing, if a node is down or too
- * old; the message names them. After any other error some nodes may already exclude older binaries
+/* Raises the feature level to the highest level that all nodes support. Succeeds without a change if no node
+ * supports a higher level. If a node is down or too old, fails with ERR_UPGRADE_BLOCKED, changes nothing, and
+ * names those nodes in the message. After any other error, some nodes may already reject older binaries
  * (upgrade.h). */
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op));
-/* A producer id that no other producer has; taken from a range reserved for this node. */
+/* Allocates a producer id that is unique in the cluster, from a block reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 
 #endif

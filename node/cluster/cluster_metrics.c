@@ -1,4 +1,4 @@
-/* What /metrics says of the cluster. Gauges are computed when they are asked for. */
+/* Exports the cluster's metrics to /metrics. Gauges are computed at scrape time. */
 #include "node/cluster/internal.h"
 #include <stdlib.h>
 
@@ -125,9 +125,9 @@ static double read_replicas_failed(void *data)
     return readiness_failed(data);
 }
 
-static double read_replicas_without_room(void *data)
+static double read_replicas_disk_full(void *data)
 {
-    return readiness_without_room(data);
+    return readiness_disk_full(data);
 }
 
 static double read_replicas_over_limit(void *data)
@@ -160,7 +160,7 @@ static double read_bootstrap_waiting(void *data)
     return readiness_awaits_bootstrap(data, peers, sizeof peers) ? 1 : 0;
 }
 
-static double read_transfers_under_way(void *data)
+static double read_transfers_in_flight(void *data)
 {
     const struct cluster *c = data;
     return c->leadership.transfer_count;
@@ -183,7 +183,7 @@ static double read_clock_trusted(void *data)
 
 static const struct gauge_entry gauges[] = {
     {"flotilla_controller_is_self", "1 when this node is the controller", read_is_controller},
-    {"flotilla_controller_id", "Node that leads the metadata group, 0: none known", read_controller},
+    {"flotilla_controller_id", "Node that leads the metadata log, or 0 if none is known", read_controller},
     {"flotilla_metadata_version", "Changes applied to the metadata", read_version},
     {"flotilla_feature_level", "The cluster's feature level", read_feature_level},
     {"flotilla_feature_level_available",
@@ -198,12 +198,12 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_partitions_leaderless", "Partitions without a leader, as far as this node knows",
      read_leaderless},
     {"flotilla_replicas_running", "Replicas that run on this node", read_replicas_running},
-    {"flotilla_replicas_starting", "Replicas of this node that are starting or wait for it",
+    {"flotilla_replicas_starting", "Replicas of this node that are starting or queued to start",
      read_replicas_starting},
     {"flotilla_replicas_failed", "Replicas of this node that could not be started, or whose disk failed",
      read_replicas_failed},
-    {"flotilla_replicas_without_room", "Replicas of this node that can't write until its disk has room",
-     read_replicas_without_room},
+    {"flotilla_replicas_disk_full", "Replicas of this node that cannot write because the disk is full",
+     read_replicas_disk_full},
     {"flotilla_replicas_over_file_limit",
      "Replicas of this node that stay closed for lack of file descriptors", read_replicas_over_limit},
     {"flotilla_replica_capacity", "Replicas that may be placed on this node", read_replica_capacity},
@@ -214,8 +214,8 @@ static const struct gauge_entry gauges[] = {
      read_replicas_contradicted},
     {"flotilla_bootstrap_waiting", "1 while this node is empty and a peer holds data or does not respond",
      read_bootstrap_waiting},
-    {"flotilla_leadership_transfers_under_way", "Leaderships that this node is handing over",
-     read_transfers_under_way},
+    {"flotilla_leadership_transfers_in_flight", "Leadership transfers from this node that are in progress",
+     read_transfers_in_flight},
     {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",
      read_clock_offset},
     {"flotilla_clock_skewed", "1 when this node's wall clock disagrees with other nodes, or has stepped",
@@ -244,10 +244,9 @@ void cluster_metrics_add(struct cluster *c)
                           gauges[i].read, c);
     }
     metrics_add_counter(registry, &c->metrics->transfers, "flotilla_leadership_transfers_total",
-                        "Leaderships that this node began to hand over", "", &c->leadership.transfers_total);
+                        "Leadership transfers that this node started", "", &c->leadership.transfers_total);
     metrics_add_counter(registry, &c->metrics->transfers_failed, "flotilla_leadership_transfers_failed_total",
-                        "Leadership hand-overs that did not succeed", "",
-                        &c->leadership.transfers_failed_total);
+                        "Leadership transfers that failed", "", &c->leadership.transfers_failed_total);
 }
 
 void cluster_metrics_remove(struct cluster *c)

@@ -1,23 +1,28 @@
-/* Before a planned stop: every leadership of this node goes to the best of the other replicas, many at a
- * time. The node then waits until the new leaders serve: their first entry needs a majority on disk, and a
- * node that closes its files meanwhile neither helps with that nor leaves a shared disk in peace. */
+/* Transfers all leaderships of this node to other replicas before a planned stop, many at a time.
+ *
+ * The node then waits until the new leaders are ready. A new leader must commit its first entry on a majority
+ * of disks. A node that closed its files during that time could not be part of the majority, and its final
+ * syncs would slow down any node that shares its disk. */
 #include "node/cluster/internal.h"
 
 enum {
     MOVES_MAX = 64,
     STEP_MS = 20,
-    SETTLE_MS = 1000, /* a partition without a majority must not hold up the stop */
+    /* Limits the wait for new leaders, so that a partition without a majority cannot block the stop. */
+    SETTLE_MS = 1000,
 };
 
-struct hand_over_round {
+struct drain_scan {
     struct cluster *cluster;
     uint64_t now;
-    unsigned leads;    /* groups that this node leads */
-    unsigned movable;  /* of these, with another live replica */
-    unsigned settling; /* led by another by now, which has not committed anything yet */
+    unsigned leads;   /* Number of Raft groups that this node leads. */
+    unsigned movable; /* Number of led groups that can be transferred to a live replica. */
+    /* Number of transferred groups whose new leader has not committed an entry yet. */
+    unsigned settling;
 };
 
-/* In sync and not draining, the first in replica order; else any in sync; 0: nobody. */
+/* Returns the first replica that is in sync and not draining, or else the first that is in sync, or else
+ * 0. */
 static uint32_t best_target(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
@@ -48,22 +53,24 @@ static bool has_live_peer(const struct cluster *c, struct raft_group *group)
     return false;
 }
 
-static void visit(struct hand_over_round *round, struct raft_group *group, struct led *led)
+static void visit(struct drain_scan *scan, struct raft_group *group, struct leader_state *led)
 {
-    struct cluster *c = round->cluster;
+    struct cluster *c = scan->cluster;
     if (group == NULL || raft_group_role(group) == RAFT_GROUP_FAILED) {
         return;
     }
     if (raft_group_role(group) != RAFT_GROUP_LEADER) {
-        round->settling += (led->is_moving || led->was_moved) && !raft_group_caught_up(group);
+        scan->settling += (led->is_moving || led->was_moved) && !raft_group_caught_up(group);
         return;
     }
-    round->leads++;
-    bool came_back = led->was_moved; /* from one that is stopping as well: it would only go round */
+    scan->leads++;
+    /* If leadership came back, the other node is stopping too, and another transfer would only start a
+     * cycle. */
+    bool came_back = led->was_moved;
     if (came_back || !has_live_peer(c, group)) {
         return;
     }
-    round->movable++;
+    scan->movable++;
     if (led->is_moving || c->leadership.transfer_count >= MOVES_MAX || !raft_group_is_ready_leader(group)) {
         return;
     }
@@ -73,59 +80,59 @@ static void visit(struct hand_over_round *round, struct raft_group *group, struc
     }
 }
 
-static void visit_all(struct hand_over_round *round)
+static void visit_all(struct drain_scan *scan)
 {
-    struct cluster *c = round->cluster;
+    struct cluster *c = scan->cluster;
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
-            visit(round, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
+            visit(scan, c->options.replicas->group(c->options.replicas_data, replica->raft_group_id),
                   &replica->led);
         }
     }
-    /* Last: as long as this node is the controller it can still answer. */
-    if (round->movable == 0) {
-        visit(round, c->group0.group, &c->leadership.group0);
+    /* Transfer the metadata log last, so that this node can serve controller requests as long as possible. */
+    if (scan->movable == 0) {
+        visit(scan, c->group0.group, &c->leadership.group0);
     } else if (c->group0.is_ready) {
-        round->leads++;
+        scan->leads++;
     }
 }
 
 static void on_timer(struct env_timer *timer)
 {
-    hand_over_step(container_of(timer, struct cluster, leadership.hand_over_timer));
+    transfer_all_step(container_of(timer, struct cluster, leadership.transfer_all_timer));
 }
 
-static bool goes_on(struct hand_over *h, const struct hand_over_round *round)
+static bool should_continue(struct transfer_all *h, const struct drain_scan *scan)
 {
-    if (round->movable > 0) {
-        h->settled_by_ns = round->now + SETTLE_MS * NS_PER_MS;
+    if (scan->movable > 0) {
+        h->settled_by_ns = scan->now + SETTLE_MS * NS_PER_MS;
     }
-    return (round->movable > 0 || (round->settling > 0 && round->now < h->settled_by_ns)) &&
-           round->now < h->deadline_ns;
+    return (scan->movable > 0 || (scan->settling > 0 && scan->now < h->settled_by_ns)) &&
+           scan->now < h->deadline_ns;
 }
 
-void hand_over_step(struct cluster *c)
+void transfer_all_step(struct cluster *c)
 {
-    struct hand_over *h = &c->leadership.hand_over;
+    struct transfer_all *h = &c->leadership.transfer_all;
     if (!h->is_active) {
         return;
     }
-    struct hand_over_round round = {.cluster = c, .now = env_now_ns(c->env)};
+    struct drain_scan scan = {.cluster = c, .now = env_now_ns(c->env)};
     if (c->phase == CLUSTER_RUNNING) {
-        visit_all(&round);
+        visit_all(&scan);
     }
-    if (goes_on(h, &round)) {
-        env_timer_start(c->env, &c->leadership.hand_over_timer, STEP_MS * NS_PER_MS, on_timer);
+    if (should_continue(h, &scan)) {
+        env_timer_start(c->env, &c->leadership.transfer_all_timer, STEP_MS * NS_PER_MS, on_timer);
         return;
     }
     h->is_active = false;
-    env_timer_stop(c->env, &c->leadership.hand_over_timer);
-    h->cb(h->data, round.leads);
+    env_timer_stop(c->env, &c->leadership.transfer_all_timer);
+    h->cb(h->data, scan.leads);
 }
 
-static void forget_moves(struct cluster *c)
+static void reset_moved_flags(struct cluster *c)
 {
     struct replica *replica;
     struct replica *next;
@@ -138,12 +145,12 @@ static void forget_moves(struct cluster *c)
 void cluster_hand_over(struct cluster *c, uint64_t timeout_ms, void (*cb)(void *data, unsigned still_leads),
                        void *data)
 {
-    forget_moves(c);
-    c->leadership.hand_over = (struct hand_over){
+    reset_moved_flags(c);
+    c->leadership.transfer_all = (struct transfer_all){
         .is_active = true,
         .deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS,
         .cb = cb,
         .data = data,
     };
-    env_timer_start(c->env, &c->leadership.hand_over_timer, 0, on_timer);
+    env_timer_start(c->env, &c->leadership.transfer_all_timer, 0, on_timer);
 }

@@ -1,3 +1,4 @@
+/* Builds a node's problem list from the readiness checks and the disk, clock and in-sync checks. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -7,7 +8,8 @@
 
 enum {
     MIB = 1 << 20,
-    DISK_FULL_BYTES = 1 * MIB, /* so that an idle node reports it before a write fails */
+    /* Nonzero, so that an idle node reports a full disk before a write fails. */
+    DISK_FULL_BYTES = 1 * MIB,
     DISK_LOW_PERCENT = 5,
 };
 
@@ -41,7 +43,7 @@ void problem_add(struct problem_list *list, enum problem_kind kind, const char *
 static void check_disk(const struct cluster *c, struct problem_list *list)
 {
     struct env_disk_usage disk;
-    unsigned read_only = readiness_without_room(c);
+    unsigned read_only = readiness_disk_full(c);
     if (read_only > 0) {
         problem_add(list, PROBLEM_DISK_FULL, "the disk is full: %u replica%s cannot write", read_only,
                     read_only == 1 ? "" : "s");
@@ -64,7 +66,7 @@ static void check_clock(const struct cluster *c, struct problem_list *list)
     }
 }
 
-/* Covers replicas that run and keep falling behind, which only their leaders notice. */
+/* Reports running replicas that their leaders consider out of sync. A replica cannot detect this itself. */
 static void check_in_sync(const struct cluster *c, struct problem_list *list)
 {
     unsigned count = 0;
@@ -97,7 +99,8 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         return;
     }
     check_disk(c, list);
-    if (!has_severity(list, SEVERITY_UNHEALTHY)) { /* otherwise the cause is listed already */
+    /* A more serious problem would already explain the lag. */
+    if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);
     }
     check_clock(c, list);

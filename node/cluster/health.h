@@ -1,5 +1,5 @@
-/* The problems of one node, as that node knows them. /readyz and `flotilla cluster status` both show this
- * list. Loop only. */
+/* Health checks. cluster_problems lists the problems that a node detects in itself; both /readyz and
+ * `flotilla cluster status` show this list. Call it only on the event loop. */
 #ifndef CLUSTER_HEALTH_H
 #define CLUSTER_HEALTH_H
 
@@ -8,12 +8,13 @@
 struct cluster;
 
 enum problem_severity {
-    SEVERITY_WARNING,   /* no effect yet */
-    SEVERITY_UNHEALTHY, /* needs attention, but taking the node out of service would not help */
-    SEVERITY_NOT_READY, /* the node does not carry its share: /readyz fails */
+    SEVERITY_WARNING,   /* The problem does not affect service yet. */
+    SEVERITY_UNHEALTHY, /* The node needs attention, but taking it out of service would not help. */
+    SEVERITY_NOT_READY, /* The node cannot serve all of its replicas, so /readyz fails. */
 };
 
-/* X(NAME, code, severity, what to do next). The codes are public: docs/reference/problems.md lists them. */
+/* Each row is X(NAME, code, severity, advice). The codes are public: docs/reference/problems.md lists them.
+ */
 #define PROBLEM_TABLE(X)                                                                                     \
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \
@@ -27,7 +28,7 @@ enum problem_severity {
     X(DISK_FAILED, "disk_failed", NOT_READY,                                                                 \
       "Check the disk (dmesg), repair or replace it, and restart the node.")                                 \
     X(REPLICA_STOPPED, "replica_stopped", NOT_READY,                                                         \
-      "Read the node's log. Do not delete the replica's files unless the log line says so.")                 \
+      "Read the node's log. Do not delete the replica's files unless the log advises it.")                   \
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \
       "Keep this node's files: they may be the last copy. See \"A lost majority\" in the operations guide.") \
     X(TOO_MANY_REPLICAS, "too_many_replicas", NOT_READY,                                                     \
@@ -49,18 +50,19 @@ enum problem_kind {
 
 struct problem {
     enum problem_severity severity;
-    const char *code;   /* static */
-    const char *advice; /* static */
+    const char *code;   /* Points to a string constant. */
+    const char *advice; /* Points to a string constant. */
     char message[400];
 };
 
-/* At most one problem of each kind; those that make the node not ready come first. */
+/* A list with at most one problem of each kind. Problems that make the node not ready come first. */
 struct problem_list {
     struct problem items[PROBLEM_KINDS];
     unsigned count;
 };
 
-/* Replaces the contents of `list`. Visits every replica of the node, and reads the free disk space. */
+/* Replaces the contents of `list` with the node's current problems. This visits every local replica and
+ * queries the free disk space. */
 void cluster_problems(struct cluster *c, struct problem_list *list);
 
 #endif

@@ -1,5 +1,6 @@
-/* What the files behind cluster.h share. Reading order: cluster.c (life and queries), metadata_log.c,
- * reconciler.c, leadership.c, then the way of an operation: operations.c, forward.c, controller.c. */
+/* Private types and functions of the cluster module. Suggested reading order: cluster.c,
+ * metadata/metadata_log.c, reconciler.c and leadership.c; then the path of an administrative operation in
+ * controller/: operations.c, forward.c and controller.c. */
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
 
@@ -16,114 +17,117 @@
 
 enum {
     STATIC_NODES_MAX = 7,
-    OPERATION_TIMEOUT_MS = 15000, /* where the caller names none */
-    /* Of one attempt: a frozen controller must not eat the whole time of the request. */
+    OPERATION_TIMEOUT_MS = 15000, /* Used when the caller passes a timeout of 0. */
+    /* Timeout of one attempt to reach the controller. It keeps a frozen controller from using up the whole
+     * timeout of the request. */
     ATTEMPT_TIMEOUT_MS = 2000,
 };
 
-/* What the leadership policy remembers of a group that this node leads. */
-struct led {
-    uint64_t since_ns;          /* ready leader since; 0: it is not */
-    uint32_t target;            /* who should lead instead; 0: nobody */
-    uint64_t target_in_sync_ns; /* since when; 0: it is not */
-    uint64_t not_before_ns;     /* after a transfer that failed */
+/* The leadership policy's state for one Raft group on this node. */
+struct leader_state {
+    uint64_t since_ns;          /* Time at which this node became the ready leader, or 0 if it is not. */
+    uint32_t target;            /* Id of the node that should lead the group, or 0 if none is chosen. */
+    uint64_t target_in_sync_ns; /* Time at which the target became in sync, or 0 if it is out of sync. */
+    uint64_t not_before_ns;     /* Earliest time for the next transfer after a failed one. */
     bool is_moving;
-    bool was_moved; /* another node leads it because this one handed it over */
+    bool was_moved; /* This node has successfully transferred the leadership to another node. */
 };
 
 enum replica_state {
-    REPLICA_WAITING, /* for its directory, or for its turn to start */
-    REPLICA_MAKING,  /* its directory */
+    REPLICA_WAITING,      /* The replica is queued for directory creation or for starting. */
+    REPLICA_CREATING_DIR, /* The replica's directory is being created. */
     REPLICA_STARTING,
     REPLICA_RUNNING,
-    REPLICA_FAILED,  /* did not start; tried again later */
-    REPLICA_LEAVING, /* waits for its turn to stop */
+    REPLICA_FAILED,  /* The replica has failed and will be retried at retry_ns. */
+    REPLICA_LEAVING, /* The replica is queued for stopping. */
     REPLICA_STOPPING,
 };
 
 struct replica {
     uint64_t raft_group_id;
     enum replica_state state;
-    /* Opened, not created: when this node had caught up with the tables; or it has caught up since. */
-    bool was_there;
-    bool is_blank;      /* its directory has been made for it */
-    bool is_open;       /* it counts against open_replicas_max */
-    bool is_erased;     /* when it stops */
-    bool is_reopened;   /* likewise */
-    bool has_caught_up; /* since it runs: readiness.c */
-    int failure;        /* the error with which it last stopped or failed to start */
+    /* True if the replica already existed when this node caught up with the metadata, or if it has caught up
+     * with its leader since it was created. Only such replicas affect readiness. */
+    bool is_established;
+    bool is_blank;         /* The replica's directory has just been created and is empty. */
+    bool is_open;          /* The replica counts against open_replicas_max. */
+    bool erase_after_stop; /* The replica's files are erased after it stops. */
+    bool will_reopen;      /* The replica is started again after it stops. */
+    bool has_caught_up;    /* The replica has caught up since it started (see readiness.c). */
+    int failure;           /* The error with which the replica last stopped or failed to start. */
     struct retry retry;
-    uint64_t retry_ns;          /* when it is tried again, if it has failed */
-    struct topic_config config; /* what it runs with */
-    int64_t start_offset;       /* likewise */
-    struct led led;
-    struct queue node; /* while waiting or leaving */
+    uint64_t retry_ns;          /* Time of the next start attempt in state REPLICA_FAILED. */
+    struct topic_config config; /* The topic configuration that was last passed to the replica. */
+    int64_t start_offset;       /* The log start offset that was last passed to the replica. */
+    struct leader_state led;
+    struct queue node; /* Link in the reconciler's `created`, `waiting` or `leaving` queue. */
     UT_hash_handle hh;
 };
 
 struct reconciler {
     struct replica *replicas;
-    struct queue created; /* without a directory yet */
+    struct queue created; /* New replicas that do not have a directory yet. */
     struct queue waiting;
     struct data_dir_make make;
     bool is_making;
     struct queue leaving;
     unsigned starting;
     unsigned stopping;
-    unsigned open; /* replicas with is_open */
+    unsigned open; /* Number of replicas with is_open set. */
     bool logged_over_limit;
-    uint64_t retry_ns; /* when failed ones are tried again; 0: there are none */
-    uint64_t version;  /* of the tables as last reconciled */
+    uint64_t retry_ns; /* Earliest retry time of any failed replica, or 0 if there is none. */
+    uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
     bool orphans_checked;
 };
 
-struct hand_over {
+struct transfer_all {
     bool is_active;
     uint64_t deadline_ns;
-    uint64_t settled_by_ns; /* how long it waits for the new leaders */
+    uint64_t settled_by_ns; /* Deadline for the new leaders to become ready. */
     void (*cb)(void *data, unsigned still_leads);
     void *data;
 };
 
 struct leadership {
     struct env_timer timer;
-    struct env_timer hand_over_timer;
-    struct queue transfers; /* under way */
+    struct env_timer transfer_all_timer;
+    struct queue transfers; /* Leadership transfers that are in flight. */
     unsigned transfer_count;
-    bool has_room; /* look for leaderships to move: a transfer is over, or it is time */
+    bool needs_check; /* The policy must run again, because a transfer finished or the timer fired. */
     bool was_draining;
     uint64_t transfers_total;
     uint64_t transfers_failed_total;
-    struct led group0;
-    struct hand_over hand_over;
+    struct leader_state group0;
+    struct transfer_all transfer_all;
 };
 
 struct controller {
-    struct queue
-        placing; /* requests that need a place for partitions: one at a time, so that each sees the last */
+    /* Requests that wait to place partitions. They are served one at a time, so that each placement takes the
+     * previous one into account. */
+    struct queue placing;
     unsigned placing_count;
-    bool is_placing;     /* the first of them is proposed */
-    uint64_t since_ns;   /* controller since; 0: not */
-    bool is_registering; /* a static node is on its way into the tables */
+    bool is_placing;     /* A placement request is proposed but not yet applied. */
+    uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
+    bool is_registering; /* A command that registers a static peer is in flight. */
     bool is_creating_offsets;
-    struct cluster_op first_upgrade; /* of a new cluster */
+    struct cluster_op first_upgrade; /* The automatic upgrade of a new cluster. */
     bool is_upgrading;
 };
 
 struct membership {
     bool is_registering;
-    uint64_t version;            /* of the tables in which the last registration stands */
-    uint64_t not_before_ns;      /* after a refusal */
-    bool is_loaded;              /* see cluster_metadata_loaded */
-    uint64_t first_new_group_id; /* the next Raft group id at that time */
+    uint64_t version;            /* The metadata version that contains this node's last registration. */
+    uint64_t not_before_ns;      /* Earliest time for the next registration after a failed one. */
+    bool is_loaded;              /* The value that cluster_metadata_loaded returns. */
+    uint64_t first_new_group_id; /* The next unused Raft group id at the time is_loaded was set. */
 };
 
 struct readiness {
     bool was_ready;
     bool had_controller;
-    bool tables_caught_up;
-    uint64_t lost_ns; /* no controller since; 0: there is one */
+    bool metadata_caught_up;
+    uint64_t lost_ns; /* Time at which the controller was lost, or 0 if there is a controller. */
 };
 
 struct cluster_clock {
@@ -135,7 +139,7 @@ struct cluster_clock {
 struct id_range {
     int64_t next;
     int64_t end;
-    bool is_asking;
+    bool is_requesting;
     struct queue waiters;
 };
 
@@ -143,21 +147,24 @@ struct peer_state {
     uint32_t id;
     char *host;
     uint16_t port;
-    uint64_t up_since_ns; /* 0: down */
-    uint64_t lost_ns;     /* when it went down, or when this node started */
+    uint64_t up_since_ns; /* Time at which the peer connected, or 0 if it is down. */
+    /* Time at which the peer went down, or this node's start time if it never connected. */
+    uint64_t lost_ns;
 };
 
 enum cluster_phase { CLUSTER_STARTING, CLUSTER_RUNNING, CLUSTER_STOPPED, CLUSTER_CLOSING, CLUSTER_CLOSED };
 
 struct cluster {
-    struct cluster_options options; /* `self`, `peers` and `cluster_id` point to copies */
+    /* A copy of the options. Use the fields `self`, `peers` and `id` below instead of the caller's
+     * pointers. */
+    struct cluster_options options;
     struct env *env;
     struct logger *logger;
     enum cluster_phase phase;
-    bool is_opening; /* group 0 */
+    bool is_opening; /* The metadata log is being opened. */
     struct node_meta self;
     char *id;
-    struct peer_state peers[STATIC_NODES_MAX]; /* in id order, this node included */
+    struct peer_state peers[STATIC_NODES_MAX]; /* All nodes, including this one, sorted by id. */
     unsigned peer_count;
     struct rpc_observer peer_observer;
     struct group0 group0;
@@ -169,11 +176,12 @@ struct cluster {
     struct cluster_clock clock;
     struct id_range ids;
     struct prepared_level prepared;
-    struct queue upgrades;     /* upgrade.c */
-    struct queue requests;     /* forward.c */
-    unsigned placing_attempts; /* of these, under way to the controller's queue or in it */
-    struct queue operations;   /* operations.c */
-    struct env_task turn;
+    struct queue upgrades; /* Upgrades that this node coordinates (upgrade.c). */
+    struct queue requests; /* Pending requests to the controller (forward.c). */
+    /* Number of placement requests sent to the controller that await a response. */
+    unsigned placing_attempts;
+    struct queue operations; /* Pending administrative operations (operations.c). */
+    struct env_task step_task;
     struct cluster_metrics *metrics;
     int start_status;
     char start_message[512];
@@ -183,28 +191,30 @@ struct cluster {
     void *closed_data;
 };
 
-/* Something changed: everything that waits for a change looks again at the end of this loop turn. */
+/* Schedules all of the module's step functions to run at the end of this loop iteration. Call it after any
+ * state change that one of them may be waiting for. */
 void cluster_wake(struct cluster *c);
 
-/* Adds a problem unless the list has one of this kind: health.c. */
+/* Adds a problem to the list, unless the list already has one of this kind. */
 __attribute__((format(printf, 3, 4))) void problem_add(struct problem_list *list, enum problem_kind kind,
                                                        const char *format, ...);
 /* Adds the problems that make this node not ready. */
 void readiness_check(struct cluster *c, struct problem_list *list);
-/* Notices when the controller goes and comes: readiness.c. */
+/* Records the time at which this node lost contact with the controller. */
 void readiness_step(struct cluster *c);
-/* Replicas that could not start, or that have stopped for good. */
+/* Returns the number of local replicas that have failed or could not start. */
 unsigned readiness_failed(const struct cluster *c);
-/* Replicas that wait for room on the disk. */
-unsigned readiness_without_room(const struct cluster *c);
-/* Counts the replicas, the metadata's included, that a leader's contradiction has stopped. */
+/* Returns the number of local replicas that cannot write because the disk is full. */
+unsigned readiness_disk_full(const struct cluster *c);
+/* Returns the number of local replicas, including the metadata replica, that are stopped because a leader
+ * contradicted their committed entries. */
 unsigned readiness_contradicted(const struct cluster *c);
-/* Returns true while this node is empty and may not bootstrap a cluster; `peers` then says what it waits for.
- */
+/* Returns true while this node has no data and may not bootstrap a cluster. In that case, writes a
+ * description of the peers that it waits for to `peers`. */
 bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size);
-/* The replicas are gone: closes group 0. */
+/* Continues cluster_close once all replicas have stopped, by closing the metadata log. */
 void cluster_replicas_closed(struct cluster *c);
-/* The peer's record in the static list, or NULL. */
+/* Returns the node's entry in the static peer list, or NULL if it has none. */
 struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 
@@ -212,72 +222,78 @@ bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 
 void clock_start(struct cluster *c);
 void clock_stop(struct cluster *c);
-/* The clock_sample callback of the RPC observer. `data` is the cluster. */
+/* Implements the clock_sample callback of the RPC observer. `data` is the cluster. */
 void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms);
 
 /* ---- reconciler.c ---- */
 
 enum { REPLICA_NAME_SIZE = TOPIC_NAME_MAX + 16 };
-/* Writes "orders/3" to `name` and returns it. */
+/* Writes the partition's name, such as "orders/3", to `name` and returns it. */
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE]);
 void reconciler_init(struct reconciler *r);
-/* Compares the tables with what runs and does the next steps. While the cluster closes it stops everything
- * instead, and calls cluster_replicas_closed when nothing runs any more. */
+/* Compares the metadata with the running replicas, and starts, reconfigures or stops replicas to match. While
+ * the cluster is closing, it stops all replicas instead and then calls cluster_replicas_closed. */
 void reconciler_run(struct cluster *c);
 /* Returns how many replicas are not open because of open_replicas_max. */
 unsigned reconciler_over_limit(const struct cluster *c);
 /* Returns true if the journal records that a leader contradicted this replica's committed entries. */
 bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id);
-/* This node's disk was replaced, and the tables show what it had. */
-void reconciler_distrust_all(struct cluster *c);
+/* Marks this node's existing replicas as wiped in the journal. Call it on a node whose disk was replaced,
+ * once the metadata lists the partitions that the old disk may have held. */
+void reconciler_mark_all_wiped(struct cluster *c);
 
 /* ---- leadership.c, drain.c ---- */
 
 void leadership_start(struct cluster *c);
 void leadership_stop(struct cluster *c);
 void leadership_step(struct cluster *c);
-/* Starts a transfer; false when the core refuses. `led` is the group's. */
-bool leadership_move(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target);
-void hand_over_step(struct cluster *c);
+/* Starts a leadership transfer to `target`. `led` is the group's policy state. Returns false if the Raft
+ * group rejects the transfer. */
+bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target);
+void transfer_all_step(struct cluster *c);
 
 /* ---- controller.c ---- */
 
-typedef void (*controller_answer_cb)(void *data, int status, const Flotilla__ControllerAnswer *answer);
+typedef void (*controller_response_cb)(void *data, int status, const Flotilla__ControllerAnswer *response);
 
-/* Serves a packed ControllerRequest. Answers exactly once, perhaps from inside: `status` 0 with an answer
- * (valid during the call only), or ERR_NOT_LEADER or ERR_OVERLOADED (not done), ERR_OUTCOME_UNKNOWN, ...
- * without. */
-void controller_serve(struct cluster *c, const void *request, size_t size, controller_answer_cb answer,
+/* Serves a packed ControllerRequest and calls `cb` exactly once, possibly before returning. With status 0,
+ * `cb` receives a response that is valid only during the call. Otherwise the response is NULL: ERR_NOT_LEADER
+ * and ERR_OVERLOADED mean that nothing was changed, and ERR_OUTCOME_UNKNOWN means that the change may have
+ * been committed. */
+void controller_serve(struct cluster *c, const void *request, size_t size, controller_response_cb cb,
                       void *data);
-/* The handler of RPC_REQUEST_CONTROLLER. `data` is the cluster. */
+/* Handles RPC_REQUEST_CONTROLLER. `data` is the cluster. */
 void controller_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);
-/* Whether the request must wait for its turn: those are served one commit at a time. */
+/* Returns true if the request may place partitions. The controller queues such requests and commits them one
+ * at a time. */
 bool controller_needs_placement(const Flotilla__ControllerRequest *request);
-/* Goes on with requests that wait for their turn to place partitions. */
+/* Serves the next queued placement request, unless another placement is in flight. */
 void controller_place_next(struct cluster *c);
-/* Answers what waits; what is proposed is answered when group 0 closes. */
+/* Fails all queued placement requests with ERR_NOT_LEADER. Requests that are already proposed complete when
+ * the metadata log closes. */
 void controller_close(struct cluster *c);
 
 /* ---- background_tasks.c ---- */
 
 void controller_step(struct cluster *c);
-bool controller_knows_all_nodes(const struct cluster *c); /* of the static list */
+/* True if every static peer is in the metadata. */
+bool controller_knows_all_nodes(const struct cluster *c);
 
 /* ---- request_size.c ---- */
 
-/* 0, or the error with a reason. Asked before a request is sent, and again by the controller: the sender may
- * run an older version. */
+/* Checks a request against the size limits. Returns 0, or an error with a message in `reason`. The sender
+ * calls this first, and the controller calls it again because the sender may run an older version. */
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
 
 /* ---- forward.c ---- */
 
-/* status 0 with the controller's answer, or the last error without one. `uncertain`: an earlier attempt may
- * have taken effect. Never from inside request_send. */
-typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerAnswer *answer,
+/* Receives status 0 and the controller's response, or the last error and NULL. `uncertain` is true if an
+ * earlier attempt may have taken effect. It is never called from inside request_send. */
+typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerAnswer *response,
                                 bool uncertain);
 
-/* Takes a request to whoever is the controller, again and again while leadership moves, until it is answered
- * or the time is over. */
+/* Sends a request to the current controller. Retries across controller changes until a response arrives or
+ * the timeout expires, and then calls `done`. */
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   request_done_cb done, void *data);
 void requests_step(struct cluster *c);
@@ -285,9 +301,9 @@ void requests_close(struct cluster *c);
 
 /* ---- operations.c, membership.c, producer_ids.c, cluster_metrics.c ---- */
 
-/* A random UUID (RFC 9562, version 4). */
+/* Generates a random topic id (a version 4 UUID, RFC 9562). */
 void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
-/* The second phase of an upgrade: raises the level to `op->feature_level`, and calls `op->cb`. */
+/* Runs the second phase of an upgrade: raises the level to `op->feature_level`, and then calls `op->cb`. */
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms);
 void operations_step(struct cluster *c);
 void operations_close(struct cluster *c);

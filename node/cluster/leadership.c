@@ -1,6 +1,8 @@
-/* Leadership policy: a partition is led by the first of its replicas that is alive and not draining. The node
- * that leads moves it there, when the other has been in sync and connected for a while; a few at a time, so
- * that a restarted node gets its thousand partitions back without a storm. */
+/* The leadership policy. A partition should be led by its first replica that is alive and not draining.
+ *
+ * The current leader transfers leadership to that replica once the replica has been connected and in sync for
+ * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
+ * cause a burst of elections. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -13,20 +15,22 @@ enum {
 };
 static const uint64_t in_sync_ns = 1000 * NS_PER_MS;
 static const uint64_t link_up_ns = 2000 * NS_PER_MS;
-/* A node that is about to stop has just handed over: don't hand everything back to it at once. */
+/* Minimum time as leader before a transfer. The previous leader may be about to stop, so leadership must not
+ * return to it immediately. */
 static const uint64_t settled_ns = 2000 * NS_PER_MS;
 static const uint64_t failed_pause_ns = 3000 * NS_PER_MS;
 
 /* ---- one transfer ---- */
 
-/* On the heap: it may outlive the cluster object by a moment, when its group closes. */
+/* A leadership transfer in flight. It is allocated separately because its callback can fire after the cluster
+ * has closed. */
 struct transfer {
     struct queue node;
-    struct cluster *cluster; /* NULL: gone */
+    struct cluster *cluster; /* NULL after the cluster has closed. */
     uint64_t raft_group_id;
 };
 
-static struct led *led_of(struct cluster *c, uint64_t raft_group_id)
+static struct leader_state *find_leader_state(struct cluster *c, uint64_t raft_group_id)
 {
     if (raft_group_id == METADATA_GROUP_ID) {
         return &c->leadership.group0;
@@ -47,23 +51,23 @@ static void on_transferred(void *data, int status)
         return;
     }
     c->leadership.transfer_count--;
-    c->leadership.has_room = true;
-    struct led *led = led_of(c, id);
+    c->leadership.needs_check = true;
+    struct leader_state *led = find_leader_state(c, id);
     if (led != NULL) {
-        *led = (struct led){.was_moved = status == 0};
+        *led = (struct leader_state){.was_moved = status == 0};
     }
     if (status != 0) {
         c->leadership.transfers_failed_total++;
         if (led != NULL) {
             led->not_before_ns = env_now_ns(c->env) + failed_pause_ns;
         }
-        LOG(c->logger, LOG_DEBUG, "leadership was not moved", "group_id=%" PRIu64 " error=%s", id,
+        LOG(c->logger, LOG_DEBUG, "leadership transfer failed", "group_id=%" PRIu64 " error=%s", id,
             error_name(status));
     }
     cluster_wake(c);
 }
 
-bool leadership_move(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target)
+bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target)
 {
     struct transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
@@ -84,21 +88,22 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct led *le
 
 /* ---- the policy ---- */
 
-/* On a full disk it leads nothing but refusals, while the others can go on without it. Two replicas cannot.
- */
-static bool must_leave(const struct cluster *c, const struct raft_group *group)
+/* Returns true if this node should give up the leadership, because it is draining or its disk is full. A
+ * leader with a full disk rejects all writes, while the other replicas could commit without it. That does not
+ * apply to a group of two, whose majority includes this node. */
+static bool must_step_down(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
     (void)raft_group_replicas(group, &count);
     return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
 }
 
-/* The first of the nodes that is alive and not draining; this node when there is none. Who must leave does
- * not wait for the first one: any other that is in sync will do. */
-static uint32_t who_should_lead(const struct cluster *c, const struct raft_group *group,
-                                const uint32_t *nodes, unsigned count)
+/* Returns the first of `nodes` that is alive and not draining, or this node if there is none. If this node
+ * must give up the leadership, it skips nodes that are not in sync instead of waiting for them. */
+static uint32_t choose_leader_node(const struct cluster *c, const struct raft_group *group,
+                                   const uint32_t *nodes, unsigned count)
 {
-    bool leaves = must_leave(c, group);
+    bool leaves = must_step_down(c, group);
     for (unsigned i = 0; i < count; i++) {
         if (cluster_node_alive(c, nodes[i]) && !cluster_node_draining(c, nodes[i]) &&
             (!leaves || (nodes[i] != c->self.id && raft_group_replica_can_take_over(group, nodes[i])))) {
@@ -114,13 +119,13 @@ static bool link_is_settled(struct cluster *c, uint32_t node_id, uint64_t now)
     return peer != NULL && peer->up_since_ns != 0 && now - peer->up_since_ns >= link_up_ns;
 }
 
-static void not_leading(struct led *led)
+static void reset_leader_state(struct leader_state *led)
 {
-    *led = (struct led){.is_moving = led->is_moving, .not_before_ns = led->not_before_ns};
+    *led = (struct leader_state){.is_moving = led->is_moving, .not_before_ns = led->not_before_ns};
 }
 
-/* Keeps `led` up to date; true when the group should be moved to `target` now. */
-static bool is_due(struct cluster *c, struct raft_group *group, struct led *led, uint32_t target,
+/* Updates `led`, and returns true if the leadership should be transferred to `target` now. */
+static bool is_due(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target,
                    uint64_t now)
 {
     if (led->since_ns == 0) {
@@ -134,7 +139,7 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct led *led,
     if (!in_sync || led->is_moving || now < led->not_before_ns) {
         return false;
     }
-    if (must_leave(c, group)) {
+    if (must_step_down(c, group)) {
         return true;
     }
     return now - led->target_in_sync_ns >= in_sync_ns && now - led->since_ns >= settled_ns &&
@@ -148,30 +153,31 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
         return;
     }
     if (!raft_group_is_ready_leader(group)) {
-        not_leading(&replica->led);
+        reset_leader_state(&replica->led);
         return;
     }
     unsigned count;
     const uint32_t *replicas = raft_group_replicas(group, &count);
-    uint32_t target = who_should_lead(c, group, replicas, count);
+    uint32_t target = choose_leader_node(c, group, replicas, count);
     if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < MOVES_MAX) {
         (void)leadership_move(c, group, &replica->led, target);
     }
 }
 
-/* Any node may lead group 0, except one that must leave. */
-static void check_group0(struct cluster *c, uint64_t now)
+/* Transfers the leadership of the metadata log only if this node must give it up. The metadata log has no
+ * preferred leader. */
+static void check_metadata_log(struct cluster *c, uint64_t now)
 {
-    struct led *led = &c->leadership.group0;
+    struct leader_state *led = &c->leadership.group0;
     if (!c->group0.is_ready) {
-        not_leading(led);
+        reset_leader_state(led);
         return;
     }
     unsigned count;
     const uint32_t *voters = raft_group_replicas(c->group0.group, &count);
     uint32_t target = c->self.id;
-    if (must_leave(c, c->group0.group)) {
-        target = who_should_lead(c, c->group0.group, voters, count);
+    if (must_step_down(c, c->group0.group)) {
+        target = choose_leader_node(c, c->group0.group, voters, count);
     }
     if (is_due(c, c->group0.group, led, target, now)) {
         (void)leadership_move(c, c->group0.group, led, target);
@@ -188,19 +194,19 @@ static void check_all(struct cluster *c)
             check_replica(c, replica, now);
         }
     }
-    check_group0(c, now);
+    check_metadata_log(c, now);
 }
 
 void leadership_step(struct cluster *c)
 {
     struct leadership *l = &c->leadership;
     bool draining = cluster_node_draining(c, c->self.id);
-    if (!l->has_room && draining == l->was_draining) {
+    if (!l->needs_check && draining == l->was_draining) {
         return;
     }
-    l->has_room = false;
+    l->needs_check = false;
     l->was_draining = draining;
-    if (!l->hand_over.is_active) {
+    if (!l->transfer_all.is_active) {
         check_all(c);
     }
 }
@@ -216,9 +222,9 @@ static void start_timer(struct cluster *c)
 static void on_timer(struct env_timer *timer)
 {
     struct cluster *c = container_of(timer, struct cluster, leadership.timer);
-    c->leadership.has_room = true;
+    c->leadership.needs_check = true;
     start_timer(c);
-    /* Also the heartbeat of everything that retries by time. */
+    /* This periodic wakeup also drives the module's other time-based retries. */
     cluster_wake(c);
 }
 
@@ -231,8 +237,8 @@ void leadership_stop(struct cluster *c)
 {
     struct leadership *l = &c->leadership;
     env_timer_stop(c->env, &l->timer);
-    env_timer_stop(c->env, &l->hand_over_timer);
-    l->hand_over.is_active = false;
+    env_timer_stop(c->env, &l->transfer_all_timer);
+    l->transfer_all.is_active = false;
     while (!queue_empty(&l->transfers)) {
         struct transfer *t = QUEUE_ENTRY(queue_first(&l->transfers), struct transfer, node);
         queue_remove(&t->node);

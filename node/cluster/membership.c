@@ -1,13 +1,13 @@
-/* Keeps this node's record in the tables as it is: addresses, ports, rack, software. Also decides when the
- * metadata is complete enough to be shown to clients. */
+/* Keeps this node's record in the metadata (addresses, ports, rack, software version) up to date. Also
+ * decides when the metadata is complete enough to be shown to clients. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/node_listeners.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <string.h>
 
-static const uint64_t refused_pause_ns = 5000 * NS_PER_MS;
-/* How long a connected peer that has never registered may delay this node's service. */
+static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
+/* Maximum time that this node delays serving clients for a connected peer that has never registered. */
 static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool publishes_listeners(const struct cluster *c)
@@ -16,8 +16,8 @@ static bool publishes_listeners(const struct cluster *c)
            !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
 }
 
-/* A field that the metadata does not store at the current level must not be compared, or the node would
- * register again and again. */
+/* Returns true if the metadata stores feature level ranges. A field that the current level does not store
+ * must not be compared, or the node would re-register forever. */
 static bool stores_level_ranges(const struct cluster *c)
 {
     return metadata_feature_level(c->group0.metadata) >= FEATURE_NODE_LEVEL_RANGES;
@@ -41,22 +41,22 @@ static bool is_registered(const struct cluster *c)
            node->replica_capacity == self->replica_capacity && has_own_levels(c, node);
 }
 
-static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer, bool uncertain)
+static void on_response(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
 {
     (void)uncertain;
     struct cluster *c = data;
     c->membership.is_registering = false;
-    if (status == 0 && answer->error == 0) {
-        c->membership.version = answer->version;
+    if (status == 0 && response->error == 0) {
+        c->membership.version = response->version;
         return;
     }
-    int error = status != 0 ? status : answer->error;
+    int error = status != 0 ? status : response->error;
     char reason[256];
-    c->membership.not_before_ns = env_now_ns(c->env) + refused_pause_ns;
+    c->membership.not_before_ns = env_now_ns(c->env) + retry_pause_ns;
     if (error != ERR_SHUTTING_DOWN) {
         LOG(c->logger, LOG_WARN, "cannot register this node, will try again", "error=%s reason=%s",
             error_name(error),
-            logger_quote(reason, sizeof reason, status == 0 ? answer->message : error_text(error)));
+            logger_quote(reason, sizeof reason, status == 0 ? response->message : error_text(error)));
     }
 }
 
@@ -67,7 +67,8 @@ static bool has_own_address(const struct cluster *c)
            node->client_port == c->self.client_port && node->kafka_port == c->self.kafka_port;
 }
 
-/* In a new cluster the nodes register one after the other. */
+/* Returns true if the peer connected recently and has not registered yet. This is normal in a new cluster,
+ * where the nodes register one at a time. */
 static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
 {
     const struct node_meta *node = metadata_node(c->group0.metadata, peer->id);
@@ -131,5 +132,5 @@ void membership_step(struct cluster *c)
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;
     c->membership.is_registering = true;
-    request_send(c, &request, OPERATION_TIMEOUT_MS, on_answer, c);
+    request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, c);
 }

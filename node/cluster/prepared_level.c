@@ -1,11 +1,11 @@
-/* This node's part of the first phase of an upgrade: see upgrade.h. */
+/* Implements this node's part of the first phase of an upgrade (see upgrade.h). */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
 static const uint64_t write_backoff_ns = 1000 * NS_PER_MS;
 
-static void want(struct cluster *c, uint32_t level)
+static void raise_target_level(struct cluster *c, uint32_t level)
 {
     if (level <= c->prepared.wanted) {
         return;
@@ -40,13 +40,13 @@ static void on_written(struct data_dir_level_req *req, int status)
 
 void prepared_level_start(struct cluster *c)
 {
-    want(c, data_dir_feature_level(c->options.data_dir));
+    raise_target_level(c, data_dir_feature_level(c->options.data_dir));
 }
 
 void prepared_level_step(struct cluster *c)
 {
     struct prepared_level *p = &c->prepared;
-    want(c, metadata_feature_level(c->group0.metadata));
+    raise_target_level(c, metadata_feature_level(c->group0.metadata));
     if (p->is_writing || p->is_backing_off || data_dir_feature_level(c->options.data_dir) >= p->wanted) {
         return;
     }
@@ -68,7 +68,7 @@ int prepared_level_raise(struct cluster *c, uint32_t level)
     if (data_dir_feature_level(c->options.data_dir) >= level) {
         return 0;
     }
-    want(c, level);
+    raise_target_level(c, level);
     cluster_wake(c);
     return c->prepared.error != 0 ? c->prepared.error : ERR_INTERRUPTED;
 }

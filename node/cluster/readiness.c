@@ -1,25 +1,27 @@
-/* Whether this node carries its share: for /readyz.
+/* Decides whether this node is ready to serve its replicas, as reported by /readyz.
  *
- * What has caught up once stays so while leaders move or entries are under way: only a replica that must be
- * sent files, that stopped, or that has no room for what comes is behind again. What is created while the
- * node runs counts from then on. So a load balancer or a rolling restart sees a node come and go, not an
- * election or a new topic. */
+ * A replica that has caught up once stays ready during leader changes and normal replication lag. It stops
+ * being ready only if it needs segment files from its leader, stops, or falls behind on a full disk. A
+ * replica that is created while the node runs affects readiness only after it has first caught up. As a
+ * result, load balancers and rolling restarts react to node failures, but not to elections or new topics. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
-/* Elections take less; a node that is cut off from the majority is told apart from them by lasting. */
+/* An election takes less time than this. A node that has no controller for longer is considered cut off from
+ * the majority. */
 static const uint64_t election_grace_ns = 3000 * NS_PER_MS;
 
 struct tally {
     unsigned total;
     unsigned not_running;
     unsigned behind;
-    struct raft_group_backlog backlog; /* of all replicas together */
+    struct raft_group_backlog backlog; /* The total backlog of all local replicas. */
 };
 
-/* On a full disk it may fall behind at any moment; where nobody has room, nobody does. */
-static bool keeps_up(const struct raft_group *group, bool *has_caught_up)
+/* Updates `has_caught_up` and returns it. A replica with a full disk can fall behind at any moment, so it is
+ * checked every time. It stays ready if all disks are full, because the log then does not grow. */
+static bool update_caught_up(const struct raft_group *group, bool *has_caught_up)
 {
     bool stays = *has_caught_up && !raft_group_disk_is_full(group);
     *has_caught_up = !raft_group_catching_up(group) && (stays || raft_group_caught_up(group));
@@ -28,7 +30,7 @@ static bool keeps_up(const struct raft_group *group, bool *has_caught_up)
 
 static bool replica_failed(const struct replica *r, const struct raft_group *group)
 {
-    return r->state == REPLICA_FAILED || r->is_reopened ||
+    return r->state == REPLICA_FAILED || r->will_reopen ||
            (group != NULL && raft_group_role(group) == RAFT_GROUP_FAILED);
 }
 
@@ -48,15 +50,15 @@ unsigned readiness_failed(const struct cluster *c)
     return failed;
 }
 
-unsigned readiness_without_room(const struct cluster *c)
+unsigned readiness_disk_full(const struct cluster *c)
 {
     const struct raft_group *metadata = c->group0.group;
-    unsigned without_room = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
+    unsigned disk_full = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         struct raft_group *group = running_group(c, r);
-        without_room += group != NULL && raft_group_disk_is_full(group) ? 1 : 0;
+        disk_full += group != NULL && raft_group_disk_is_full(group) ? 1 : 0;
     }
-    return without_room;
+    return disk_full;
 }
 
 struct contradicted_count {
@@ -82,7 +84,7 @@ bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t pee
     return c->group0.group != NULL && raft_group_awaits_bootstrap(c->group0.group, peers, peers_size);
 }
 
-/* Returns true if it added a problem. */
+/* Reports replicas that a leader has contradicted. Returns true if there are any. */
 static bool check_contradictions(const struct cluster *c, struct problem_list *list)
 {
     unsigned contradicted = readiness_contradicted(c);
@@ -98,7 +100,7 @@ static bool check_contradictions(const struct cluster *c, struct problem_list *l
 
 static bool is_leaving(const struct replica *r)
 {
-    return (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->is_reopened;
+    return (r->state == REPLICA_LEAVING || r->state == REPLICA_STOPPING) && !r->will_reopen;
 }
 
 static enum problem_kind kind_of_failure(int error)
@@ -145,11 +147,11 @@ static void count(const struct cluster *c, struct replica *r, struct tally *tall
         raft_group_add_backlog(group, &tally->backlog);
     }
     if (group == NULL) {
-        tally->not_running += r->was_there ? 1 : 0;
-    } else if (!keeps_up(group, &r->has_caught_up)) {
-        tally->behind += r->was_there ? 1 : 0;
+        tally->not_running += r->is_established ? 1 : 0;
+    } else if (!update_caught_up(group, &r->has_caught_up)) {
+        tally->behind += r->is_established ? 1 : 0;
     } else {
-        r->was_there = true;
+        r->is_established = true;
     }
 }
 
@@ -169,7 +171,7 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     const struct raft_group_backlog *b = &tally.backlog;
     if (tally.behind > 0 && b->missing > 0) {
         problem_add(list, PROBLEM_CATCHING_UP,
-                    "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64 " batches to go",
+                    "%u of %u replicas are catching up: %" PRIu64 "%% done, %" PRIu64 " batches remaining",
                     tally.behind, tally.total, 100 * b->stored / (b->stored + b->missing), b->missing);
     } else if (tally.behind > 0) {
         problem_add(list, PROBLEM_CATCHING_UP, "%u of %u replicas are catching up: waiting for their leaders",
@@ -179,7 +181,7 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
 
 bool cluster_tables_current(const struct cluster *c)
 {
-    return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 && group0_caught_up(&c->group0);
+    return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 && metadata_log_caught_up(&c->group0);
 }
 
 bool cluster_tables_left_behind(const struct cluster *c)
@@ -187,8 +189,9 @@ bool cluster_tables_left_behind(const struct cluster *c)
     return c->group0.has_failed && c->group0.options.voter_count > 1;
 }
 
-/* Without a majority nobody knows what it has missed. */
-static void forget_caught_up(struct cluster *c)
+/* Resets the caught-up state of all replicas. A node that was cut off from the majority cannot know which
+ * entries it has missed. */
+static void reset_caught_up(struct cluster *c)
 {
     c->readiness = (struct readiness){.lost_ns = c->readiness.lost_ns};
     for (struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
@@ -204,7 +207,7 @@ static bool has_controller(struct cluster *c)
     if (readiness->lost_ns == 0) {
         readiness->had_controller = true;
     } else if (now - readiness->lost_ns >= election_grace_ns) {
-        forget_caught_up(c);
+        reset_caught_up(c);
     }
     return readiness->had_controller;
 }
@@ -230,7 +233,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
                     peers);
     } else if (2 * reached <= c->peer_count) {
-        problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is not in reach");
+        problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is unreachable");
     } else if (!raft_group_joined(c->group0.group) && raft_group_catching_up(c->group0.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
@@ -240,14 +243,15 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
     }
 }
 
-/* Returns true if the metadata shows which replicas this node must run; otherwise adds the reason. */
+/* Returns true if the metadata is current enough to list the replicas that this node must run. Otherwise adds
+ * the reason to `list`. */
 static bool check_metadata(struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->group0.metadata;
     membership_check_loaded(c);
     if (!has_controller(c)) {
         report_no_controller(c, list);
-    } else if (!keeps_up(c->group0.group, &c->readiness.tables_caught_up)) {
+    } else if (!update_caught_up(c->group0.group, &c->readiness.metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
     } else if (!cluster_metadata_loaded(c)) {
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");

@@ -1,5 +1,6 @@
-/* Compares the tables with what runs on this node: starts what is missing, stops and erases what was deleted,
- * configures what changed. Work is bounded; the rest waits in two queues. */
+/* The reconciler makes the local replicas match the cluster metadata. It starts missing replicas,
+ * reconfigures changed ones, and stops and erases deleted ones. The number of concurrent starts and stops is
+ * limited; other replicas wait in queues. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -7,8 +8,10 @@
 #include <stdlib.h>
 
 enum {
-    OPENING_MAX = 32,  /* when the node starts */
-    CREATING_MAX = 16, /* few enough for a new leader's own first entry to be stored long before a time-out */
+    OPENING_MAX = 32, /* Limit on concurrent starts of existing replicas, as at node startup. */
+    /* Limit on concurrent starts of new replicas. It is low enough that a new leader stores its first entry
+     * well within the election timeout. */
+    CREATING_MAX = 16,
     STOPPING_MAX = 64,
 };
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
@@ -49,7 +52,7 @@ static void drop(struct reconciler *r, struct replica *replica)
     free(replica);
 }
 
-/* As all lines name it: "orders/3"; or, once its topic is gone, by the number that its directory has. */
+/* A replica whose topic was deleted is named by its Raft group id, which is also its directory name. */
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
@@ -69,7 +72,7 @@ static void retry_at(struct reconciler *r, uint64_t retry_ns)
     }
 }
 
-/* Returns the milliseconds until it is tried again. */
+/* Marks the replica as failed and schedules a retry. Returns the backoff in milliseconds. */
 static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_pause_ns)
 {
     uint64_t now = env_now_ns(c->env);
@@ -80,10 +83,11 @@ static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_
     return pause_ns / NS_PER_MS;
 }
 
-/* ---- the limit of open replicas ----
+/* The limit on open replicas.
  *
- * The controller places no more replicas than fit, but a node may be restarted with a lower limit of open
- * files. It then opens as many as it can, and the others wait until replicas are deleted. */
+ * The controller never assigns a node more replicas than it can open, but the node may restart with a lower
+ * limit of open files. It then opens as many replicas as it can, and the others wait until some are
+ * deleted. */
 
 static void set_open(struct reconciler *r, struct replica *replica, bool is_open)
 {
@@ -118,8 +122,8 @@ static int compare_ranks(const void *a, const void *b)
     return left->replica->raft_group_id < right->replica->raft_group_id ? -1 : 1;
 }
 
-/* Moves internal topics to the front, then small ones, so that as many topics as possible work. All nodes use
- * the same order, so that the replicas which they open form majorities. */
+/* Sorts the waiting replicas: internal topics first, then topics with few partitions, so that as many topics
+ * as possible are available. All nodes use the same order, so the replicas that they open form majorities. */
 static void prioritize_waiting(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
@@ -159,8 +163,9 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
     return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
-/* Files are erased only for a deletion that the metadata records. A partition that is merely missing from it
- * may be the last copy of what a rolled-back majority has forgotten, and so may a contradicted replica. */
+/* Returns true if the replica's files may be erased, which requires that the metadata records its deletion. A
+ * partition that is merely unknown to the metadata, or a contradicted replica, may hold the last copy of data
+ * that a rolled-back majority has lost. */
 static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
     return metadata_group_was_deleted(c->group0.metadata, raft_group_id) &&
@@ -170,11 +175,11 @@ static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 
 /* ---- stopping ---- */
 
-static void leave(struct reconciler *r, struct replica *replica, bool erase)
+static void queue_stop(struct reconciler *r, struct replica *replica, bool erase)
 {
     queue_remove(&replica->node);
     replica->state = REPLICA_LEAVING;
-    replica->is_erased = erase;
+    replica->erase_after_stop = erase;
     queue_push(&r->leaving, &replica->node);
 }
 
@@ -186,8 +191,9 @@ static void stop_next(struct cluster *c)
         queue_remove(&replica->node);
         replica->state = REPLICA_STOPPING;
         r->stopping++;
-        /* May report the stop from inside, after which the replica is gone. */
-        c->options.replicas->stop(c->options.replicas_data, replica->raft_group_id, replica->is_erased);
+        /* The callback may call cluster_replica_stopped synchronously, which frees `replica`. */
+        c->options.replicas->stop(c->options.replicas_data, replica->raft_group_id,
+                                  replica->erase_after_stop);
     }
 }
 
@@ -199,14 +205,15 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
     }
     c->reconciler.stopping--;
     set_open(&c->reconciler, replica, false);
-    if (replica->is_reopened && c->phase == CLUSTER_RUNNING) {
-        replica->is_reopened = false;
+    if (replica->will_reopen && c->phase == CLUSTER_RUNNING) {
+        replica->will_reopen = false;
         char name[REPLICA_NAME_SIZE];
         uint64_t pause_ms = fail(c, replica, reopen_pause_ns);
-        LOG(c->logger, LOG_WARN, "a replica that stopped is opened again soon",
+        LOG(c->logger, LOG_WARN, "a failed replica will be reopened",
             "group=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name), pause_ms,
             replica->retry.failures);
-        c->reconciler.has_run = false; /* it may have been deleted meanwhile */
+        /* Force a full comparison: the topic may have been deleted during the stop. */
+        c->reconciler.has_run = false;
     } else {
         drop(&c->reconciler, replica);
     }
@@ -221,12 +228,12 @@ void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
     }
     const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
     replica->failure = group != NULL ? raft_group_failure(group, NULL) : 0;
-    replica->is_reopened = true;
-    leave(&c->reconciler, replica, false);
+    replica->will_reopen = true;
+    queue_stop(&c->reconciler, replica, false);
     cluster_wake(c);
 }
 
-/* Whether the replica runs with what the tables say of it. */
+/* Returns true if the replica runs with the configuration and start offset that the metadata specifies. */
 static bool is_current(const struct replica *replica, const struct topic_meta *topic,
                        const struct partition_meta *partition)
 {
@@ -234,11 +241,12 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
            replica->start_offset == partition->start_offset;
 }
 
-/* ---- directories ----
+/* Directory creation.
  *
- * New replicas get theirs many at a time: a job and a sync for all of them instead of one for each. */
+ * Directories for new replicas are created in batches, so that many replicas share one worker job and one
+ * sync. */
 
-static void on_made(struct data_dir_make *make)
+static void on_directories_created(struct data_dir_make *make)
 {
     struct cluster *c = container_of(make, struct cluster, reconciler.make);
     struct reconciler *r = &c->reconciler;
@@ -249,13 +257,13 @@ static void on_made(struct data_dir_make *make)
         replica->is_blank = make->is_blank[i];
         queue_push(&r->waiting, &replica->node);
         if (metadata_topic_by_group(c->group0.metadata, make->ids[i], NULL) == NULL) {
-            r->has_run = false; /* deleted meanwhile */
+            r->has_run = false; /* The topic was deleted in the meantime, so force a full comparison. */
         }
     }
     cluster_wake(c);
 }
 
-static void make_next(struct cluster *c)
+static void create_next_directories(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
     struct data_dir_make *make = &r->make;
@@ -265,17 +273,17 @@ static void make_next(struct cluster *c)
     for (make->n = 0; make->n < DATA_DIR_MAKE_MAX && !queue_empty(&r->created); make->n++) {
         struct replica *replica = QUEUE_ENTRY(queue_first(&r->created), struct replica, node);
         queue_remove(&replica->node);
-        replica->state = REPLICA_MAKING;
+        replica->state = REPLICA_CREATING_DIR;
         make->ids[make->n] = replica->raft_group_id;
     }
     r->is_making = true;
-    data_dir_make_groups(c->options.data_dir, make, on_made);
+    data_dir_make_groups(c->options.data_dir, make, on_directories_created);
 }
 
 /* ---- starting ---- */
 
-/* A group that this node has never heard a term of is new here; the preferred leader need not wait out a
- * time-out. */
+/* Returns true if the replica is new (it has never seen a term) and is the preferred leader. Such a replica
+ * campaigns without waiting for an election timeout. */
 static bool should_campaign(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
@@ -288,7 +296,8 @@ static void start(struct cluster *c, struct replica *replica)
     const struct partition_meta *partition;
     const struct topic_meta *topic =
         metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, &partition);
-    if (topic == NULL) { /* deleted while it waited: the next reconciliation sees to it */
+    /* The topic was deleted while the replica was queued. The next reconciliation removes the replica. */
+    if (topic == NULL) {
         (void)fail(c, replica, retry_pause_ns);
         return;
     }
@@ -302,15 +311,15 @@ static void start(struct cluster *c, struct replica *replica)
         return;
     }
     replica->state = REPLICA_STARTING;
-    struct replica_start how = {.campaign_at_once = should_campaign(c, partition),
-                                .is_blank = replica->is_blank};
+    struct replica_start options = {.campaign_at_once = should_campaign(c, partition),
+                                    .is_blank = replica->is_blank};
     replica->is_blank = false;
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     c->reconciler.starting++;
     set_open(&c->reconciler, replica, true);
-    /* May report the start from inside. */
-    c->options.replicas->start(c->options.replicas_data, topic, partition, how);
+    /* The callback may call cluster_replica_started synchronously. */
+    c->options.replicas->start(c->options.replicas_data, topic, partition, options);
 }
 
 static void start_next(struct cluster *c)
@@ -318,7 +327,7 @@ static void start_next(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     while (!queue_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
         struct replica *replica = QUEUE_ENTRY(queue_first(&r->waiting), struct replica, node);
-        if (r->starting >= (replica->was_there ? OPENING_MAX : CREATING_MAX)) {
+        if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX)) {
             break;
         }
         queue_remove(&replica->node);
@@ -326,7 +335,7 @@ static void start_next(struct cluster *c)
     }
 }
 
-/* Deleted or changed while it started. */
+/* Forces a full comparison if the topic was deleted or changed while the replica was starting. */
 static void check_after_start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
@@ -382,16 +391,17 @@ static void retry_failed(struct cluster *c)
     }
 }
 
-/* ---- comparing ---- */
+/* ---- comparing the metadata with the local replicas ---- */
 
-static void want(struct cluster *c, const struct topic_meta *topic, const struct partition_meta *partition)
+static void reconcile_partition(struct cluster *c, const struct topic_meta *topic,
+                                const struct partition_meta *partition)
 {
     struct reconciler *r = &c->reconciler;
     struct replica *replica = find(r, partition->raft_group_id);
     if (replica == NULL) {
         replica = add(r, partition->raft_group_id);
-        replica->was_there = !r->orphans_checked;
-        queue_push(replica->was_there ? &r->waiting : &r->created, &replica->node);
+        replica->is_established = !r->orphans_checked;
+        queue_push(replica->is_established ? &r->waiting : &r->created, &replica->node);
     }
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
@@ -410,12 +420,12 @@ static bool has_replica_on(const struct partition_meta *partition, uint32_t node
     return false;
 }
 
-static void want_topic(void *data, const struct topic_meta *topic)
+static void reconcile_topic(void *data, const struct topic_meta *topic)
 {
     struct cluster *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         if (has_replica_on(&topic->partitions[i], c->self.id)) {
-            want(c, topic, &topic->partitions[i]);
+            reconcile_partition(c, topic, &topic->partitions[i]);
         }
     }
 }
@@ -425,30 +435,31 @@ static bool was_deleted(const void *metadata, uint64_t raft_group_id)
     return metadata_group_was_deleted(metadata, raft_group_id);
 }
 
-static void leave_deleted(struct cluster *c)
+static void stop_deleted(struct cluster *c)
 {
     const struct metadata *m = c->group0.metadata;
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
-        bool is_on_its_way = replica->state == REPLICA_MAKING || replica->state == REPLICA_STARTING ||
-                             replica->state == REPLICA_STOPPING || replica->state == REPLICA_LEAVING;
-        if (!is_on_its_way && metadata_topic_by_group(m, replica->raft_group_id, NULL) == NULL) {
-            leave(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
+        bool is_in_transition = replica->state == REPLICA_CREATING_DIR ||
+                                replica->state == REPLICA_STARTING || replica->state == REPLICA_STOPPING ||
+                                replica->state == REPLICA_LEAVING;
+        if (!is_in_transition && metadata_topic_by_group(m, replica->raft_group_id, NULL) == NULL) {
+            queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
         }
     }
     consensus_forget_deleted(c->options.consensus, was_deleted, m);
 }
 
-/* Only what has changed: a change of one topic among ten thousand is not worth a look at all of them. */
+/* Reconciles only the topics that changed since the last run, because a cluster may have thousands. */
 static void compare(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
     const struct metadata *m = c->group0.metadata;
     uint64_t since = r->has_run ? r->version : 0;
-    metadata_each_changed_topic(m, since, want_topic, c);
+    metadata_each_changed_topic(m, since, reconcile_topic, c);
     if (metadata_has_deleted_topics(m, since)) {
-        leave_deleted(c);
+        stop_deleted(c);
     }
     if (exceeds_limit(c, HASH_COUNT(r->replicas))) {
         prioritize_waiting(c);
@@ -459,7 +470,7 @@ static void compare(struct cluster *c)
 
 /* ---- orphans ---- */
 
-/* Files of a group that was deleted while this node was away. Anything else is kept. */
+/* Erases the files of a Raft group that was deleted while this node was down. All other files are kept. */
 static void check_orphan(void *data, uint64_t raft_group_id)
 {
     struct cluster *c = data;
@@ -469,13 +480,14 @@ static void check_orphan(void *data, uint64_t raft_group_id)
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_INFO, "erasing the files of a deleted partition", "group=%s",
         replica_name(c, raft_group_id, name));
-    leave(&c->reconciler, add(&c->reconciler, raft_group_id), true);
+    queue_stop(&c->reconciler, add(&c->reconciler, raft_group_id), true);
 }
 
-/* Once, when this node has caught up with the metadata. */
+/* Scans the data directory and the journal for deleted partitions. This runs once, after this node has caught
+ * up with the metadata. */
 static void check_orphans(struct cluster *c)
 {
-    if (c->reconciler.orphans_checked || cluster_controller(c) == 0 || !group0_caught_up(&c->group0)) {
+    if (c->reconciler.orphans_checked || cluster_controller(c) == 0 || !metadata_log_caught_up(&c->group0)) {
         return;
     }
     c->reconciler.orphans_checked = true;
@@ -486,11 +498,12 @@ static void check_orphans(struct cluster *c)
     journal_each(c->options.journal, check_orphan, c);
 }
 
-/* ---- a replaced disk ---- */
+/* ---- recovery after a disk replacement ---- */
 
-/* A partition of which this node has nothing was there before it came: it must not vote in it before a leader
- * has brought it up to date, nor lead. A single replica has no leader to wait for (decision 15). */
-static void distrust(struct cluster *c, const struct partition_meta *partition)
+/* Marks the replica as wiped if the journal has no state for it. The old disk may have held the replica, so
+ * it must not vote or lead until a leader has brought it up to date. A partition with a single replica has no
+ * other leader and restarts empty (docs/decisions/0015). */
+static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
@@ -508,22 +521,22 @@ static void distrust(struct cluster *c, const struct partition_meta *partition)
         "group=%s", replica_name(c, partition->raft_group_id, name));
 }
 
-static void distrust_topic(void *data, const struct topic_meta *topic)
+static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 {
     struct cluster *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         if (has_replica_on(&topic->partitions[i], c->self.id)) {
-            distrust(c, &topic->partitions[i]);
+            mark_wiped(c, &topic->partitions[i]);
         }
     }
 }
 
-void reconciler_distrust_all(struct cluster *c)
+void reconciler_mark_all_wiped(struct cluster *c)
 {
-    metadata_each_topic(c->group0.metadata, distrust_topic, c);
+    metadata_each_topic(c->group0.metadata, mark_topic_wiped, c);
 }
 
-/* ---- steps ---- */
+/* ---- main loop ---- */
 
 static void close_step(struct cluster *c)
 {
@@ -532,7 +545,7 @@ static void close_step(struct cluster *c)
     struct replica *next;
     HASH_ITER (hh, r->replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
-            leave(r, replica, false);
+            queue_stop(r, replica, false);
         } else if (replica->state == REPLICA_WAITING || replica->state == REPLICA_FAILED) {
             drop(r, replica);
         }
@@ -553,19 +566,20 @@ void reconciler_run(struct cluster *c)
     if (c->phase != CLUSTER_RUNNING) {
         return;
     }
-    if (!group0_joined(&c->group0)) {
+    if (!metadata_log_joined(&c->group0)) {
         return;
     }
     if (metadata_version(c->group0.metadata) < r->version) {
-        return; /* the metadata is being loaded again: what it does not show yet must not be taken for deleted
-                 */
+        /* The metadata is being reloaded. Topics that are still missing from it must not be treated as
+         * deleted. */
+        return;
     }
     if (!r->has_run || r->version != metadata_version(c->group0.metadata)) {
         compare(c);
     }
     check_orphans(c);
     retry_failed(c);
-    make_next(c);
+    create_next_directories(c);
     start_next(c);
     stop_next(c);
     report_over_limit(c);

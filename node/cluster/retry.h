@@ -1,17 +1,18 @@
-/* How long to wait before what has failed is tried again: twice as long each time, up to a minute, and from
- * the beginning once it has worked for a while. */
+/* Exponential backoff for retries. The delay doubles after each failure, up to one minute. It returns to the
+ * initial delay once the operation has worked for more than a minute. */
 #ifndef CLUSTER_RETRY_H
 #define CLUSTER_RETRY_H
 
 #include <stdint.h>
 
 struct retry {
-    unsigned failures;  /* in a row */
-    uint64_t worked_ns; /* since when; 0: it does not */
+    unsigned failures;     /* Number of consecutive failures. */
+    uint64_t succeeded_ns; /* Time of the last success, or 0 if a failure has occurred since. */
 };
 
 void retry_note_success(struct retry *r, uint64_t now_ns);
-/* Returns the pause before the next attempt, in nanoseconds: `first_pause_ns` after the first failure. */
+/* Records a failure and returns the delay before the next attempt, in nanoseconds. The first failure returns
+ * `first_pause_ns`. */
 uint64_t retry_note_failure(struct retry *r, uint64_t now_ns, uint64_t first_pause_ns);
 
 #endif

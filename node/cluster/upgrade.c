@@ -1,5 +1,5 @@
-/* The coordinator of an upgrade: checks the nodes, has them all prepare, and then asks the controller to
- * raise the level. See upgrade.h. */
+/* Coordinates an upgrade: checks the nodes' versions, asks all nodes to prepare, and then asks the controller
+ * to raise the level. See upgrade.h. */
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -9,24 +9,26 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Preparing takes two syncs. The coordinator polls, so that a node keeps no state for a request. */
+/* Preparing takes two syncs. The coordinator polls for completion, so the other nodes need no per-request
+ * state. */
 static const uint64_t poll_interval_ns = 10 * NS_PER_MS;
 
 struct participant {
     struct upgrade *upgrade;
     struct rpc_request request;
     bool is_in_flight;
-    int status; /* of its last response: 0 once it has prepared */
+    int status; /* Status of the node's last response. 0 means that it has prepared. */
 };
 
 struct upgrade {
     struct queue node;
     struct cluster *cluster;
-    struct cluster_op *op; /* NULL once the first phase is over: only requests in flight keep the struct */
+    /* NULL after the first phase. The struct is then freed when the last in-flight request completes. */
+    struct cluster_op *op;
     uint64_t deadline_ns;
     struct env_timer timer;
     unsigned in_flight;
-    struct participant participants[STATIC_NODES_MAX]; /* in the order of cluster.peers */
+    struct participant participants[STATIC_NODES_MAX]; /* Indexed like cluster.peers. */
 };
 
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id)
@@ -55,7 +57,7 @@ static void free_if_unused(struct upgrade *u)
     }
 }
 
-/* Returns the caller's operation. `u` must not be used afterwards. */
+/* Ends the first phase and returns the caller's operation. `u` must not be used afterwards. */
 static struct cluster_op *detach(struct upgrade *u)
 {
     struct cluster_op *op = u->op;
@@ -194,7 +196,8 @@ static void fail_blocked(struct upgrade *u, uint32_t level)
     finish(u, ERR_UPGRADE_BLOCKED);
 }
 
-/* Preparing cannot be undone, so it begins only if every node appears able to. */
+/* Starts the first phase only if every node is reachable and supports the new level, because preparing cannot
+ * be undone. */
 static void check_nodes(struct env_timer *timer)
 {
     struct upgrade *u = container_of(timer, struct upgrade, timer);

@@ -17,20 +17,22 @@
 
 /* The level that this node has prepared for, or is preparing for. */
 struct prepared_level {
-    uint32_t wanted; /* peers below it are rejected; the data directory follows */
+    /* The target level. Peers that do not support it are rejected immediately, and it is then written to the
+     * data directory. */
+    uint32_t wanted;
     struct data_dir_level_req write;
     bool is_writing;
-    int error;                /* of the last write */
-    struct env_timer backoff; /* after a write that failed */
+    int error;                /* Result of the last write to the data directory. */
+    struct env_timer backoff; /* Delays the next write after a failed one. */
     bool is_backing_off;
 };
 
 /* ---- prepared_level.c ---- */
 
 void prepared_level_start(struct cluster *c);
-/* Prepares for the level of the metadata, if the node has not yet. */
+/* Prepares for the metadata's feature level, unless the node has already done so. */
 void prepared_level_step(struct cluster *c);
-/* A write may still be in flight afterwards; its completion calls cluster_wake. */
+/* Stops retrying. A write may still be in flight afterwards; its completion calls cluster_wake. */
 void prepared_level_stop(struct cluster *c);
 /* Begins or continues to prepare for `level`; the caller polls. Returns 0 once the level is durable,
  * ERR_INTERRUPTED while it is being written, ERR_UNSUPPORTED_VERSION if this binary does not support it, or
@@ -39,7 +41,7 @@ int prepared_level_raise(struct cluster *c, uint32_t level);
 
 /* ---- upgrade.c ---- */
 
-/* The handler of RPC_REQUEST_PREPARE_LEVEL. `data` is the cluster. */
+/* Handles RPC_REQUEST_PREPARE_LEVEL. `data` is the cluster. */
 void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_received *received);
 /* Fails the upgrades that are in their first phase. */
 void upgrades_close(struct cluster *c);

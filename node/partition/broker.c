@@ -1,4 +1,5 @@
-/* The partitions of this node, started and stopped by the cluster. */
+/* The broker holds the partition replicas of this node. The cluster module starts, reconfigures and stops
+ * them through broker_replica_callbacks. */
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
@@ -54,7 +55,7 @@ void broker_set_cluster(struct broker *b, struct cluster *cluster)
     b->cluster = cluster;
 }
 
-/* ---- finding ---- */
+/* ---- lookup ---- */
 
 static struct partition *find(struct broker *b, uint64_t raft_group_id)
 {
@@ -116,7 +117,7 @@ static void replica_stop(void *data, uint64_t raft_group_id, bool erase)
 {
     struct broker *b = data;
     struct partition *p = find(b, raft_group_id);
-    if (p == NULL) { /* files of an earlier life */
+    if (p == NULL) { /* The replica is not running, but an earlier run may have left files. */
         if (erase)
             erase_replica(b, raft_group_id, report_stopped);
         else

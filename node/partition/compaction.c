@@ -1,3 +1,4 @@
+/* Trims the logs of internal topics behind their snapshots (see compaction.h). */
 #include "node/partition/compaction.h"
 
 #include "node/env/limits.h"
@@ -6,7 +7,7 @@
 enum {
     COMPACTION_SEGMENT_BYTES = 1024 * 1024,
     COMPACTION_MESSAGE_BYTES = 16 * 1024 * 1024,
-    /* A log up to this size is left alone. */
+    /* A log is trimmed only when it is larger than this. */
     COMPACTION_LOG_BYTES = 2 * COMPACTION_SEGMENT_BYTES,
     SMALL_SEGMENT_BYTES = 4 * 1024,
     SMALL_LOG_BYTES = 2 * SMALL_SEGMENT_BYTES,
@@ -14,9 +15,9 @@ enum {
 
 void compaction_configure(const struct env *env, struct topic_config *config)
 {
-    uint64_t most = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
-    if (config->segment_bytes > most)
-        config->segment_bytes = most;
+    uint64_t limit = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
+    if (config->segment_bytes > limit)
+        config->segment_bytes = limit;
     config->max_message_bytes = COMPACTION_MESSAGE_BYTES;
     config->compression = TOPIC_COMPRESSION_PRODUCER;
     config->timestamp_before_max_ms = INT64_MAX;
@@ -28,9 +29,9 @@ void compaction_configure(const struct env *env, struct topic_config *config)
 void compaction_run(struct env *env, struct raft_group *group)
 {
     const struct log *log = raft_group_log(group);
-    uint64_t most = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
-    if (log_size_bytes(log) <= most || raft_group_snapshot_index(group) <= log_first_index(log))
+    uint64_t limit = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
+    if (log_size_bytes(log) <= limit || raft_group_snapshot_index(group) <= log_first_index(log))
         return;
     env_bound_passed(env, BOUND_COMPACTED_LOG);
-    (void)raft_group_trim(group, INT64_MAX); /* as far as the durable snapshot goes */
+    (void)raft_group_trim(group, INT64_MAX); /* Trimming stops at the durable snapshot. */
 }

@@ -1,19 +1,22 @@
-/* Compaction of an internal topic whose records feed a state machine: nobody reads its log but replicas that
- * follow it, and what a record says stands in the state, which travels in the snapshot. So the log needs
- * nothing from before the durable snapshot, however many groups it tells of: it stays as small as one
- * snapshot interval and a segment or two.
+/* Compaction of an internal topic whose records drive a state machine. This header is private to the
+ * partition module.
  *
- * Kafka rewrites such a log key by key, because there the log is the only copy of the state; here a compacted
- * log would be the snapshot once more. Internal to this room. */
+ * Only follower replicas read such a log, and the snapshot contains the complete state. All entries before
+ * the durable snapshot can therefore be deleted. The log stays as small as one snapshot interval plus one or
+ * two segments, regardless of the number of consumer groups.
+ *
+ * Kafka compacts such a log key by key, because there the log is the only copy of the state. Here a compacted
+ * log would merely duplicate the snapshot. */
 #ifndef PARTITION_COMPACTION_H
 #define PARTITION_COMPACTION_H
 
 #include "node/partition/partition.h"
 
-/* The topic's configuration as a compacted partition needs it: small segments, so that what is not needed
- * goes soon; room for a large change of state in one batch; no time limit, which would say nothing. */
+/* Adjusts the topic's configuration for a compacted partition. Segments are small, so obsolete entries are
+ * deleted soon. The batch size limit is high, so a large state change fits into one batch. Retention,
+ * timestamp limits and recompression are disabled. */
 void compaction_configure(const struct env *env, struct topic_config *config);
-/* Drops what the durable snapshot covers, once that is worth it. */
+/* Deletes the entries that the durable snapshot covers, once the log exceeds a size threshold. */
 void compaction_run(struct env *env, struct raft_group *group);
 
 #endif

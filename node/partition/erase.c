@@ -1,4 +1,4 @@
-/* Removing the files of a replica that no longer belongs here. */
+/* Removes the files and the journal record of a deleted replica. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -23,7 +23,8 @@ static void on_removed(struct env_work *job)
 {
     struct erasure *e = container_of(job, struct erasure, job);
     struct broker *b = e->broker;
-    /* The journal's record goes last: files without one would look like a replica that lost its vote. */
+    /* Remove the journal record last. Files without a record would look like a replica that has lost its
+     * vote. */
     if (e->status == 0 || e->status == ERR_NOT_FOUND)
         journal_forget(b->options.journal, e->raft_group_id);
     else

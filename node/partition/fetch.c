@@ -19,7 +19,7 @@ size_t broker_reading_bytes(const struct broker *b)
     return b->reading_bytes;
 }
 
-static void hold(struct fetch_req *req, size_t bytes)
+static void set_held_bytes(struct fetch_req *req, size_t bytes)
 {
     struct broker *b = req->broker;
     b->reading_bytes = b->reading_bytes - req->held_bytes + bytes;
@@ -28,7 +28,7 @@ static void hold(struct fetch_req *req, size_t bytes)
 
 static void drop_slices(struct fetch_req *req)
 {
-    hold(req, 0);
+    set_held_bytes(req, 0);
     for (unsigned i = 0; i < req->read.n; i++)
         slice_unref(&req->read.slices[i]);
     req->read.n = 0;
@@ -36,7 +36,7 @@ static void drop_slices(struct fetch_req *req)
     req->read.next_offset = req->offset;
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void on_done(struct env_task *task)
 {
@@ -45,7 +45,7 @@ static void on_done(struct env_task *task)
         req->status = ERR_CANCELED;
     if (req->status != 0)
         drop_slices(req);
-    hold(req, 0); /* the callee counts them from here */
+    set_held_bytes(req, 0); /* From here on, the receiver of the callback accounts for the memory. */
     req->cb(req, req->status);
 }
 
@@ -60,7 +60,7 @@ static void count_result(struct partition *p, const struct fetch_req *req)
     p->metrics.bytes_out += req->read.size;
 }
 
-/* From here on the request doesn't touch the partition any more. */
+/* Stores the result and defers the callback. The request does not access the partition after this call. */
 static void finish(struct fetch_req *req, int status)
 {
     struct partition *p = req->partition;
@@ -75,9 +75,9 @@ static void finish(struct fetch_req *req, int status)
     env_defer(env, &req->task, on_done);
 }
 
-bool fetch_fail_throttled(struct partition *p, unsigned most)
+bool fetch_fail_throttled(struct partition *p, unsigned limit)
 {
-    for (unsigned told = 0; !queue_empty(&p->throttled) && told < most; told++)
+    for (unsigned failed = 0; !queue_empty(&p->throttled) && failed < limit; failed++)
         finish(QUEUE_ENTRY(queue_first(&p->throttled), struct fetch_req, throttled_node), ERR_NOT_LEADER);
     return queue_empty(&p->throttled);
 }
@@ -86,9 +86,9 @@ bool fetch_fail_throttled(struct partition *p, unsigned most)
 
 static void read_disk(struct fetch_req *req);
 
-static void has_read(struct fetch_req *req, int status)
+static void after_read(struct fetch_req *req, int status)
 {
-    hold(req, req->read.size);
+    set_held_bytes(req, req->read.size);
     throttle_release(req->broker->options.throttle, &req->permit, req->read.size);
     if (status == 0 && req->read.needs_disk && !req->canceled)
         read_disk(req);
@@ -103,11 +103,11 @@ static void on_read(struct log_read_req *read, int status)
     /* The log cancels its reads when it closes. */
     if (!partition_is_running(p))
         status = ERR_NOT_LEADER;
-    has_read(req, partition_read_error(status));
+    after_read(req, partition_read_error(status));
     partition_unref(p);
 }
 
-/* Consumers see only committed records. */
+/* Returns the offset up to which consumers may read. They must see only committed records. */
 static int64_t served_end(const struct partition *p)
 {
     if (env_sabotaged(p->broker->env, SABOTAGE_UNCOMMITTED_SERVED))
@@ -140,26 +140,27 @@ static void confirm(struct fetch_req *req)
         finish(req, status);
 }
 
-static void start_read(struct fetch_req *req, size_t most)
+static void start_read(struct fetch_req *req, size_t limit)
 {
     struct partition *p = req->partition;
     req->state = FETCH_READING;
     struct log *log = raft_group_log(p->group);
     int status = req->permit.state == THROTTLE_ADMITTED
-                     ? log_read(log, &req->read, req->offset, req->limit_offset, most, on_read)
-                     : log_read_cached(log, &req->read, req->offset, req->limit_offset, most, on_read);
+                     ? log_read(log, &req->read, req->offset, req->limit_offset, limit, on_read)
+                     : log_read_cached(log, &req->read, req->offset, req->limit_offset, limit, on_read);
     if (status == 0) {
         partition_ref(p);
-        hold(req, most);
+        set_held_bytes(req, limit);
     } else {
-        has_read(req, status == 1 ? 0 : status);
+        after_read(req, status == 1 ? 0 : status);
     }
 }
 
-/* Returns the size of a read from a file. Unlike the tail cache, it needs a buffer. */
+/* Returns how many bytes to read from a file. A file read must allocate a buffer, so the caller may lower the
+ * size; a read from the tail cache needs none. */
 static size_t file_read_bytes(struct fetch_req *req)
 {
-    return req->room != NULL ? req->room(req, req->max_bytes) : req->max_bytes;
+    return req->available_bytes != NULL ? req->available_bytes(req, req->max_bytes) : req->max_bytes;
 }
 
 static void on_admitted(struct throttle_req *permit)
@@ -213,11 +214,11 @@ static void read_more(struct fetch_req *req)
 }
 
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
-                     size_t (*room)(struct fetch_req *req, size_t wanted),
+                     size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status))
 {
     req->cb = cb;
-    req->room = room;
+    req->available_bytes = available_bytes;
     queue_init(&req->throttled_node);
     req->permit = (struct throttle_req){0};
     memset(&req->task, 0, sizeof req->task);

@@ -1,4 +1,4 @@
-/* What the files of this room share. */
+/* Private types and functions of the partition module. */
 #ifndef PARTITION_INTERNAL_H
 #define PARTITION_INTERNAL_H
 
@@ -18,18 +18,20 @@ struct state_machine_entry {
 
 struct broker {
     struct broker_options options;
-    struct env *env; /* of the options */
+    struct env *env; /* Shorthand for options.env. */
     struct cluster *cluster;
     struct state_machine_entry *state_machines;
     size_t state_machine_count;
     struct partition *by_group;
-    size_t in_flight_bytes; /* proposed by produce requests and not yet committed */
-    size_t producer_count;  /* entries in the producer tables of all replicas */
-    size_t reading_bytes;   /* of fetches */
-    struct queue completed; /* produce requests whose callback is due */
+    /* Bytes that produce requests have proposed and that are not committed yet. */
+    size_t in_flight_bytes;
+    size_t producer_count;  /* Total number of entries in the producer tables of all replicas. */
+    size_t reading_bytes;   /* Memory held by fetches that have not called back yet. */
+    struct queue completed; /* Produce requests that are finished and await their callback. */
     struct env_task complete;
-    uint64_t answers_queued, answers_given; /* of produce requests, in the same order */
-    struct queue searches;                  /* by time: list_offset_req that wait */
+    /* Numbers of produce responses that were queued and delivered. Responses are delivered in queue order. */
+    uint64_t responses_queued, responses_delivered;
+    struct queue searches; /* list_offset_reqs that wait to start a timestamp search. */
     unsigned searching;
     struct produce_workers workers;
     struct env_timer retention;
@@ -38,48 +40,56 @@ struct broker {
     struct broker_metrics metrics;
 };
 
-/*   OPENING --> RUNNING --> CLOSING --> gone
- *      \--------------------^                    */
+/* The lifecycle of a partition. A failed open goes directly to CLOSING.
+ *
+ *    OPENING --> RUNNING --> CLOSING --> freed
+ *       \--------------------^ */
 enum partition_phase { PARTITION_OPENING, PARTITION_RUNNING, PARTITION_CLOSING };
 
 struct partition {
     struct broker *broker;
-    struct raft_group *group; /* NULL once it is closed */
+    struct raft_group *group; /* NULL after the Raft group has closed. */
     enum partition_phase phase;
-    /* The open group holds one; so does each request that the group or the log still has. */
+    /* The open Raft group holds one reference, and so does each request that is pending in the group or the
+     * log. */
     unsigned references;
     uint64_t raft_group_id;
     uint32_t index;
     char topic[TOPIC_NAME_MAX + 1];
-    char name[TOPIC_NAME_MAX + 16]; /* "orders/3" */
+    char name[TOPIC_NAME_MAX + 16]; /* Name for log messages, such as "orders/3". */
     struct topic_config config;
 
-    int64_t deleted_below; /* records below it were deleted on request */
-    int64_t start_offset;  /* by the partition's own log: the same for every leader, never goes back */
+    int64_t deleted_below; /* Records below this offset were deleted by DeleteRecords. */
+    /* The log start offset as committed in the partition's log. It is the same on every leader and never
+     * decreases. */
+    int64_t start_offset;
     struct proposal start_proposal;
     bool start_is_proposed;
-    int64_t retention_logged_offset; /* the deletion of records below it has been logged */
+    /* The deletion of the records below this offset has already been logged. */
+    int64_t retention_logged_offset;
     int64_t high_watermark;
-    int64_t leader_start_offset; /* the high watermark when this replica last became the ready leader */
+    /* The high watermark at the time this replica last became the ready leader. */
+    int64_t leader_start_offset;
     uint64_t leader_start_term;
-    int64_t announced_high_watermark; /* what waiters and watchers have seen */
-    uint64_t refused_answer; /* the last for want of room or of a leader, by its place among the answers */
-    int refusal;             /* and its error */
+    int64_t announced_high_watermark; /* The high watermark that watchers are being notified of. */
+    /* The value of broker.responses_queued after the last rejection for overload or lost leadership. */
+    uint64_t rejection_position;
+    int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
     struct producer_table *producers;
     struct proposal expiry_proposal;
     bool expiry_is_proposed;
-    const struct partition_state_machine *machine; /* NULL: none */
+    const struct partition_state_machine *machine; /* NULL unless the topic is internal. */
     void *state;
 
-    struct queue watchers;  /* those that have seen the least come first */
-    struct queue throttled; /* fetches that wait for the throttle */
+    struct queue watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
+    struct queue throttled; /* Fetches that are waiting for the background I/O throttle. */
     struct env_task wake;
-    struct env_timer more_wakes; /* runs while some have not been woken yet */
+    struct env_timer more_wakes; /* Continues the notification of watchers in the next loop iteration. */
     struct partition_metrics metrics;
 
-    bool stop_wanted; /* asked for while it was opening */
-    bool erase;       /* remove the files once closed */
+    bool stop_wanted; /* A stop was requested, possibly while the partition was still opening. */
+    bool erase;       /* The replica's files are removed after it closes. */
     int open_status;
     void (*opened)(struct partition *p, int status);
     void (*closed)(struct partition *p);
@@ -91,18 +101,20 @@ struct partition {
 struct partition *partition_create(struct broker *b, const struct topic_meta *topic,
                                    const struct partition_meta *meta);
 void partition_destroy(struct partition *p);
-/* `opened` on the loop; on an error the partition must still be closed. */
+/* Opens the partition's Raft group. If this returns 0, `opened` is called later on the event loop. The caller
+ * must close the partition even if `opened` reports an error. */
 int partition_open(struct partition *p, const struct partition_meta *meta, struct replica_start start,
                    void (*opened)(struct partition *p, int status));
-/* Fails what waits, closes the group; `closed` once nothing refers to the partition any more. */
+/* Fails all waiting requests and closes the Raft group. Calls `closed` when the last reference is
+ * released. */
 void partition_close(struct partition *p, void (*closed)(struct partition *p));
 void partition_configure(struct partition *p, const struct topic_config *config);
-/* Readers don't see what is below any more; the files follow as far as the snapshot allows. */
+/* Hides the records below `offset` from readers. Their segments are deleted once the snapshot covers them. */
 void partition_delete_below(struct partition *p, int64_t offset);
 void partition_ref(struct partition *p);
 void partition_unref(struct partition *p);
-/* What the disk says of a read, as the client must see it: a damaged file or a failing disk ends this
- * replica, and another one has the records. */
+/* Translates a storage error into the error that the client receives. Corruption or a disk failure stops this
+ * replica, so the client should retry on another one. */
 static inline int partition_read_error(int status)
 {
     return status == ERR_CORRUPT || status == ERR_IO || status == ERR_NOT_FOUND ? ERR_REPLICA_FAILED : status;
@@ -116,27 +128,29 @@ static inline bool partition_is_running(const struct partition *p)
 /* ---- state.c: the partition's snapshot (PartitionState of proto/storage.proto) ---- */
 
 void partition_state_encode(const struct partition *p, struct bytes *out);
-/* Replaces the producers and the state machine's state. ERR_CORRUPT leaves them empty. `size` 0: the empty
- * state. */
+/* Replaces the producer table and the state machine's state with those of a snapshot. A `size` of 0 selects
+ * the empty state. Returns 0, or ERR_CORRUPT with both left empty. */
 int partition_state_decode(struct partition *p, const void *data, size_t size);
 
-/* ---- waiting ---- */
+/* ---- waking watchers and throttled fetches (watch.c, fetch.c) ---- */
 
-/* Wakes at most `most` of those that have not seen announced_high_watermark yet. False: there are more. */
-bool watch_wake(struct partition *p, unsigned most); /* watch.c */
-/* The same with ERR_NOT_LEADER: no longer served here. */
-bool watch_fail(struct partition *p, unsigned most);
-bool fetch_fail_throttled(struct partition *p, unsigned most); /* fetch.c */
+/* Notifies up to `limit` watchers that have not seen announced_high_watermark. Returns true if none
+ * remain. */
+bool watch_wake(struct partition *p, unsigned limit);
+/* These two fail up to `limit` watchers or throttled fetches with ERR_NOT_LEADER. They return true if none
+ * remain. */
+bool watch_fail(struct partition *p, unsigned limit);
+bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
 /* ---- produce.c ---- */
 
-/* Gives the answers that are due. */
+/* Calls the callbacks of all finished produce requests. */
 void produce_complete_due(struct broker *b);
 /* Returns 0 if the request's acks are valid and this node has led the partition since its arrival. */
 int produce_check_partition(const struct partition *p, struct produce_req *req);
-/* Returns 0, or the retriable error of an earlier batch whose callback is still due. */
+/* Returns 0, or the retriable error of an earlier batch whose callback has not run yet. */
 int produce_check_order(const struct partition *p, struct produce_req *req);
-/* Each request ends with one of these two. */
+/* The produce queue passes every request to exactly one of these two functions. */
 void produce_reject(struct partition *p, struct produce_req *req, int status);
 void produce_submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                     const struct validation *validation);
@@ -153,13 +167,14 @@ void producers_expire_idle(struct partition *p);
 
 void retention_start(struct broker *b);
 void retention_stop(struct broker *b);
-/* Deletes what is before the start; a leader puts into the log what it tells its readers to be the start. */
-void retention_follow(struct partition *p);
+/* Trims the log to the partition's start offset. A leader also proposes that offset if it is not committed
+ * yet, so that later leaders do not serve records that this one has reported as deleted. */
+void retention_apply_start(struct partition *p);
 
 /* ---- erase.c ---- */
 
-/* Removes a closed replica's files on a worker, then its journal record; then `done`. Failures are logged:
- * what is left of it is found at the next start. */
+/* Removes a closed replica's files on a worker thread, then removes its journal record, and then calls
+ * `done`. A failure is logged, and the removal is retried at the next startup. */
 void erase_replica(struct broker *b, uint64_t raft_group_id,
                    void (*done)(struct broker *b, uint64_t raft_group_id));
 

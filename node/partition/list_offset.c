@@ -1,11 +1,12 @@
-/* Offsets by time and by name. */
+/* Implements ListOffsets: finds the start offset, the end offset, or the offset for a timestamp. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
 #include <string.h>
 
-/* Of the whole node: each may hold a decompressed batch, and a worker thread. */
-enum { SEARCHES_AT_ONCE = 4 };
+/* Limit on concurrent timestamp searches per node. Each may occupy a worker thread and hold a decompressed
+ * batch. */
+enum { SEARCHES_MAX = 4 };
 
 static void on_done(struct env_task *task)
 {
@@ -19,7 +20,8 @@ static void finish(struct list_offset_req *req, int status)
     env_defer(req->partition->broker->env, &req->task, on_done);
 }
 
-/* The log cancels its searches when it closes. */
+/* Returns the error for the client. The log cancels its searches when it closes, which becomes
+ * ERR_NOT_LEADER. */
 static int translate(const struct partition *p, int status)
 {
     return partition_is_running(p) ? partition_read_error(status) : ERR_NOT_LEADER;
@@ -36,9 +38,9 @@ static void on_end_confirmed(struct read_index_req *read_index, int status)
     partition_unref(p);
 }
 
-/* Records may have been deleted while the search ran. */
-static void take_found(const struct partition *p, struct list_offset_req *req,
-                       const struct log_find_req *find)
+/* Stores the search result, adjusted for records that were deleted while the search ran. */
+static void store_result(const struct partition *p, struct list_offset_req *req,
+                         const struct log_find_req *find)
 {
     int64_t start = partition_start_offset(p);
     bool deleted = find->offset >= 0 && find->offset < start;
@@ -56,8 +58,9 @@ static void on_found_confirmed(struct read_index_req *read_index, int status)
     partition_unref(p);
 }
 
-/* The first of its time is that for every leader. That there is none, or none that is younger, one that has
- * been deposed cannot say. */
+/* Returns true if the result needs a leadership check. The first record at or after a timestamp is the same
+ * on every leader. A deposed leader may lack newer records, however, so it cannot be trusted to report "no
+ * such record" or the maximum timestamp. */
 static bool must_be_confirmed(const struct list_offset_req *req)
 {
     return req->offset < 0 || req->find.target_ms == OFFSET_MAX_TIMESTAMP;
@@ -73,7 +76,7 @@ static void on_found(struct log_find_req *find, int status)
     search_next(p->broker);
     status = translate(p, status);
     if (status == 0)
-        take_found(p, req, find);
+        store_result(p, req, find);
     if (status == 0 && must_be_confirmed(req)) {
         status = raft_group_read_index(p->group, &req->read_index, on_found_confirmed);
         if (status == 0)
@@ -89,7 +92,8 @@ static int search(struct list_offset_req *req)
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
     req->end_offset = p->high_watermark;
-    /* What was deleted on request is still in the log until its segment goes. */
+    /* Search from the start offset, because deleted records stay in the log until their segment is
+     * removed. */
     int status = log_find_timestamp(raft_group_log(p->group), &req->find, req->target_ms,
                                     partition_start_offset(p), p->high_watermark, on_found);
     p->broker->searching += status == 0;
@@ -98,7 +102,7 @@ static int search(struct list_offset_req *req)
 
 static void search_next(struct broker *b)
 {
-    while (b->searching < SEARCHES_AT_ONCE && !queue_empty(&b->searches)) {
+    while (b->searching < SEARCHES_MAX && !queue_empty(&b->searches)) {
         struct list_offset_req *req = QUEUE_ENTRY(queue_first(&b->searches), struct list_offset_req, node);
         struct partition *p = req->partition;
         queue_remove(&req->node);
@@ -110,8 +114,9 @@ static void search_next(struct broker *b)
     }
 }
 
-/* 0: a callback is on its way; 1: answered. */
-static int look_up(struct partition *p, struct list_offset_req *req, int64_t timestamp_ms)
+/* Starts the lookup. Returns 0 if it completes asynchronously, 1 if the result is already set, or an
+ * error. */
+static int start_lookup(struct partition *p, struct list_offset_req *req, int64_t timestamp_ms)
 {
     if (timestamp_ms < OFFSET_MAX_TIMESTAMP)
         return ERR_INVALID_ARGUMENT;
@@ -124,7 +129,7 @@ static int look_up(struct partition *p, struct list_offset_req *req, int64_t tim
         return raft_group_read_index(p->group, &req->read_index, on_end_confirmed);
     default:
         req->target_ms = timestamp_ms;
-        if (p->broker->searching < SEARCHES_AT_ONCE)
+        if (p->broker->searching < SEARCHES_MAX)
             return search(req);
         queue_push(&p->broker->searches, &req->node);
         return 0;
@@ -144,7 +149,7 @@ void partition_list_offset(struct partition *p, struct list_offset_req *req, int
     uint32_t leader_id;
     int status = partition_check_leader(p, &leader_id, &req->leader_epoch);
     if (status == 0)
-        status = look_up(p, req, timestamp_ms);
+        status = start_lookup(p, req, timestamp_ms);
     if (status == 0)
         partition_ref(p);
     else

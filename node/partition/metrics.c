@@ -1,3 +1,4 @@
+/* Registers the node-wide and per-partition metrics for produce, fetch and scrub. */
 #include "node/partition/internal.h"
 
 #include <stdio.h>
@@ -31,7 +32,7 @@ void error_counters_add(struct error_counters *e, int code)
     metrics_add_counter(e->registry, &e->metrics[kind], e->name, e->help, labels, &e->counts[kind]);
 }
 
-/* ---- the broker ---- */
+/* ---- node-wide metrics ---- */
 
 static const char *const stage_labels[PRODUCE_STAGES] = {
     [STAGE_VALIDATE] = "stage=\"validate\"",
@@ -70,10 +71,10 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
                               stage_labels[i], &m->stages[i]);
     for (unsigned i = 0; i < PRODUCE_DURABILITIES; i++)
         metrics_add_counter(registry, next++, "flotilla_produce_acks_total",
-                            "Successful produce answers by the durability they stand for",
+                            "Successful produce responses by the durability that they guarantee",
                             durability_labels[i], &m->acks[i]);
     metrics_add_counter(registry, next++, "flotilla_produce_duplicates_total",
-                        "Repeats of a batch that was in the log already", "", &m->duplicates);
+                        "Retried batches that were already in the log", "", &m->duplicates);
     metrics_add_gauge(registry, next++, "flotilla_producer_state_bytes",
                       "Memory for the sequences of idempotent producers, in all replicas of this node", "",
                       producer_state_bytes, b);
@@ -91,10 +92,9 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
     metrics_add_gauge(registry, next++, "flotilla_produce_inflight_bytes",
                       "Produced bytes that are proposed and not yet committed", "", in_flight_bytes, b);
     metrics_add_counter(registry, next++, "flotilla_scrub_bytes_total",
-                        "Stored bytes that were read and found whole without anybody asking for them", "",
-                        &b->scrub.bytes);
+                        "Stored bytes that the scrubber read and found intact", "", &b->scrub.bytes);
     metrics_add_counter(registry, next++, "flotilla_scrub_passes_total",
-                        "Times that everything stored was read and checked", "", &b->scrub.passes);
+                        "Completed scrub passes over all stored data", "", &b->scrub.passes);
     error_counters_init(&m->produce_errors, registry, "flotilla_produce_errors_total",
                         "Failed produce requests");
     error_counters_init(&m->fetch_errors, registry, "flotilla_fetch_errors_total", "Failed fetch requests");
@@ -108,7 +108,7 @@ void broker_metrics_close(struct broker_metrics *m)
     error_counters_close(&m->fetch_errors);
 }
 
-/* ---- a partition ---- */
+/* ---- per-partition metrics ---- */
 
 static double high_watermark(void *data)
 {
@@ -130,7 +130,7 @@ static double is_leader(void *data)
     return raft_group_is_ready_leader(partition_group(data)) ? 1 : 0;
 }
 
-/* Only the leader knows. */
+/* Returns 0 on a follower, because only the leader tracks which replicas are in sync. */
 static double is_under_replicated(void *data)
 {
     return raft_group_under_replicated(partition_group(data)) ? 1 : 0;

@@ -1,4 +1,4 @@
-/* What the broker counts, node-wide and per partition. */
+/* Metrics of the partition module, for the whole node and for each partition. */
 #ifndef PARTITION_METRICS_H
 #define PARTITION_METRICS_H
 
@@ -7,20 +7,24 @@
 struct partition;
 struct broker;
 
-/* The stages of a produce request that this room sees. `store` and `commit` both begin at the proposal. */
+/* The stages of a produce request in this module. STAGE_STORE and STAGE_COMMIT both start at the proposal. */
 enum produce_stage {
-    STAGE_VALIDATE, /* from arrival to the proposal: waiting for a worker, checks, recompression */
-    STAGE_STORE, /* proposal to durable on the leader's disk: queue, write and sync; unless a quorum is faster
-                  */
-    STAGE_REPLICATE, /* durable on the leader's disk to durable on a quorum's and applied; likewise */
-    STAGE_COMMIT,    /* proposal to durable on a quorum's disks and applied */
-    STAGE_ACK,       /* arrival in this room to the answer */
+    /* From arrival until the proposal, including the wait for a worker, validation and recompression. */
+    STAGE_VALIDATE,
+    /* From the proposal until the batch is durable on the leader's disk. Not recorded if the batch commits
+     * first. */
+    STAGE_STORE,
+    /* From durability on the leader's disk until the batch is committed and applied. Not recorded if the
+     * batch commits first. */
+    STAGE_REPLICATE,
+    STAGE_COMMIT, /* From the proposal until the batch is durable on a quorum and applied. */
+    STAGE_ACK,    /* From arrival in this module until the response. */
     PRODUCE_STAGES
 };
 
 enum produce_durability { DURABILITY_ALL, DURABILITY_LEADER, DURABILITY_NONE, PRODUCE_DURABILITIES };
 
-/* One counter per error code; each is printed once it has happened. */
+/* One counter per error code. A counter is exported only after its error has first occurred. */
 enum { ERROR_KINDS = 64 };
 struct error_counters {
     struct metrics *registry;
@@ -34,7 +38,8 @@ void error_counters_add(struct error_counters *e, int code);
 enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 10 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
-    uint64_t acks[PRODUCE_DURABILITIES]; /* answers by the durability they stand for */
+    /* Successful responses, by the durability that they guarantee. */
+    uint64_t acks[PRODUCE_DURABILITIES];
     uint64_t duplicates;
     uint64_t producers_expired;
     uint64_t headers_repaired;
@@ -42,20 +47,21 @@ struct broker_metrics {
     uint64_t fetches;
     struct error_counters produce_errors;
     struct error_counters fetch_errors;
-    struct metric metrics[BROKER_METRICS]; /* private */
+    struct metric metrics[BROKER_METRICS]; /* Private registry entries. */
 };
 void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metrics *registry);
 void broker_metrics_close(struct broker_metrics *m);
 
 enum { PARTITION_METRICS = 10 };
 struct partition_metrics {
-    uint64_t records_in; /* committed by produce requests to this node */
+    uint64_t records_in; /* Records committed for produce requests that this node received. */
     uint64_t bytes_in;
     uint64_t records_out;
     uint64_t bytes_out;
-    struct metric metrics[PARTITION_METRICS]; /* private */
+    struct metric metrics[PARTITION_METRICS]; /* Private registry entries. */
 };
-/* The partition runs from init to close: the gauges ask its group and its log. */
+/* Registers the partition's metrics. The partition must keep running until partition_metrics_close, because
+ * the gauges read its Raft group and log. */
 void partition_metrics_init(struct partition_metrics *m, struct partition *p, struct metrics *registry);
 void partition_metrics_close(struct partition_metrics *m);
 

@@ -1,4 +1,4 @@
-/* A partition's life: opening and closing its group, following the group's log, who leads, the high
+/* Opens and closes a partition, handles the callbacks of its Raft group, and tracks its leader and high
  * watermark. */
 #include "node/partition/internal.h"
 
@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One record may be awaited by a hundred thousand requests: in one loop turn their answers would take longer
- * than this node's leaderships last. */
-enum { WAKES_PER_TURN = 1000 };
+/* Limit on watchers woken per loop iteration. A hundred thousand requests may wait for one record. Responding
+ * to all of them in one iteration would delay heartbeats until this node lost its leaderships. */
+enum { WAKES_PER_ITERATION = 1000 };
 
-/* ---- what the group feeds ---- */
+/* ---- callbacks of the Raft group ---- */
 
 static void on_wake(struct env_task *task);
 
@@ -23,11 +23,12 @@ static void on_more_wakes(struct env_timer *timer)
     env_defer(p->broker->env, &p->wake, on_wake);
 }
 
-/* Whether that were all; if not, the others follow in the next turn. */
+/* Wakes a limited number of watchers, or fails them if this node does not lead. Returns true if none remain;
+ * otherwise continues in the next loop iteration. */
 static bool wake_some(struct partition *p, bool leads)
 {
-    bool all = leads ? watch_wake(p, WAKES_PER_TURN)
-                     : fetch_fail_throttled(p, WAKES_PER_TURN) && watch_fail(p, WAKES_PER_TURN);
+    bool all = leads ? watch_wake(p, WAKES_PER_ITERATION)
+                     : fetch_fail_throttled(p, WAKES_PER_ITERATION) && watch_fail(p, WAKES_PER_ITERATION);
     if (!all)
         env_timer_start(p->broker->env, &p->more_wakes, 0, on_more_wakes);
     return all;
@@ -40,8 +41,8 @@ static void on_closed(void *data)
     partition_unref(p);
 }
 
-/* Who still waits may look at the group. */
-static void close_when_all_know(struct partition *p)
+/* Closes the Raft group once all waiting requests have been failed, because their callbacks may access it. */
+static void close_after_failing_waiters(struct partition *p)
 {
     if (wake_some(p, false))
         raft_group_close(p->group, !p->erase, on_closed, p);
@@ -51,11 +52,11 @@ static void on_wake(struct env_task *task)
 {
     struct partition *p = container_of(task, struct partition, wake);
     if (!partition_is_running(p)) {
-        close_when_all_know(p);
+        close_after_failing_waiters(p);
         return;
     }
     bool leads = raft_group_is_ready_leader(p->group);
-    retention_follow(p);
+    retention_apply_start(p);
     if (p->machine != NULL) {
         p->machine->leading(p->state, leads, raft_group_term(p->group));
         compaction_run(p->broker->env, p->group);
@@ -65,7 +66,8 @@ static void on_wake(struct env_task *task)
     wake_some(p, leads);
 }
 
-/* Those who wait are woken once per loop turn, and never from inside the group's call. */
+/* Schedules the notification of watchers. They run once per loop iteration and never inside a callback of the
+ * Raft group. */
 static void wake_later(struct partition *p)
 {
     if (partition_is_running(p))
@@ -114,14 +116,15 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     struct partition *p = data;
     int status = partition_state_decode(p, state, size);
     if (status != 0) {
-        LOG(p->broker->options.logger, LOG_ERROR, "the snapshot's state does not parse", "group=%s size=%zu",
+        LOG(p->broker->options.logger, LOG_ERROR, "cannot decode the snapshot's state", "group=%s size=%zu",
             p->name, size);
         return status;
     }
     p->high_watermark = next_offset;
     if (p->start_offset > next_offset)
-        p->start_offset =
-            next_offset; /* a single replica's log may have lost more: consensus/recovery/only_replica.c */
+        /* The log of a single replica may have lost records below the start offset
+         * (consensus/recovery/only_replica.c). */
+        p->start_offset = next_offset;
     wake_later(p);
     return 0;
 }
@@ -130,23 +133,25 @@ static void on_failed(void *data, int status, const char *message)
 {
     struct partition *p = data;
     char quoted[320];
-    const char *what = "the replica stopped for good: repair its disk and restart the node";
+    const char *summary = "the replica stopped permanently: repair its disk and restart the node";
     if (status == ERR_CORRUPT)
-        what =
-            "the replica's files are damaged or do not fit its leader's: it is opened again, to be repaired";
+        summary =
+            "the replica's files are corrupt or do not match the leader's: it will be reopened and repaired";
     else if (status == RAFT_GROUP_CONTRADICTED)
-        what = "a leader contradicts committed records: the replica keeps its files and stays stopped; see "
-               "docs/how-to/lost-majority.md";
+        summary =
+            "a leader contradicts committed records: the replica keeps its files and stays stopped; see "
+            "docs/how-to/lost-majority.md";
     else if (status == ERR_NO_SPACE)
-        what = "disk full, as a sync of the replica's log found: it is opened again, until there is room";
-    LOG(p->broker->options.logger, LOG_ERROR, what, "group=%s error=%s reason=%s", p->name,
+        summary =
+            "disk full during a sync of the replica's log: it will be reopened until space is available";
+    LOG(p->broker->options.logger, LOG_ERROR, summary, "group=%s error=%s reason=%s", p->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
     wake_later(p);
     if (raft_group_may_reopen(status))
         cluster_replica_failed(p->broker->cluster, p->raft_group_id);
 }
 
-static const struct raft_group_callbacks group_feeds_partition = {
+static const struct raft_group_callbacks partition_group_callbacks = {
     .apply = on_apply,
     .command = on_command,
     .role_changed = on_role_changed,
@@ -223,7 +228,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .segment_ms = p->config.segment_ms,
         .cache_bytes = b->options.cache_bytes,
         .campaign_at_once = start.campaign_at_once,
-        .callbacks = &group_feeds_partition,
+        .callbacks = &partition_group_callbacks,
         .data = p,
     };
     p->opened = opened;
@@ -250,7 +255,7 @@ void partition_delete_below(struct partition *p, int64_t offset)
         return;
     p->deleted_below = offset;
     if (partition_is_running(p))
-        retention_follow(p);
+        retention_apply_start(p);
 }
 
 /* ---- close ---- */
@@ -278,10 +283,10 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
         p->machine->leading(p->state, false, 0);
     if (was_running)
         partition_metrics_close(&p->metrics);
-    close_when_all_know(p);
+    close_after_failing_waiters(p);
 }
 
-/* ---- what it is and who leads it ---- */
+/* ---- accessors ---- */
 
 uint64_t partition_group_id(const struct partition *p)
 {
@@ -337,7 +342,7 @@ int64_t partition_start_offset(const struct partition *p)
 {
     if (!partition_is_running(p))
         return 0;
-    /* A replica that is behind has not even got what is deleted. */
+    /* On a lagging replica, the deleted range may extend beyond the high watermark. */
     int64_t start = p->deleted_below < p->high_watermark ? p->deleted_below : p->high_watermark;
     int64_t kept = log_start_offset(raft_group_log(p->group));
     start = start > p->start_offset ? start : p->start_offset;

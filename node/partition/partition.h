@@ -1,11 +1,15 @@
-/* A partition as clients see it: produce with its durability, idempotent producers, committed records for
- * reading, waiting readers, retention. One struct partition per replica on this node; it owns the replica's
- * Raft group.
+/* The partition module implements a partition as clients see it: produce with the requested durability,
+ * idempotent producers, reads of committed records, notification of waiting readers, and retention. It is
+ * independent of protocols and connections.
  *
- * It knows no protocol and no connection.
+ * `struct broker` holds one `struct partition` for each replica on this node, and each partition owns its
+ * Raft group. Invariants: only the ready leader serves clients; readers never see records at or above the
+ * high watermark; and the producer table is derived from the committed log, so it is the same on every
+ * replica.
  *
- * Callback rule for requests: they call back exactly once, never from inside the submitting call, also with
- * an error. The request struct belongs to the caller and must stay in place until then. Loop only. */
+ * Every request calls its callback exactly once, even on an error, and never from inside the submitting call.
+ * The caller owns the request struct and must keep it in place until then. All functions must be called on
+ * the event loop. */
 #ifndef PARTITION_PARTITION_H
 #define PARTITION_PARTITION_H
 
@@ -16,16 +20,17 @@
 struct partition;
 struct broker;
 
-/* State that an internal topic derives from its own committed records, on every replica (the committed
- * offsets of groups). It travels in the partition's snapshot. */
+/* A state machine that every replica of an internal topic drives with its committed records, such as the
+ * committed offsets of consumer groups. Its state is stored in the partition's snapshot. */
 struct partition_state_machine {
     void *(*create)(void *data, struct partition *p);
     void (*destroy)(void *state);
     void (*apply)(void *state, const struct batch_header *header, const struct slice *batch);
     void (*snapshot)(void *state, struct bytes *out);
-    int (*restore)(void *state, const void *bytes, size_t size); /* replaces everything; size 0: empty */
-    /* This replica is the ready leader of `term`, or not; said again now and then. It may produce from
-     * inside. */
+    /* Replaces the whole state. A size of 0 selects the empty state. */
+    int (*restore)(void *state, const void *bytes, size_t size);
+    /* Reports whether this replica is the ready leader of `term`. It may be called repeatedly with the same
+     * values, and it may call partition_produce. */
     void (*leading)(void *state, bool leads, uint64_t term);
     void *data;
 };
@@ -35,55 +40,59 @@ struct broker_options {
     struct logger *logger;
     struct metrics *metrics;
     struct consensus *consensus;
-    struct throttle *throttle; /* limits scrubbing, and fetches that read the disk */
+    struct throttle *throttle; /* Limits scrubbing and fetches that read from disk. */
     struct data_dir *data_dir;
-    struct journal *journal;       /* an erased replica's record is taken out of it */
-    uint64_t cache_bytes;          /* tail cache per partition */
-    uint64_t produce_bytes;        /* proposed and not yet committed, whole node; over it: ERR_OVERLOADED */
-    uint64_t producer_expiry_ms;   /* idle time after which an idempotent producer expires */
-    uint64_t producer_state_bytes; /* producer tables of the whole node; see producer_limits.c */
-    uint64_t retention_check_ms;   /* 0: never */
-    uint64_t scrub_interval_ms;    /* 0: never */
+    struct journal *journal; /* Used to remove the journal record of an erased replica. */
+    uint64_t cache_bytes;    /* Size of each partition's tail cache. */
+    /* Node-wide limit on proposed but uncommitted bytes. Batches that exceed it fail with ERR_OVERLOADED. */
+    uint64_t produce_bytes;
+    uint64_t producer_expiry_ms;   /* Idle time after which an idempotent producer expires. */
+    uint64_t producer_state_bytes; /* Node-wide memory limit for producer tables (producer_limits.c). */
+    uint64_t retention_check_ms;   /* Interval between retention checks; 0 disables them. */
+    uint64_t scrub_interval_ms;    /* Interval between scrub passes; 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
 };
 
 /* ---- broker.c: the partitions of this node ---- */
 
 struct broker *broker_create(const struct broker_options *options);
-void broker_destroy(struct broker *b); /* no partition may run; answers that are still due are given now */
+/* All partitions must be stopped first. Pending produce callbacks run inside this call. */
+void broker_destroy(struct broker *b);
 /* Attaches `machine` to every replica of the internal topic. Call it at most once per topic, before the first
  * replica starts. Both arguments must outlive the broker. */
 void broker_register_state_machine(struct broker *b, const char *topic,
                                    const struct partition_state_machine *machine);
-/* The cluster is created after the broker and drives it through these callbacks. */
+/* Sets the cluster, which is created after the broker and controls it through broker_replica_callbacks. */
 void broker_set_cluster(struct broker *b, struct cluster *cluster);
-extern const struct cluster_replica_callbacks broker_replica_callbacks; /* data = the broker */
-/* NULL when this node runs no such replica. */
+extern const struct cluster_replica_callbacks broker_replica_callbacks; /* `data` is the broker. */
+/* Returns the running replica with this Raft group id, or NULL if there is none. */
 struct partition *broker_partition(struct broker *b, uint64_t raft_group_id);
 void broker_each_partition(struct broker *b, void (*each)(void *data, struct partition *p), void *data);
-/* One round of retention now, besides the regular ones. */
+/* Runs a retention check on all partitions now, in addition to the periodic checks. */
 void broker_retain(struct broker *b);
 
-/* ---- one partition; a pointer is good until the loop turn ends: look it up again afterwards ---- */
+/* ---- Accessors. A partition pointer is valid only until the end of the current loop iteration. ---- */
 
 uint64_t partition_group_id(const struct partition *p);
 const char *partition_topic(const struct partition *p);
 uint32_t partition_index(const struct partition *p);
 struct raft_group *partition_group(const struct partition *p);
 struct env *partition_env(const struct partition *p);
-/* cluster_time_ms and cluster_clock_trusted of the partition's node. */
+/* These return cluster_time_ms and cluster_clock_trusted for the partition's node. */
 int64_t partition_time_ms(const struct partition *p);
 bool partition_clock_trusted(const struct partition *p);
-void *partition_state(const struct partition *p); /* of its state machine, or NULL */
-/* Its records are the nodes' own, which no client may write. */
+void *partition_state(const struct partition *p); /* Returns the state machine's state, or NULL. */
+/* Returns true if the partition belongs to an internal topic, to which clients may not write. */
 bool partition_is_internal(const struct partition *p);
-/* Committed; never goes back on a ready leader. Equals the last stable offset (no transactions yet). */
+/* Returns the offset after the last committed record. It never decreases on a ready leader. It equals the
+ * last stable offset, because transactions are not supported. */
 int64_t partition_high_watermark(const struct partition *p);
 int64_t partition_start_offset(const struct partition *p);
 int64_t partition_end_offset(const struct partition *p);
-size_t partition_in_flight_bytes(const struct partition *p); /* proposed and not yet committed */
-/* ERR_NOT_LEADER / ERR_LEADER_NOT_AVAILABLE unless this node is the ready leader; fills who is (0: nobody)
- * and the epoch. */
+/* Returns the proposed but uncommitted bytes. */
+size_t partition_in_flight_bytes(const struct partition *p);
+/* Returns 0 if this node is the ready leader, ERR_LEADER_NOT_AVAILABLE if no leader is known or ready, and
+ * ERR_NOT_LEADER otherwise. Always stores the leader's id (0 if unknown) and the leader epoch. */
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch);
 
 /* ---- produce ---- */
@@ -103,20 +112,21 @@ int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 
-/* ---- watchers: all who wait for records ---- */
+/* ---- watchers, which wait for new records ---- */
 
 struct partition_watcher {
     void *data;
-    /* The high watermark moved, or (status != 0) this partition is no longer served here and the watcher is
-     * removed. Called on the loop at most once per turn. It may unwatch any watcher. */
+    /* Called with status 0 when the high watermark has advanced. A nonzero status means that this node no
+     * longer serves the partition and that the watcher has been removed. The callback runs at most once per
+     * loop iteration and may unwatch any watcher. */
     void (*cb)(struct partition_watcher *w, int status);
-    struct queue node; /* private from here */
-    int64_t seen;      /* the high watermark that it was last woken for */
+    struct queue node; /* This and the following field are private. */
+    int64_t seen;      /* The high watermark that the watcher was last notified of. */
 };
-/* 0, or partition_check_leader's error. */
+/* Registers a watcher. Returns 0, or the error from partition_check_leader. */
 int partition_watch(struct partition *p, struct partition_watcher *w,
                     void (*cb)(struct partition_watcher *w, int status));
-void partition_unwatch(struct partition_watcher *w); /* removed already: no effect */
+void partition_unwatch(struct partition_watcher *w); /* Does nothing if `w` is already removed. */
 
 /* ---- fetch ---- */
 
@@ -124,12 +134,13 @@ enum fetch_state { FETCH_READING = 1, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_D
 
 struct fetch_req {
     void *data;
-    struct log_read_req read; /* results: slices (owned by the callee of cb), size, next_offset */
+    /* The result is in read.slices, read.size and read.next_offset. The callback must release the slices. */
+    struct log_read_req read;
     int64_t high_watermark;
     int64_t start_offset;
-    void (*cb)(struct fetch_req *req, int status); /* private from here */
-    size_t (*room)(struct fetch_req *req, size_t wanted);
-    struct queue throttled_node; /* in partition.throttled */
+    void (*cb)(struct fetch_req *req, int status); /* The following fields are private. */
+    size_t (*available_bytes)(struct fetch_req *req, size_t wanted);
+    struct queue throttled_node; /* Link in partition.throttled. */
     struct env_task task;
     struct read_index_req read_index;
     struct throttle_req permit;
@@ -137,26 +148,26 @@ struct fetch_req {
     struct broker *broker;
     int64_t offset;
     size_t max_bytes;
-    size_t held_bytes;    /* of the broker's reading_bytes */
-    int64_t limit_offset; /* the high watermark when the read started */
+    size_t held_bytes;    /* This request's share of broker.reading_bytes. */
+    int64_t limit_offset; /* The high watermark at the time the read started. */
     enum fetch_state state;
     int status;
-    bool confirmed; /* a majority has said that this node leads */
+    bool confirmed; /* A majority has confirmed this node's leadership (ReadIndex). */
     bool canceled;
 };
-/* Reads committed records from `offset` on: up to `max_bytes`, but at least one batch. From the high
- * watermark up to the end offset, the result is 0 with no slices. Fails with ERR_OFFSET_OUT_OF_RANGE below
- * the log start offset or above the end offset; the latter only after a ReadIndex round, because a deposed
- * leader's log ends before its successor's.
+/* Reads committed records starting at `offset`: up to `max_bytes`, but at least one batch. An offset between
+ * the high watermark and the log end offset succeeds with no slices. An offset below the log start offset or
+ * above the log end offset fails with ERR_OFFSET_OUT_OF_RANGE. In the second case the leader first confirms
+ * its leadership with ReadIndex, because a deposed leader's log may be shorter than its successor's.
  *
- * A read from a file may start much later. `room` is called then, and returns how many of the `wanted` bytes
- * fit into memory; it may be NULL. */
+ * A read from a file may start much later than this call. `available_bytes` is called at that point and
+ * returns how many of the `wanted` bytes fit into memory. It may be NULL. */
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
-                     size_t (*room)(struct fetch_req *req, size_t wanted),
+                     size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status));
-/* Calls back with ERR_CANCELED and no slices, later. Only while the callback is still due. */
+/* Cancels a fetch whose callback has not run yet. The callback runs later with ERR_CANCELED and no slices. */
 void partition_fetch_cancel(struct fetch_req *req);
-/* Memory of fetches that are reading, or have read and not called back yet. */
+/* Returns the memory held by fetches that are reading or that await their callback. */
 size_t broker_reading_bytes(const struct broker *b);
 
 /* ---- offsets ---- */
@@ -165,12 +176,12 @@ enum { OFFSET_END = -1, OFFSET_START = -2, OFFSET_MAX_TIMESTAMP = -3 };
 
 struct list_offset_req {
     void *data;
-    int64_t offset; /* results; -1: no such record */
+    int64_t offset; /* The offset that was found, or -1 if there is no such record. */
     int64_t timestamp_ms;
-    int64_t end_offset; /* of what was looked through */
+    int64_t end_offset; /* The high watermark at the time of the lookup. */
     int32_t leader_epoch;
-    void (*cb)(struct list_offset_req *req, int status); /* private from here */
-    struct queue node;                                   /* of those that wait for their search */
+    void (*cb)(struct list_offset_req *req, int status); /* The following fields are private. */
+    struct queue node;                                   /* Link in broker.searches. */
     int64_t target_ms;
     struct log_find_req find;
     struct read_index_req read_index;
@@ -178,9 +189,12 @@ struct list_offset_req {
     struct partition *partition;
     int status;
 };
-/* The offset for a time: of the first record at or after `timestamp_ms` that is committed, or OFFSET_END (the
- * high watermark), OFFSET_START, OFFSET_MAX_TIMESTAMP. Linearizable: what a deposed leader could be wrong
- * about, the end and that no (younger) record exists, is told after a ReadIndex round. */
+/* Finds the offset of the first committed record with a timestamp at or after `timestamp_ms`. The special
+ * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the high watermark, the log start offset
+ * and the record with the highest timestamp.
+ *
+ * The result is linearizable. Results that a deposed leader could get wrong (the end offset, the highest
+ * timestamp, and "no such record") are returned only after a ReadIndex round. */
 void partition_list_offset(struct partition *p, struct list_offset_req *req, int64_t timestamp_ms,
                            void (*cb)(struct list_offset_req *req, int status));
 

@@ -1,5 +1,5 @@
-/* A produce request after validation (produce_queue.c): the producer's sequence, the proposal and the
- * response. */
+/* Handles a produce request after validation (produce_queue.c): checks the producer's sequence, proposes the
+ * batch and queues the response. */
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
@@ -10,25 +10,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One proposal. It outlives requests that are answered before the commit (acks 1 and 0), and a repeat of the
- * batch that arrives meanwhile waits here too. */
+/* A proposed batch that is not committed yet. It outlives requests that complete before the commit (acks=0
+ * and acks=1). Retries of the same batch also wait on it. */
 struct in_flight {
     struct proposal proposal;
-    struct producer_pending sequence; /* begun when producer_id >= 0 */
+    struct producer_pending sequence; /* Used only if the producer is idempotent. */
     struct partition *partition;
-    struct queue waiting; /* produce_req */
+    struct queue waiting; /* The produce_reqs that wait for this batch. */
     size_t size;
     int32_t record_count;
     int64_t log_append_time_ms;
     uint64_t proposed_ns;
     uint64_t stored_ns;
     bool idempotent;
-    bool stored; /* on the leader's disk */
+    bool stored; /* The batch is durable on the leader's disk. */
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void count_answer(struct broker_metrics *m, const struct produce_req *req, uint64_t now_ns)
+static void count_response(struct broker_metrics *m, const struct produce_req *req, uint64_t now_ns)
 {
     if (req->status != 0) {
         error_counters_add(&m->produce_errors, req->status);
@@ -49,7 +49,7 @@ void produce_complete_due(struct broker *b)
     while (!queue_empty(&due)) {
         struct produce_req *req = QUEUE_ENTRY(queue_first(&due), struct produce_req, node);
         queue_remove(&req->node);
-        b->answers_given++;
+        b->responses_delivered++;
         req->cb(req, req->status);
     }
 }
@@ -59,22 +59,22 @@ static void on_complete(struct env_task *task)
     produce_complete_due(container_of(task, struct broker, complete));
 }
 
-/* Answers are given together, after the turn's callbacks: the answerer may then propose, close and write at
- * will. */
+/* Queues the request's callback. Callbacks run together at the end of the loop iteration, outside the Raft
+ * group's callbacks, so they may safely propose, close partitions and write to connections. */
 static void complete(struct broker *b, struct produce_req *req, int status)
 {
     req->status = status;
     if (status != 0)
         req->base_offset = -1;
-    count_answer(&b->metrics, req, env_clock_ns(b->env));
+    count_response(&b->metrics, req, env_clock_ns(b->env));
     queue_push(&b->completed, &req->node);
-    b->answers_queued++;
+    b->responses_queued++;
     env_defer(b->env, &b->complete, on_complete);
 }
 
-static int refuse(struct produce_req *req, int status, const char *format, ...)
+static int reject(struct produce_req *req, int status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-static int refuse(struct produce_req *req, int status, const char *format, ...)
+static int reject(struct produce_req *req, int status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -85,7 +85,7 @@ static int refuse(struct produce_req *req, int status, const char *format, ...)
 
 /* ---- outcome of a proposal ---- */
 
-static void answer_waiting(struct in_flight *f, struct queue *node, int status, int durability)
+static void complete_waiting(struct in_flight *f, struct queue *node, int status, int durability)
 {
     struct produce_req *req = QUEUE_ENTRY(node, struct produce_req, node);
     queue_remove(&req->node);
@@ -105,7 +105,7 @@ static void on_stored(struct proposal *proposal)
         next = node->next;
         if (QUEUE_ENTRY(node, struct produce_req, node)->acks == ACKS_LEADER ||
             env_sabotaged(b->env, SABOTAGE_ACK_BEFORE_QUORUM))
-            answer_waiting(f, node, 0, ACKS_LEADER);
+            complete_waiting(f, node, 0, ACKS_LEADER);
     }
 }
 
@@ -127,20 +127,20 @@ static void on_committed(struct proposal *proposal, int status)
     ASSERT(b->in_flight_bytes >= f->size);
     b->in_flight_bytes -= f->size;
     while (!queue_empty(&f->waiting))
-        answer_waiting(f, queue_first(&f->waiting), status, ACKS_ALL);
+        complete_waiting(f, queue_first(&f->waiting), status, ACKS_ALL);
     free(f);
     partition_unref(p);
 }
 
 /* ---- proposing ---- */
 
-static int check_room(const struct partition *p, struct produce_req *req, size_t size)
+static int check_admission(const struct partition *p, struct produce_req *req, size_t size)
 {
     const struct broker *b = p->broker;
-    /* One batch is let in however large it is: a small bound must not shut a topic with large batches out for
-     * ever. */
+    /* If nothing is in flight, accept a batch of any size. Otherwise a small limit would block large batches
+     * forever. */
     if (b->in_flight_bytes > 0 && b->in_flight_bytes + size > b->options.produce_bytes)
-        return refuse(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
+        return reject(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
                       b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
     if (req->acks != ACKS_ALL)
         return 0;
@@ -149,12 +149,12 @@ static int check_room(const struct partition *p, struct produce_req *req, size_t
     raft_group_replicas(p->group, &replicas);
     /* As in Kafka, a setting above the number of replicas requires all of them. */
     if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
-        return refuse(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
+        return reject(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
                       in_sync, p->config.min_insync_replicas);
     return 0;
 }
 
-/* Makes the request wait for the durability it asked for. */
+/* Completes the request if the batch already has the requested durability; otherwise makes it wait. */
 static void await_durability(struct in_flight *f, struct produce_req *req)
 {
     req->base_offset = f->proposal.base_offset;
@@ -167,39 +167,42 @@ static void await_durability(struct in_flight *f, struct produce_req *req)
     }
 }
 
-/* Records without a timestamp get one, or retention would delete them as the oldest of all. */
+/* Returns true if the batch gets the log append time. This includes batches without timestamps, which
+ * retention would otherwise treat as the oldest records and delete. */
 static bool gets_append_time(const struct partition *p, const struct produce_req *req)
 {
     return p->config.log_append_time || !req->has_timestamps;
 }
 
-/* A batch whose asker may let it wait here (service/router.h), and does not know of it yet: later
- * ones must not pass it, nor hear that it is missing. */
-static bool follows_refused(const struct partition *p)
+/* Returns true if an earlier batch was rejected and its callback has not run yet. The service layer may queue
+ * and resubmit that batch (service/data/router.h), so later batches must neither overtake it nor fail with a
+ * sequence gap. */
+static bool follows_rejected_batch(const struct partition *p)
 {
-    return p->refused_answer > p->broker->answers_given;
+    return p->rejection_position > p->broker->responses_delivered;
 }
 
-static int refuse_as_well(const struct partition *p, struct produce_req *req)
+static int reject_after_earlier(const struct partition *p, struct produce_req *req)
 {
-    return refuse(req, p->refusal, "an earlier batch has just been refused: %s", error_text(p->refusal));
+    return reject(req, p->rejection_error, "an earlier batch was just rejected: %s",
+                  error_text(p->rejection_error));
 }
 
-static void note_refusal(struct partition *p, int status)
+static void record_rejection(struct partition *p, int status)
 {
     if (status != ERR_OVERLOADED && status != ERR_NOT_LEADER && status != ERR_LEADER_NOT_AVAILABLE)
         return;
-    p->refusal = status;
-    p->refused_answer = p->broker->answers_queued;
+    p->rejection_error = status;
+    p->rejection_position = p->broker->responses_queued;
 }
 
 static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
                    const struct batch_header *header)
 {
     struct broker *b = p->broker;
-    if (follows_refused(p))
-        return refuse_as_well(p, req);
-    int status = check_room(p, req, batch->size);
+    if (follows_rejected_batch(p))
+        return reject_after_earlier(p, req);
+    int status = check_admission(p, req, batch->size);
     if (status != 0)
         return status;
     struct in_flight *f = memory_zalloc(sizeof *f);
@@ -232,41 +235,42 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
 
 /* ---- the producer's sequence ---- */
 
-static void answer_duplicate(struct partition *p, struct produce_req *req, const struct producer_batch *batch)
+static void complete_duplicate(struct partition *p, struct produce_req *req,
+                               const struct producer_batch *batch)
 {
     req->duplicate = true;
     req->base_offset = batch->base_offset;
     req->log_append_time_ms = p->config.log_append_time ? batch->timestamp_ms : -1;
-    req->durability = ACKS_ALL; /* it is committed, whatever was asked for */
+    req->durability = ACKS_ALL; /* The batch is committed, regardless of the requested acks. */
     complete(p->broker, req, 0);
 }
 
-static int refuse_sequence(struct produce_req *req, int status, const struct batch_header *header,
+static int reject_sequence(struct produce_req *req, int status, const struct batch_header *header,
                            const struct producer_check *found)
 {
     switch (status) {
     case ERR_FENCED_PRODUCER:
-        return refuse(req, status, "producer %lld has epoch %d by now, this batch has %d",
+        return reject(req, status, "producer %lld is now at epoch %d, this batch has %d",
                       (long long)header->producer_id, found->epoch, header->producer_epoch);
     case ERR_EARLIER_BATCH_MISSING:
-        return refuse(req, status,
+        return reject(req, status,
                       "producer %lld: an earlier batch was rejected and must be retried before sequence %d",
                       (long long)header->producer_id, header->base_sequence);
     case ERR_DUPLICATE_SEQUENCE:
-        return refuse(req, status, "producer %lld: sequence %d is already stored, before its last %d batches",
+        return reject(req, status, "producer %lld: sequence %d is already stored, before its last %d batches",
                       (long long)header->producer_id, header->base_sequence, PRODUCER_BATCHES);
     case ERR_OUT_OF_ORDER_SEQUENCE:
-        return refuse(req, status, "producer %lld: the next sequence is %d, this batch has %d",
+        return reject(req, status, "producer %lld: the next sequence is %d, this batch has %d",
                       (long long)header->producer_id, found->expected_sequence, header->base_sequence);
     default:
-        return refuse(req, status, "producer %lld: epoch %d or sequence %d is negative",
+        return reject(req, status, "producer %lld: epoch %d or sequence %d is negative",
                       (long long)header->producer_id, header->producer_epoch, header->base_sequence);
     }
 }
 
-/* Returns true if the batch would overtake an earlier one of its connection that the producer will retry. A
- * Kafka client takes ERR_OUT_OF_ORDER_SEQUENCE for lost data and starts a new epoch, in which it stores its
- * unacknowledged batches a second time (docs/decisions/0026). */
+/* Returns true if the batch would overtake an earlier batch from the same connection that the producer will
+ * retry. A Kafka client interprets ERR_OUT_OF_ORDER_SEQUENCE as data loss and starts a new epoch, in which it
+ * stores its unacknowledged batches a second time (docs/decisions/0026). */
 static bool overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
                               const struct producer_check *found)
 {
@@ -306,8 +310,9 @@ static void on_gap_checked(struct read_index_req *read_index, int status)
     free(check);
 }
 
-/* A deposed leader sees a gap where its successor has stored batches, and ERR_OUT_OF_ORDER_SEQUENCE can be
- * fatal to a Kafka client. So a majority must confirm the leadership first (ReadIndex). */
+/* Reports a sequence gap only after a majority has confirmed the leadership (ReadIndex). A deposed leader
+ * sees a false gap where its successor has stored batches, and ERR_OUT_OF_ORDER_SEQUENCE can be fatal to a
+ * Kafka client. */
 static int report_gap_if_leader(struct partition *p, struct produce_req *req)
 {
     struct gap_check *check = memory_zalloc(sizeof *check);
@@ -342,7 +347,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
     case PRODUCER_APPEND:
         return propose(p, req, batch, header);
     case PRODUCER_DUPLICATE:
-        answer_duplicate(p, req, &found.batch);
+        complete_duplicate(p, req, &found.batch);
         return 0;
     case PRODUCER_REPEAT:
         req->duplicate = true;
@@ -350,9 +355,9 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return 0;
     default:
         if ((verdict == ERR_OUT_OF_ORDER_SEQUENCE || verdict == ERR_EARLIER_BATCH_MISSING) &&
-            follows_refused(p))
-            return refuse_as_well(p, req);
-        refuse_sequence(req, verdict, header, &found);
+            follows_rejected_batch(p))
+            return reject_after_earlier(p, req);
+        reject_sequence(req, verdict, header, &found);
         return verdict == ERR_OUT_OF_ORDER_SEQUENCE && req->earlier.tracked ? report_gap_if_leader(p, req)
                                                                             : verdict;
     }
@@ -363,7 +368,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
 int produce_check_partition(const struct partition *p, struct produce_req *req)
 {
     if (req->acks != ACKS_ALL && req->acks != ACKS_LEADER && req->acks != ACKS_NONE)
-        return refuse(req, ERR_INVALID_ARGUMENT, "acks=%d is none of -1 (all), 0, 1", req->acks);
+        return reject(req, ERR_INVALID_ARGUMENT, "acks=%d is invalid, allowed: -1 (all), 0, 1", req->acks);
     uint32_t leader_id;
     int32_t leader_epoch;
     int status = partition_check_leader(p, &leader_id, &leader_epoch);
@@ -375,13 +380,13 @@ int produce_check_partition(const struct partition *p, struct produce_req *req)
 
 int produce_check_order(const struct partition *p, struct produce_req *req)
 {
-    return follows_refused(p) ? refuse_as_well(p, req) : 0;
+    return follows_rejected_batch(p) ? reject_after_earlier(p, req) : 0;
 }
 
 void produce_reject(struct partition *p, struct produce_req *req, int status)
 {
     complete(p->broker, req, status);
-    note_refusal(p, status);
+    record_rejection(p, status);
 }
 
 void produce_submit(struct partition *p, struct produce_req *req, const struct slice *batch,

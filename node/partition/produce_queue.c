@@ -1,3 +1,4 @@
+/* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -6,25 +7,28 @@
 #include <stdlib.h>
 
 enum {
-    /* The other threads of the pool stay available for disk I/O. */
+    /* Limit on concurrent validation jobs. The pool's other threads stay available for disk I/O. */
     WORKERS_MAX = 4,
-    /* The largest batch validated on the loop; above the default of max.message.bytes. */
+    /* Size of the largest batch that is validated on the event loop. It exceeds the default
+     * max.message.bytes. */
     INLINE_BATCH_BYTES = 2 * 1024 * 1024,
     SMALL_INLINE_BATCH_BYTES = 1024,
     /* Decompressing this much costs about as much as handing the batch to a worker and back. */
     INLINE_DECOMPRESS_BYTES = 128 * 1024,
     /* One request can hold thousands of small compressed batches, so a loop iteration has a budget. */
     INLINE_ITERATION_BYTES = 2 * 1024 * 1024,
-    CODEC_SETUP_BYTES = 4 * 1024, /* the cost of creating a decoder, in bytes of that budget */
-    /* One partition may fill this fraction of the node's limit. */
+    /* The cost of creating a decoder, charged against INLINE_ITERATION_BYTES. */
+    CODEC_SETUP_BYTES = 4 * 1024,
+    /* One partition's queue may use at most 1/PARTITION_SHARE of the node's limit. */
     PARTITION_SHARE = 4,
 };
 
-/* The validation of a partition's first batch. The worker uses only the fields from `batch` on. */
+/* A worker job that validates a partition's first batch. The worker accesses only `batch` and the fields
+ * after it. */
 struct job {
     struct env_work work;
     struct partition *partition;
-    struct slice batch; /* the request holds the reference */
+    struct slice batch; /* Borrowed from the request, which holds the reference. */
     struct validation_options options;
     struct validation validation;
     int status;
@@ -68,7 +72,7 @@ static struct produce_req *pop(struct partition *p)
     return req;
 }
 
-/* Reverts pop. */
+/* Returns a request that pop removed to the head of the queue. */
 static void put_back(struct partition *p, struct produce_req *req)
 {
     queue_push_front(&p->produce_queue.requests, &req->node);
@@ -76,7 +80,8 @@ static void put_back(struct partition *p, struct produce_req *req)
     p->broker->workers.queued_bytes += req->batch.size;
 }
 
-/* A single batch never exceeds a limit, or a small limit would block large batches permanently. */
+/* Returns true if the partition's queue or all queues together are too large. A single batch is always
+ * allowed, because a small limit would otherwise block large batches forever. */
 static bool exceeds_limit(const struct partition *p, size_t last_size)
 {
     size_t limit = p->broker->options.produce_bytes;
@@ -85,7 +90,8 @@ static bool exceeds_limit(const struct partition *p, size_t last_size)
     return (own > last_size && own > limit / PARTITION_SHARE) || (all > last_size && all > limit);
 }
 
-/* Rejections must keep their order, so an overflow rejects the whole queue and not just its last batch. */
+/* Rejects every queued batch after an overflow. Rejecting only the last one would deliver the rejections out
+ * of order. */
 static void reject_all(struct partition *p)
 {
     while (!queue_empty(&p->produce_queue.requests)) {
@@ -107,9 +113,9 @@ static struct validation_options options_of(const struct partition *p, size_t ef
                                        .effort_bytes = effort_bytes};
 }
 
-/* Submits or rejects the request. */
-static void conclude(struct partition *p, struct produce_req *req, const struct slice *batch,
-                     struct validation *v, int status)
+/* Submits the request if validation succeeded, and rejects it otherwise. */
+static void submit_or_reject(struct partition *p, struct produce_req *req, const struct slice *batch,
+                             struct validation *v, int status)
 {
     if (status == 0) {
         bool recompressed = v->recompressed.size > 0;
@@ -164,10 +170,10 @@ static bool finish_inline(struct partition *p, struct produce_req *req, const st
         struct validation v;
         status = validate_inline(p, batch, &v);
         if (status != VALIDATION_GAVE_UP) {
-            conclude(p, req, batch, &v, status);
+            submit_or_reject(p, req, batch, &v, status);
             return true;
         }
-        /* When a worker is done, the rejection of an earlier batch is no longer visible here. */
+        /* Check for an earlier rejection now. It will no longer be visible when the worker finishes. */
         status = produce_check_order(p, req);
     }
     if (status != 0)
@@ -183,7 +189,7 @@ static void wait_for_worker(struct partition *p)
     queue_push(&p->broker->workers.waiting, &p->produce_queue.node);
 }
 
-/* May free the partition. */
+/* Marks the queue as idle and releases its reference, which may free the partition. */
 static void become_idle(struct partition *p)
 {
     p->produce_queue.state = PRODUCE_QUEUE_IDLE;
@@ -222,7 +228,7 @@ static void job_done(struct env_work *work)
     struct produce_req *req = pop(p);
     int status = produce_check_partition(p, req);
     if (status == 0) {
-        conclude(p, req, &job->batch, &job->validation, job->status);
+        submit_or_reject(p, req, &job->batch, &job->validation, job->status);
     } else {
         slice_unref(&job->validation.recompressed);
         produce_reject(p, req, status);
@@ -259,7 +265,7 @@ static void start_workers(struct broker *b)
         if (produce_check_partition(p, first(&p->produce_queue)) == 0)
             start_job(p);
         else
-            advance(p); /* rejects the batches from before the loss of leadership */
+            advance(p); /* This rejects the batches that arrived before leadership was lost. */
     }
 }
 

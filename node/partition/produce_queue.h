@@ -1,37 +1,41 @@
 /* Decides where a produced batch is validated (validation.h), and keeps the batches of a partition in order.
  *
- * A cheap batch is validated on the loop, inside partition_produce. An expensive one goes to a worker thread,
- * and later batches of its partition wait behind it. A partition uses one worker at a time and the node a
- * fixed number, which limits the memory for decompression. Partitions get workers in round-robin order.
+ * A batch that is cheap to validate is handled on the event loop, inside partition_produce. An expensive
+ * batch goes to a worker thread, and later batches of the same partition wait behind it. Each partition uses
+ * at most one worker at a time, and the node uses a fixed number, which limits the memory for decompression.
+ * Partitions get workers in round-robin order.
  *
- * Loop only. Internal to this module. */
+ * This header is private to the partition module. Call its functions only on the event loop. */
 #ifndef PARTITION_PRODUCE_QUEUE_H
 #define PARTITION_PRODUCE_QUEUE_H
 
 #include "node/partition/partition.h"
 
 enum produce_queue_state {
-    PRODUCE_QUEUE_IDLE,    /* empty */
-    PRODUCE_QUEUE_WAITING, /* the first batch waits for a worker */
-    PRODUCE_QUEUE_WORKING, /* a worker has the first batch */
+    PRODUCE_QUEUE_IDLE,    /* The queue is empty. */
+    PRODUCE_QUEUE_WAITING, /* The first batch is waiting for a worker. */
+    PRODUCE_QUEUE_WORKING, /* A worker is validating the first batch. */
 };
 
-/* One per partition. Holds a reference to the partition unless idle. */
+/* A partition's queue of batches that await validation. It holds a reference to the partition unless it is
+ * idle. */
 struct produce_queue {
     enum produce_queue_state state;
-    struct queue requests; /* produce_req, in arrival order */
+    struct queue requests; /* The queued produce_reqs, in arrival order. */
     size_t bytes;
-    bool overflowed;   /* while working: reject all batches but the first once the worker is done */
-    struct queue node; /* in produce_workers.waiting */
+    /* The queue exceeded its limit while a worker was busy. All other batches are rejected when the worker
+     * finishes. */
+    bool overflowed;
+    struct queue node; /* Link in produce_workers.waiting. */
 };
 
-/* One per node. */
+/* The node-wide state of the validation workers. */
 struct produce_workers {
-    struct queue waiting; /* produce_queue */
+    struct queue waiting; /* The produce_queues that are waiting for a worker. */
     unsigned busy;
-    size_t queued_bytes;   /* of all queues */
-    uint64_t iteration_ns; /* the start of the loop iteration that `inline_bytes` counts for */
-    size_t inline_bytes;   /* decompressed on the loop */
+    size_t queued_bytes;   /* Total size of the batches in all queues. */
+    uint64_t iteration_ns; /* Start time of the loop iteration that `inline_bytes` refers to. */
+    size_t inline_bytes;   /* Bytes decompressed on the event loop during that iteration. */
 };
 
 void produce_workers_init(struct produce_workers *w);

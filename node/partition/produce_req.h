@@ -1,5 +1,5 @@
-/* The request of partition_produce (partition.h). It has a header of its own, so that the service layer can
- * embed it in its calls without exposing the cluster and storage headers to the frontends. */
+/* Defines the request of partition_produce (partition.h). It has a separate header, so that the service layer
+ * can embed it without exposing the cluster and storage headers to the frontends. */
 #ifndef PARTITION_PRODUCE_REQ_H
 #define PARTITION_PRODUCE_REQ_H
 
@@ -10,29 +10,29 @@
 
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
-/* The base sequences of the first and the last batch that a producer has sent before, in the same epoch, to
- * the same partition and on the same connection, and that have not been acknowledged: they are in flight, or
- * were rejected with a retriable error. */
+/* Describes a producer's earlier batches that are not acknowledged yet, because they are in flight or were
+ * rejected with a retriable error. Only batches with the same epoch, partition and connection count. `first`
+ * and `last` are the base sequences of the oldest and the newest one. */
 struct unacked_sequences {
-    bool tracked;       /* false: the frontend does not track them, and all fields are zero */
-    bool first_attempt; /* the new batch is not a retry of one of them */
-    bool any;           /* false: there are none */
+    bool tracked;       /* False if the frontend does not track batches; all other fields are then zero. */
+    bool first_attempt; /* The new batch is not a retry of an unacknowledged batch. */
+    bool any;           /* At least one earlier batch is unacknowledged. */
     int32_t first;
     int32_t last;
 };
 
 struct produce_req {
     void *data;
-    struct unacked_sequences earlier; /* set by the caller, or left zero */
-    int64_t base_offset;              /* results; -1 on an error */
-    int64_t log_append_time_ms;       /* -1: not used */
-    int durability;                   /* the acks this answer stands for */
-    bool duplicate;    /* a repeat of a batch that is in the log, or on its way into it, already */
-    char message[160]; /* on an error: what and why, or "" */
-    void (*cb)(struct produce_req *req, int status); /* private from here */
+    struct unacked_sequences earlier; /* The caller sets this field or leaves it zeroed. */
+    int64_t base_offset;              /* The offset assigned to the first record, or -1 on an error. */
+    int64_t log_append_time_ms;       /* The timestamp that the broker assigned, or -1 if it assigned none. */
+    int durability;                   /* The acks level that the response guarantees. */
+    bool duplicate;                   /* The batch repeats one that is already proposed or committed. */
+    char message[160];                /* A description of the error; may be empty. */
+    void (*cb)(struct produce_req *req, int status); /* The following fields are private. */
     struct queue node;
-    struct slice batch; /* while it waits in the produce queue */
-    uint64_t term;      /* at its arrival */
+    struct slice batch; /* Holds a reference while the request is in the produce queue. */
+    uint64_t term;      /* The Raft term at the time the request arrived. */
     bool has_timestamps;
     int acks;
     int status;

@@ -1,8 +1,8 @@
-/* Limits on the memory of producer tables (docs/decisions/0026).
+/* Limits the memory of the producer tables (docs/decisions/0026).
  *
- * Only a partition's leader decides: it rejects new producers while a limit is reached, and it proposes the
- * expiry of idle ones to the partition's log. Followers apply whatever is committed, so the tables of all
- * replicas stay identical, whatever their clocks and settings are. */
+ * Only a partition's leader enforces the limits. It rejects new producers while a limit is reached, and it
+ * proposes the expiry of idle producers to the partition's log. Followers apply the committed commands, so
+ * all replicas have identical tables regardless of their clocks and settings. */
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
@@ -12,8 +12,8 @@
 enum {
     /* Limits the size of a partition's snapshot. */
     PARTITION_PRODUCERS_MAX = 65536,
-    /* A producer that is idle for less may still retry its last batch: twice librdkafka's default delivery
-     * timeout, which is the longest among the common clients. */
+    /* A producer that has been idle for less than this may still retry its last batch. The value is twice
+     * librdkafka's default delivery timeout, which is the longest among the common clients. */
     RETRY_WINDOW_MS = 10 * 60 * 1000,
 };
 
@@ -22,8 +22,9 @@ static size_t node_limit(const struct broker *b)
     return b->options.producer_state_bytes / PRODUCER_ENTRY_BYTES;
 }
 
-/* A quarter of the node's limit is divided evenly among its replicas, so that one topic with many short-lived
- * producers cannot lock new producers out of all other topics. */
+/* Returns true if a partition with `count` producers may add another. A quarter of the node's limit is
+ * reserved and divided evenly among its replicas, so that one topic with many short-lived producers cannot
+ * lock new producers out of all other topics. */
 static bool fits_node_limit(const struct partition *p, size_t count)
 {
     const struct broker *b = p->broker;
@@ -51,7 +52,8 @@ int producers_admit(struct partition *p, char *message, size_t message_size)
     return ERR_TOO_MANY_PRODUCERS;
 }
 
-/* From half of a limit on, producers expire as soon as it is safe, to free memory before it runs out. */
+/* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as
+ * is safe, to free memory before it runs out. */
 static uint64_t max_idle_ms(const struct partition *p)
 {
     const struct broker *b = p->broker;
@@ -65,7 +67,7 @@ static uint64_t max_idle_ms(const struct partition *p)
 
 static void on_expiry_proposed(struct proposal *proposal, int status)
 {
-    (void)status; /* after a failure the next check proposes it again */
+    (void)status; /* After a failure, the next retention check proposes the expiry again. */
     container_of(proposal, struct partition, expiry_proposal)->expiry_is_proposed = false;
 }
 

@@ -1,3 +1,5 @@
+/* Implements the producer table: a hash table of idempotent producers, which are also linked in the order of
+ * their last batch for expiry. */
 #include "node/partition/producer_state.h"
 
 #include "node/base/assert.h"
@@ -9,20 +11,21 @@
 
 struct producer {
     int64_t id;
-    int16_t epoch;                                   /* of the committed batches */
-    bool began_at_zero;                              /* this entry has seen the epoch from sequence 0 on */
-    unsigned count;                                  /* committed batches known; 0: only pending ones */
-    struct producer_batch batches[PRODUCER_BATCHES]; /* oldest first */
-    struct queue pending;                            /* in the order proposed */
-    struct queue by_age;                             /* in the table's list while count > 0 */
-    uint64_t applied_ns;                             /* of its last batch, on this replica */
+    int16_t epoch;      /* The epoch of the committed batches. */
+    bool began_at_zero; /* This entry has tracked the epoch since sequence 0. */
+    unsigned count;     /* Number of entries in `batches`; 0 if the producer has only pending batches. */
+    struct producer_batch batches[PRODUCER_BATCHES]; /* The last committed batches, oldest first. */
+    struct queue pending; /* The pending batches, in the order in which they were proposed. */
+    struct queue by_age;  /* Link in producer_table.by_age while count > 0. */
+    uint64_t applied_ns;  /* Local time at which the producer's last batch was applied. */
     UT_hash_handle hh;
 };
 _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
 
 struct producer_table {
     struct producer *producers;
-    struct queue by_age; /* in the order of their last batches */
+    /* Producers with committed batches, sorted by the offset of their last batch. */
+    struct queue by_age;
     size_t committed;
     size_t *node_count;
     int64_t inherited_ids;
@@ -92,8 +95,8 @@ static void producer_release(struct producer_table *t, struct producer *producer
     free(producer);
 }
 
-/* Drops what is committed; what is pending on this leader stays. */
-static void producer_forget(struct producer_table *t, struct producer *producer)
+/* Removes the producer's committed state. The entry stays while it has pending batches. */
+static void producer_evict(struct producer_table *t, struct producer *producer)
 {
     ASSERT(producer->count > 0);
     producer->count = 0;
@@ -102,10 +105,9 @@ static void producer_forget(struct producer_table *t, struct producer *producer)
     producer_release(t, producer);
 }
 
-/* ---- judging ---- */
+/* ---- checking sequences ---- */
 
-/* The epoch and last sequence that the next batch follows: of the last pending batch, else of the last
- * committed one. */
+/* Gets the epoch and last sequence of the producer's latest batch, whether it is pending or committed. */
 static void producer_position(const struct producer *producer, int16_t *epoch, int32_t *last_sequence)
 {
     if (!queue_empty(&producer->pending)) {
@@ -145,8 +147,9 @@ static const struct producer_batch *find_committed(const struct producer *produc
     return NULL;
 }
 
-/* Returns true if the batch lies before the remembered ones and was certainly stored. Both comparisons are
- * needed: near the wrap, each alone mistakes a sequence that was never stored for an old one. */
+/* Returns true if the batch precedes the tracked batches and was certainly stored. Both comparisons are
+ * needed: near the sequence wraparound, either one alone would mistake an unstored sequence for an old
+ * one. */
 static bool is_old_duplicate(const struct producer *producer, const struct batch_header *header)
 {
     if (producer->count == 0 || producer->epoch != header->producer_epoch || !producer->began_at_zero)
@@ -276,7 +279,7 @@ size_t producer_table_expire(struct producer_table *t, int64_t offset)
             break;
         if (oldest->id > t->max_expired_id)
             t->max_expired_id = oldest->id;
-        producer_forget(t, oldest);
+        producer_evict(t, oldest);
     }
     return before - t->committed;
 }
@@ -308,7 +311,7 @@ int64_t producer_table_max_expired_id(const struct producer_table *t)
 void producer_table_reset(struct producer_table *t, int64_t max_expired_id)
 {
     while (!queue_empty(&t->by_age))
-        producer_forget(t, QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age));
+        producer_evict(t, QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age));
     t->max_expired_id = max_expired_id;
 }
 

@@ -1,19 +1,19 @@
-/* What a partition knows of its idempotent producers: for each producer id its epoch and its last five
- * batches, so that a repeat is recognised and a gap is refused (the rules are Kafka's, KIP-98).
+/* The producer table tracks a partition's idempotent producers. For each producer id it stores the epoch and
+ * the last five batches, in order to detect duplicates and reject gaps. The rules are Kafka's (KIP-98).
  *
- * Committed state changes only in producer_table_apply, which every replica calls for every committed batch
- * in log order: it is derived from the log and the same everywhere. Beside it stands, on the leader only, the
- * list of batches that are proposed and not yet committed ("pending").
+ * The committed state is derived from the log and is identical on all replicas: each replica calls
+ * producer_table_apply for every committed batch, in log order. The leader additionally tracks pending
+ * batches, which are proposed but not yet committed.
  *
- * Producers expire through the log as well: every replica calls producer_table_expire for the leader's
- * committed command. Record timestamps play no part. The table notes when this replica applied each
- * producer's last batch, which only serves a leader to choose that command (producer_limits.c).
+ * Expiry also goes through the log: each replica calls producer_table_expire when it applies the leader's
+ * command. Record timestamps are not used. The table stores the local time at which each producer's last
+ * batch was applied, but only the leader uses that time, to choose the command (producer_limits.c).
  *
- * A producer that is not in the table must begin at sequence 0, unless its earlier batches may be unknown
- * here: it may have expired, or have written to a deleted topic of the same name. Both hold only for producer
- * ids below a limit that the table keeps; those may begin anywhere, as in Kafka.
+ * A producer that is not in the table must start at sequence 0. The exception is a producer that may have
+ * expired, or may have written to a deleted topic of the same name. The table tracks the highest id for which
+ * either is possible; producers up to that id may start at any sequence, as in Kafka.
  *
- * Pure: no I/O, no clock, no log. */
+ * This module performs no I/O and reads no clock. */
 #ifndef PARTITION_PRODUCER_STATE_H
 #define PARTITION_PRODUCER_STATE_H
 
@@ -25,89 +25,93 @@
 
 enum {
     PRODUCER_BATCHES = 5,
-    PRODUCER_ENTRY_BYTES =
-        256, /* memory per producer and replica, with the overhead of heap and hash table */
+    PRODUCER_ENTRY_BYTES = 256, /* Memory per producer and replica, including heap and hash table overhead. */
 };
 
 struct producer_batch {
     int32_t base_sequence;
     int32_t last_sequence;
     int64_t base_offset;
-    int64_t timestamp_ms; /* its maximum timestamp, for the response to a duplicate under LogAppendTime */
+    /* The batch's maximum timestamp, which is returned for a duplicate under LogAppendTime. */
+    int64_t timestamp_ms;
 };
 
 struct producer_table;
 struct producer;
 
-/* A proposed batch of an idempotent producer; embedded in the proposal's owner. */
+/* A batch of an idempotent producer that is proposed but not yet committed. The proposal's owner embeds
+ * it. */
 struct producer_pending {
-    struct queue node; /* private */
+    struct queue node; /* Private link in the producer's pending list. */
     struct producer *producer;
     int16_t epoch;
     int32_t base_sequence;
     int32_t last_sequence;
 };
 
-/* `inherited_ids` is the topic's inherited_producer_ids. The table keeps its number of entries added to
- * `*node_count`, which must outlive it. */
+/* Creates an empty table. `inherited_ids` is the topic's inherited_producer_ids. The table updates
+ * `*node_count` whenever it adds or removes an entry, so that counter must outlive the table. */
 struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count);
-/* No batch may be pending. */
+/* Frees the table, which must have no pending batches. */
 void producer_table_destroy(struct producer_table *t);
 
 enum producer_verdict {
-    PRODUCER_APPEND = 0, /* the next batch, or the first of a new epoch */
-    PRODUCER_FIRST,      /* acceptable, and its producer needs a new entry */
-    PRODUCER_DUPLICATE,  /* committed already: `batch` says where */
-    PRODUCER_REPEAT,     /* proposed already: `pending` */
+    PRODUCER_APPEND = 0, /* The batch is the next in sequence, or the first of a new epoch. */
+    PRODUCER_FIRST,      /* The batch is acceptable, but its producer needs a new entry. */
+    PRODUCER_DUPLICATE,  /* The batch is already committed; see producer_check.batch. */
+    PRODUCER_REPEAT,     /* The batch is already proposed; see producer_check.pending. */
 };
 
 struct producer_check {
     struct producer_batch batch;
     struct producer_pending *pending;
-    /* After an error: the expected values. */
+    /* The epoch and sequence that were expected, for use in error messages. */
     int16_t epoch;
     int32_t expected_sequence;
-    int64_t last_offset; /* base offset of the producer's last committed batch; -1: none */
+    /* Base offset of the producer's last committed batch, or -1 if there is none. */
+    int64_t last_offset;
 };
 
-/* Judges a batch with producer_id >= 0 that a client sent to the leader. Returns a verdict,
- * ERR_OUT_OF_ORDER_SEQUENCE, ERR_FENCED_PRODUCER, ERR_DUPLICATE_SEQUENCE for a committed batch that is older
- * than the last five, or ERR_INVALID_ARGUMENT for a negative epoch or sequence. */
+/* Checks a batch with producer_id >= 0 on the leader, and fills in `found`. Returns a producer_verdict or one
+ * of these errors: ERR_OUT_OF_ORDER_SEQUENCE, ERR_FENCED_PRODUCER, ERR_DUPLICATE_SEQUENCE for a committed
+ * batch that is older than the last five, or ERR_INVALID_ARGUMENT for a negative epoch or sequence. */
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found);
-/* The batch, judged PRODUCER_APPEND or PRODUCER_FIRST, has been proposed. */
+/* Records a proposed batch as pending. Its verdict must have been PRODUCER_APPEND or PRODUCER_FIRST. */
 void producer_table_begin(struct producer_table *t, const struct batch_header *header,
                           struct producer_pending *pending);
-/* It is committed (and has been applied), or its outcome will never be known here. */
+/* Removes a pending batch, either after it was committed and applied or after its outcome became unknown. */
 void producer_table_end(struct producer_table *t, struct producer_pending *pending);
 
-/* A committed data batch, in log order. Batches without a producer id are ignored. `now_ns` is monotonic. */
+/* Applies a committed data batch. Call it in log order. Batches without a producer id are ignored. `now_ns`
+ * is a monotonic time. */
 void producer_table_apply(struct producer_table *t, const struct batch_header *header, uint64_t now_ns);
 
 /* ---- expiry ---- */
 
 /* Returns the offset for producer_table_expire that removes the producers that have been idle for `idle_ns`
- * or longer, or 0 if there are none. Idle time begins again when the table is loaded. */
+ * or longer, or 0 if there are none. Loading the table from a snapshot resets the idle times. */
 int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns);
 /* Removes the producers whose last batch begins below `offset`, and returns their number. */
 size_t producer_table_expire(struct producer_table *t, int64_t offset);
 
 /* ---- snapshots ---- */
 
-size_t producer_table_count(const struct producer_table *t); /* producers with committed batches */
-/* In the order in which they were last heard of, the longest silent first; loading in this order restores the
- * table. */
+/* Counts producers with committed batches. */
+size_t producer_table_count(const struct producer_table *t);
+/* Calls `each` for every producer, starting with the one that has been idle longest. Calling
+ * producer_table_load in the same order restores the table. */
 void producer_table_each(const struct producer_table *t,
                          void (*each)(void *data, int64_t producer_id, int16_t epoch, bool began_at_zero,
                                       const struct producer_batch *batches, unsigned count),
                          void *data);
 /* Returns the highest id of any expired producer, or -1. */
 int64_t producer_table_max_expired_id(const struct producer_table *t);
-/* Removes all committed state, and sets the value above. */
+/* Removes all committed state, and sets the highest expired producer id. */
 void producer_table_reset(struct producer_table *t, int64_t max_expired_id);
-/* `began_at_zero`: all sequences of the epoch before `batches` were stored too.
- * `count` is 1 to PRODUCER_BATCHES. ERR_CORRUPT when the values can't be a table's: the bytes come from a
- * disk. */
+/* Adds a producer from a snapshot. `began_at_zero` is true if all sequences of the epoch before `batches`
+ * were stored too. Returns 0, or ERR_CORRUPT if the values are invalid; for example, `count` must be 1 to
+ * PRODUCER_BATCHES. */
 int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch, bool began_at_zero,
                         const struct producer_batch *batches, unsigned count, uint64_t now_ns);
 

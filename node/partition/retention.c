@@ -1,12 +1,13 @@
-/* Retention: a timer walks the partitions of this node and moves the start of their logs up to what the
- * topic's limits, and clients who deleted records, leave.
+/* Retention. A timer periodically advances the log start offset of each local partition according to the
+ * topic's limits and DeleteRecords requests.
  *
- * How far is decided by the leader, with the cluster's time and its own segments, and committed in the
- * partition's log (docs/decisions/0020): whoever leads next begins at the same record or a later one. Each
- * replica deletes what is before the start once it has applied it, as far as its snapshot allows.
+ * The leader chooses the new start offset, based on the cluster's time and its own segments, and commits it
+ * to the partition's log (docs/decisions/0020). Every later leader therefore starts at the same offset or a
+ * higher one. After applying the entry, each replica deletes the segments below that offset that its snapshot
+ * covers.
  *
- * A replica whose disk is full can't store that entry, and its own records are what fills the disk. Such a
- * one goes ahead by the same rules for itself, and makes the others follow if it leads. */
+ * A replica with a full disk cannot store that entry until it deletes something. It therefore applies the
+ * limits locally, and proposes the resulting start offset if it is or becomes the leader. */
 #include "node/partition/internal.h"
 #include "proto/util/units.h"
 
@@ -20,14 +21,14 @@ static int64_t oldest_allowed_ms(const struct partition *p)
 {
     if (p->config.retention_ms < 0)
         return -1;
-    /* The time first: if the clock steps between the two calls, the second one detects it. */
+    /* Read the time before checking the clock, so that the check detects a step between the two calls. */
     int64_t now_ms = partition_time_ms(p);
     if (!partition_clock_trusted(p))
         return -1;
     return now_ms > p->config.retention_ms ? now_ms - p->config.retention_ms : 0;
 }
 
-/* Returns the start offset that the topic's limits and DeleteRecords requests ask for. */
+/* Returns the start offset that the topic's limits and DeleteRecords requests require. */
 static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
 {
     int64_t wanted = partition_start_offset(p);
@@ -54,7 +55,7 @@ static void trim(struct partition *p, int64_t to)
 static void on_proposed(struct proposal *proposal, int status)
 {
     struct partition *p = container_of(proposal, struct partition, start_proposal);
-    (void)status; /* the next round sees what has become of it */
+    (void)status; /* After a failure, the next retention check proposes the offset again. */
     p->start_is_proposed = false;
 }
 
@@ -66,7 +67,7 @@ static void propose_start(struct partition *p, int64_t wanted)
                                                       wanted, on_proposed) == 0;
 }
 
-void retention_follow(struct partition *p)
+void retention_apply_start(struct partition *p)
 {
     int64_t start = partition_start_offset(p);
     trim(p, start);
@@ -83,13 +84,14 @@ static void log_deletion(const struct partition *p, int64_t from, int64_t to, in
         log_size_bytes(raft_group_log(p->group)));
 }
 
-/* Runs on the leader, and on a replica whose disk is full. */
+/* Advances the start offset according to the topic's limits. This runs on the leader, and on any replica
+ * whose disk is full. */
 static void apply_limits(struct partition *p)
 {
     int64_t oldest_ms = oldest_allowed_ms(p);
     int64_t from = partition_start_offset(p);
     int64_t to = wanted_start(p, oldest_ms);
-    /* A decision is repeated until it takes effect, but logged once. */
+    /* The same decision recurs until it is committed, so log it only the first time. */
     if (to > from && to > p->retention_logged_offset) {
         p->retention_logged_offset = to;
         log_deletion(p, from, to, oldest_ms);
@@ -102,7 +104,7 @@ static void apply_limits(struct partition *p)
 
 static void partition_retain(struct partition *p)
 {
-    retention_follow(p);
+    retention_apply_start(p);
     if (p->machine != NULL)
         compaction_run(p->broker->env, p->group);
     else if (raft_group_disk_is_full(p->group) || raft_group_is_ready_leader(p->group))

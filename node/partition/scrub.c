@@ -1,3 +1,4 @@
+/* Implements the background verification of stored data (see scrub.h). */
 #include "node/partition/scrub.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -22,8 +23,9 @@ static void next_partition(struct scrub *s)
     s->next_index = 0;
 }
 
-/* Retention was faster: it goes on with what is left. */
-static bool is_gone(const struct partition *p, const struct log_range_req *read, int status)
+/* Returns true if retention deleted the range during the read. The scrubber then continues at the new start
+ * of the log. */
+static bool was_trimmed(const struct partition *p, const struct log_range_req *read, int status)
 {
     return status == ERR_NOT_FOUND && log_first_index(raft_group_log(p->group)) > read->from_index;
 }
@@ -38,7 +40,7 @@ static void on_read(struct log_range_req *read, int status)
     s->partition = NULL;
     if (status == 0)
         s->next_index = read->last_index + 1;
-    else if (!is_gone(p, read, status))
+    else if (!was_trimmed(p, read, status))
         next_partition(s);
     slice_unref(&read->bytes);
     s->bytes += size;
@@ -47,7 +49,8 @@ static void on_read(struct log_range_req *read, int status)
     partition_unref(p);
 }
 
-/* Begins a read of what is on disk from next_index on. False: there is nothing. */
+/* Starts reading the partition's durable entries at next_index. Returns false if none remain or the read
+ * cannot start. */
 static bool read_some(struct broker *b, struct partition *p)
 {
     struct scrub *s = &b->scrub;
@@ -69,7 +72,7 @@ static bool read_some(struct broker *b, struct partition *p)
 
 /* ---- passes ---- */
 
-static void note_group(void *data, struct partition *p)
+static void add_to_pass(void *data, struct partition *p)
 {
     struct scrub *s = data;
     s->groups = memory_realloc(s->groups, (s->group_count + 1) * sizeof *s->groups);
@@ -89,9 +92,9 @@ static void begin_pass(struct broker *b)
     s->group_count = 0;
     s->group_at = 0;
     s->next_index = 0;
-    s->is_under_way = true;
+    s->is_pass_active = true;
     s->pass_began_ns = env_now_ns(b->env);
-    broker_each_partition(b, note_group, s);
+    broker_each_partition(b, add_to_pass, s);
     if (s->group_count > 0)
         qsort(s->groups, s->group_count, sizeof *s->groups, by_id);
 }
@@ -103,18 +106,18 @@ static void end_pass(struct broker *b)
     uint64_t took = env_now_ns(b->env) - s->pass_began_ns;
 
     s->passes++;
-    s->is_under_way = false;
-    LOG(b->options.logger, LOG_DEBUG, "everything stored was read and checked", "partitions=%zu took_ms=%llu",
-        s->group_count, (unsigned long long)(took / NS_PER_MS));
+    s->is_pass_active = false;
+    LOG(b->options.logger, LOG_DEBUG, "scrub pass completed", "partitions=%zu took_ms=%llu", s->group_count,
+        (unsigned long long)(took / NS_PER_MS));
     scrub_wait(b, took < interval ? interval - took : 0);
 }
 
-/* Reads a piece, of the partition that is next. False: there is none. */
-static bool go_on(struct broker *b)
+/* Starts the next read, moving on to later partitions as needed. Returns false if the pass is complete. */
+static bool read_next(struct broker *b)
 {
     struct scrub *s = &b->scrub;
 
-    if (!s->is_under_way)
+    if (!s->is_pass_active)
         begin_pass(b);
     for (; s->group_at < s->group_count; next_partition(s)) {
         struct partition *p = broker_partition(b, s->groups[s->group_at]);
@@ -128,7 +131,7 @@ static void on_admitted(struct throttle_req *permit)
 {
     struct broker *b = container_of(permit, struct broker, scrub.permit);
 
-    if (go_on(b))
+    if (read_next(b))
         return;
     throttle_release(b->options.throttle, &b->scrub.permit, 0);
     end_pass(b);

@@ -1,10 +1,11 @@
-/* Reads all that this node stores again and again, slowly, and checks it: what rots where nobody reads is
- * found while the other replicas still have it. A damaged log ends its replica, as when a reader finds it,
- * and is repaired from the others (docs/decisions/0013).
+/* The scrubber periodically reads all stored data at a low rate and verifies it. This detects corruption in
+ * data that no client reads, while the other replicas still have intact copies. As with any other read,
+ * corruption stops the replica, which is then repaired from the leader (docs/decisions/0013).
  *
- * One partition after another, one read in flight per node. How far it has come is not kept: a node that
- * starts begins anew, a tenth of the interval later. What is not on disk yet is left out, and so are the
- * indexes, which are checked against their segments whenever they are used. */
+ * The scrubber visits one partition at a time, with one read in flight per node. Its progress is not
+ * persisted: after a restart, a new pass begins after a tenth of the interval. It skips entries that are not
+ * durable yet. It also skips the indexes, which are verified against their segments whenever they are
+ * used. */
 #ifndef PARTITION_SCRUB_H
 #define PARTITION_SCRUB_H
 
@@ -16,22 +17,24 @@ struct broker;
 struct partition;
 
 struct scrub {
-    uint64_t passes;        /* that went through everything */
-    uint64_t bytes;         /* that were read and found whole */
-    struct env_timer timer; /* private from here */
+    uint64_t passes;        /* Number of completed passes. */
+    uint64_t bytes;         /* Bytes that were read and found intact. */
+    struct env_timer timer; /* This and the following fields are private. */
     struct log_range_req read;
     struct throttle_req permit;
-    struct partition *partition; /* whose read is in flight; referenced */
-    uint64_t next_index;         /* in the partition that is being read; 0: not begun */
-    uint64_t last_index;         /* what comes behind it meanwhile is the next pass's */
-    uint64_t *groups;            /* of this pass, in their order */
+    /* The partition with a read in flight, or NULL. The scrubber holds a reference to it. */
+    struct partition *partition;
+    uint64_t next_index; /* Next log index to read in the current partition; 0 before its first read. */
+    /* Last log index to read in this pass. Entries appended later wait for the next pass. */
+    uint64_t last_index;
+    uint64_t *groups; /* The Raft group ids to visit in this pass, in ascending order. */
     size_t group_count;
     size_t group_at;
-    bool is_under_way; /* a pass */
+    bool is_pass_active; /* A pass is in progress. */
     uint64_t pass_began_ns;
 };
 
 void scrub_start(struct broker *b);
-void scrub_stop(struct broker *b); /* no partition may run */
+void scrub_stop(struct broker *b); /* All partitions must be stopped first. */
 
 #endif

@@ -1,4 +1,5 @@
-/* The partition's part of a snapshot: its producers and its state machine's state. */
+/* Encodes and decodes the partition's snapshot state: the producer table, the log start offset and the state
+ * machine's state. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -6,7 +7,7 @@
 #include "proto/storage.pb-c.h"
 #include <stdlib.h>
 
-/* Backing of one packed PartitionState: the messages that its pointers lead to. */
+/* Storage for the messages that a PartitionState points to while it is packed. */
 struct encoder {
     Flotilla__ProducerRecord *producers;
     Flotilla__ProducerRecord **producer_pointers;
@@ -102,8 +103,8 @@ static int decode_producer(struct producer_table *t, const Flotilla__ProducerRec
                                batches, (unsigned)record->n_batches, now_ns);
 }
 
-/* In a snapshot of version 0.1.0 any producer may have expired, unless it lists none: that version expired
- * producers only when it added another. */
+/* Returns the highest producer id that may have expired. Version 0.1.0 did not record it, so any producer may
+ * have expired, unless the snapshot lists none: that version expired producers only when it added another. */
 static int64_t max_expired_id(const Flotilla__PartitionState *state)
 {
     if (state->tracks_expired_producers)

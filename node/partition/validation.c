@@ -1,3 +1,4 @@
+/* Validates, repairs and recompresses produced batches (see validation.h). */
 #include "node/partition/validation.h"
 
 #include "proto/codec.h"
@@ -8,10 +9,10 @@
 
 /* The uncompressed records of a batch. */
 struct records {
-    const unsigned char *data; /* in the batch, or in `decompressed` */
+    const unsigned char *data; /* Points into the batch or into `decompressed`. */
     size_t size;
     struct bytes decompressed;
-    bool portable; /* see codec_decompress */
+    bool portable; /* All consumers can read the batch's framing; see codec_decompress. */
 };
 
 __attribute__((format(printf, 3, 4))) static int reject(struct validation *v, int status, const char *format,
@@ -24,7 +25,7 @@ __attribute__((format(printf, 3, 4))) static int reject(struct validation *v, in
     return status;
 }
 
-/* `stage` completes "a batch of N bytes". */
+/* Returns ERR_TOO_LARGE if `size` exceeds a limit. `stage` is inserted into the message after the size. */
 static int check_size(struct validation *v, const struct topic_config *config, size_t size, const char *stage)
 {
     if (size > config->max_message_bytes)
@@ -60,7 +61,7 @@ static int decompress(struct validation *v, struct records *records, size_t effo
     if (status == ERR_TOO_LARGE)
         return reject(v, status, "the records exceed %d bytes after decompression; send smaller batches",
                       BATCH_MAX_SIZE);
-    /* Not ERR_CORRUPT: the CRC matched, so a retry would send the same bytes. */
+    /* Do not return the retriable ERR_CORRUPT: the CRC matched, so a retry would send the same bytes. */
     if (status == ERR_CORRUPT)
         return reject(v, ERR_INVALID_ARGUMENT, "the records are not a complete, valid %s stream",
                       batch_codec_name(codec));
@@ -93,8 +94,8 @@ static int check_timestamps(struct validation *v, const struct batch_timestamps 
     return 0;
 }
 
-/* Corrects v->header. The log-append-time and delete-horizon bits are the broker's to set. The first may also
- * be left from an earlier attempt to propose the same bytes. */
+/* Corrects v->header. Only the broker may set the log-append-time and delete-horizon bits, so they are
+ * cleared. The log-append-time bit may also remain from an earlier attempt to propose the same bytes. */
 static void repair_header(struct validation *v, const struct batch_timestamps *timestamps)
 {
     int64_t max_ms = timestamps->max_ms > BATCH_NO_TIMESTAMP ? timestamps->max_ms : BATCH_NO_TIMESTAMP;
@@ -118,7 +119,8 @@ static int compress(const struct records *records, enum batch_codec codec, const
     return status;
 }
 
-/* The record bytes do not depend on the codec, so they are compressed as they are. */
+/* Builds v->recompressed. The record encoding does not depend on the codec, so the records need no
+ * changes. */
 static int recompress(struct validation *v, const struct records *records, enum batch_codec codec,
                       const struct topic_config *config)
 {

@@ -1,13 +1,13 @@
-/* Turns a batch from a client into the batch to store. Nothing is taken from the header that the records can
- * contradict (docs/decisions/0027):
+/* Validates a client's batch and converts it into the batch to store. Header fields are not trusted if they
+ * can be derived from the records (docs/decisions/0027):
  *
- * - the records are decompressed and parsed, and each timestamp is checked against the topic's limits;
- * - the header's maximum timestamp is set from the records, and attributes other than the codec are cleared;
- * - the records are compressed again if the topic's compression.type differs from the batch's codec, or if
- *   the batch uses a framing that some consumers cannot read.
+ * - The records are decompressed and parsed, and each timestamp is checked against the topic's limits.
+ * - The header's maximum timestamp is set from the records, and all attributes except the codec are cleared.
+ * - The records are recompressed if the topic's compression.type differs from the batch's codec, or if the
+ *   batch uses a framing that some consumers cannot read.
  *
- * An uncompressed batch with a correct header costs its CRC and one pass over the records, and is not copied.
- * Uses no shared state, so it may run on a worker thread. */
+ * An uncompressed batch with a correct header costs one CRC and one pass over the records, and is not copied.
+ * Validation uses no shared state, so it may run on a worker thread. */
 #ifndef PARTITION_VALIDATION_H
 #define PARTITION_VALIDATION_H
 
@@ -18,20 +18,22 @@
 struct validation_options {
     struct topic_config config;
     int64_t now_ms;
-    bool clock_trusted; /* false: the timestamp limits are not checked */
-    /* 0: no limit. Otherwise gives up instead of decompressing more than this, or compressing anything. */
+    bool clock_trusted; /* If this is false, the timestamp limits are not checked. */
+    /* If this is nonzero, validation returns VALIDATION_GAVE_UP instead of decompressing more than this many
+     * bytes or compressing anything. */
     size_t effort_bytes;
 };
 
 enum { VALIDATION_GAVE_UP = 1 };
 
 struct validation {
-    struct batch_header header; /* of the batch to store, except for its CRC */
-    struct slice recompressed;  /* the batch to store, owned by the caller; empty: store the original */
+    struct batch_header header; /* The header of the batch to store. Its CRC field may be stale. */
+    /* The recompressed batch, which the caller must release. If it is empty, the original batch is stored. */
+    struct slice recompressed;
     bool header_repaired;
-    bool has_timestamps;       /* at least one record has one */
-    size_t decompressed_bytes; /* also set on failure */
-    char reason[160];          /* of an error */
+    bool has_timestamps;       /* At least one record has a timestamp. */
+    size_t decompressed_bytes; /* Size of the decompressed records; also set on failure. */
+    char reason[160];          /* A description of the error, if there is one. */
 };
 
 /* Validates `batch`, and may rewrite its header in place. Fills `v`. Returns 0, VALIDATION_GAVE_UP with the

@@ -1,7 +1,7 @@
-/* Who is told when the high watermark moves. */
+/* Notifies watchers when the high watermark advances or the partition is no longer served. */
 #include "node/partition/internal.h"
 
-static void wait_in_line(struct partition *p, struct partition_watcher *w)
+static void enqueue(struct partition *p, struct partition_watcher *w)
 {
     w->seen = p->announced_high_watermark;
     queue_push(&p->watchers, &w->node);
@@ -16,7 +16,7 @@ int partition_watch(struct partition *p, struct partition_watcher *w,
     int32_t leader_epoch;
     int status = partition_check_leader(p, &leader_id, &leader_epoch);
     if (status == 0)
-        wait_in_line(p, w);
+        enqueue(p, w);
     return status;
 }
 
@@ -25,25 +25,25 @@ void partition_unwatch(struct partition_watcher *w)
     queue_remove(&w->node);
 }
 
-/* A callback may unwatch any watcher. */
-bool watch_wake(struct partition *p, unsigned most)
+/* The loop restarts at the head of the queue each time, because a callback may unwatch any watcher. */
+bool watch_wake(struct partition *p, unsigned limit)
 {
     for (unsigned woken = 0; !queue_empty(&p->watchers); woken++) {
         struct partition_watcher *w = QUEUE_ENTRY(queue_first(&p->watchers), struct partition_watcher, node);
         if (w->seen == p->announced_high_watermark)
             break;
-        if (woken == most)
+        if (woken == limit)
             return false;
         queue_remove(&w->node);
-        wait_in_line(p, w);
+        enqueue(p, w);
         w->cb(w, 0);
     }
     return true;
 }
 
-bool watch_fail(struct partition *p, unsigned most)
+bool watch_fail(struct partition *p, unsigned limit)
 {
-    for (unsigned told = 0; !queue_empty(&p->watchers) && told < most; told++) {
+    for (unsigned failed = 0; !queue_empty(&p->watchers) && failed < limit; failed++) {
         struct partition_watcher *w = QUEUE_ENTRY(queue_first(&p->watchers), struct partition_watcher, node);
         queue_remove(&w->node);
         w->cb(w, ERR_NOT_LEADER);

@@ -253,7 +253,7 @@ static void full_when_synced(void **state)
     unsigned node = lead_on_failing_disk(s);
     long from = scene_log_size(s, node);
     scene_break_disk(s, "quota", "/data/");
-    scene_wait_log(s, node, from, "disk full, as a sync of the replica's log found");
+    scene_wait_log(s, node, from, "disk full during a sync of the replica's log");
     struct other_leader other = {s, node};
     wait_until(another_leads, &other, 10000, "another replica takes over");
     scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);

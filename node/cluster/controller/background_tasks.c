@@ -1,45 +1,44 @@
-/* What the controller does without being asked: nodes of the static list into the tables, so that they appear
- * before they have come up for the first time, the feature level of a new cluster, and the topic for
- * committed offsets. */
+/* Tasks that the controller runs without a request. It adds the static peers to the metadata, so that they
+ * are listed even before their first start. In a new cluster, it also raises the feature level and creates
+ * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { OFFSETS_REPLICAS = 3 };
-/* How long a new cluster waits for all its nodes before it places __consumer_offsets over those that are
- * there. */
-static const uint64_t gather_ns = 5000 * NS_PER_MS;
+/* Time that a new cluster waits for all of its nodes before it places __consumer_offsets without them. */
+static const uint64_t bootstrap_wait_ns = 5000 * NS_PER_MS;
 
-struct duty {
-    struct group0_proposal proposal;
+struct task {
+    struct metadata_log_proposal proposal;
     struct cluster *cluster;
-    bool *under_way;
+    bool *in_flight;
 };
 
-static void on_done(struct group0_proposal *p, int status)
+static void on_done(struct metadata_log_proposal *p, int status)
 {
-    struct duty *duty = p->data;
-    struct cluster *c = duty->cluster;
-    *duty->under_way = false;
+    struct task *task = p->data;
+    struct cluster *c = task->cluster;
+    *task->in_flight = false;
     if (status == 0 && p->result != 0) {
-        LOG(c->logger, LOG_WARN, "a command of the controller's own was refused", "error=%s",
+        LOG(c->logger, LOG_WARN, "a background command of the controller was rejected", "error=%s",
             error_name(p->result));
     }
-    free(duty);
+    free(task);
     cluster_wake(c);
 }
 
-static void propose(struct cluster *c, const Flotilla__MetadataCommand *command, bool *under_way)
+static void propose(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight)
 {
-    struct duty *duty = memory_zalloc(sizeof *duty);
-    duty->cluster = c;
-    duty->under_way = under_way;
-    duty->proposal.data = duty;
-    if (group0_propose(&c->group0, &duty->proposal, command, on_done) == 0) {
-        *under_way = true;
+    struct task *task = memory_zalloc(sizeof *task);
+    task->cluster = c;
+    task->in_flight = in_flight;
+    task->proposal.data = task;
+    if (metadata_log_propose(&c->group0, &task->proposal, command, on_done) == 0) {
+        *in_flight = true;
     } else {
-        free(duty);
+        free(task);
     }
 }
 
@@ -73,7 +72,7 @@ bool controller_knows_all_nodes(const struct cluster *c)
     return first_unknown(c) == NULL;
 }
 
-/* One at a time. */
+/* Registers the static peers that are missing from the metadata, one at a time. */
 static void register_peers(struct cluster *c)
 {
     const struct peer_state *peer = first_unknown(c);
@@ -82,8 +81,9 @@ static void register_peers(struct cluster *c)
     }
 }
 
-/* Being reachable is not enough: a node that has stored nothing counts as wiped after a crash of the first
- * controller, and a partition with a majority of such replicas would wait for the operator. */
+/* Returns true if every node's metadata replica is in sync. Being reachable is not enough: if the first
+ * controller crashes, a node that has stored nothing is treated as wiped, and a partition with a majority of
+ * wiped replicas needs manual recovery. */
 static bool all_in_sync(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
@@ -101,17 +101,17 @@ static void on_first_upgrade_done(struct cluster_op *op)
     cluster_wake(c);
 }
 
-/* A new cluster begins at level 1, because one of its nodes may run an older binary, and is upgraded before
- * it gets its offsets topic. So that topic marks a cluster that only the operator may upgrade. Returns true
- * while the topic must wait. */
+/* Upgrades a new cluster, and returns true while that upgrade is in progress. A new cluster starts at level
+ * 1, because one of its nodes may run an older binary. It is upgraded automatically before __consumer_offsets
+ * is created; once that topic exists, only the operator can upgrade the cluster. */
 static bool upgrade_new_cluster(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     uint64_t waited_ns = env_now_ns(c->env) - controller->since_ns;
-    if (!controller->is_upgrading && waited_ns < gather_ns &&
+    if (!controller->is_upgrading && waited_ns < bootstrap_wait_ns &&
         cluster_available_feature_level(c) > metadata_feature_level(c->group0.metadata)) {
         controller->is_upgrading = true;
-        cluster_upgrade(c, &controller->first_upgrade, gather_ns / NS_PER_MS, on_first_upgrade_done);
+        cluster_upgrade(c, &controller->first_upgrade, bootstrap_wait_ns / NS_PER_MS, on_first_upgrade_done);
     }
     return controller->is_upgrading;
 }
@@ -123,7 +123,7 @@ static void create_offsets_topic(struct cluster *c)
         metadata_topic(c->group0.metadata, OFFSETS_TOPIC) != NULL || upgrade_new_cluster(c)) {
         return;
     }
-    if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < gather_ns) {
+    if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
         return;
     }
     struct plan plan = {0};
@@ -140,7 +140,7 @@ void controller_step(struct cluster *c)
     struct controller *controller = &c->controller;
     if (!c->group0.is_ready) {
         controller->since_ns = 0;
-        controller_close(c); /* who still waits asks the next one */
+        controller_close(c); /* The senders of queued requests retry on the next controller. */
         return;
     }
     if (controller->since_ns == 0) {

@@ -1,5 +1,6 @@
-/* The controller's side of the operations: checks a request against the tables, decides what the tables
- * cannot (placement, group ids), proposes the command to group 0 and answers once it is applied. */
+/* Serves administrative requests on the controller. It validates each request against the metadata, makes the
+ * decisions that must be recorded in the command (placement, Raft group ids), proposes the command to the
+ * metadata log, and responds once the command is applied. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
 #include "proto/error.h"
@@ -10,24 +11,25 @@
 
 enum {
     PLACING_MAX = 256,
-    /* The other half is for the commit: an answer after the attempt's end reaches nobody. */
+    /* A request may spend half of the attempt timeout in the queue. The other half is reserved for the
+     * commit, because the sender ignores a response that arrives after the timeout. */
     PLACING_WAIT_MAX_MS = ATTEMPT_TIMEOUT_MS / 2,
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void finish(struct controller_request *r, int status)
 {
     if (status == 0) {
-        r->answer(r->data, 0, &r->reply);
+        r->cb(r->data, 0, &r->reply);
     } else {
-        r->answer(r->data, status, NULL);
+        r->cb(r->data, status, NULL);
     }
     flotilla__controller_request__free_unpacked(r->request, NULL);
     free(r);
 }
 
-int controller_refuse(struct controller_request *r, int error, const char *format, ...)
+int controller_reject(struct controller_request *r, int error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -46,7 +48,7 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
 }
 
-static void on_applied(struct group0_proposal *p, int status)
+static void on_applied(struct metadata_log_proposal *p, int status)
 {
     struct controller_request *r = p->data;
     struct cluster *c = r->cluster;
@@ -54,7 +56,7 @@ static void on_applied(struct group0_proposal *p, int status)
     r->reply.version = p->version;
     r->reply.first_producer_id = p->first_producer_id;
     if (status == 0 && p->result != 0) {
-        (void)controller_refuse(r, p->result, "%s", error_text(p->result));
+        (void)controller_reject(r, p->result, "%s", error_text(p->result));
     } else if (status == 0 && r->summary[0] != '\0') {
         LOG(c->logger, LOG_INFO, "metadata changed", "%s", r->summary);
     }
@@ -65,13 +67,14 @@ static void on_applied(struct group0_proposal *p, int status)
     }
 }
 
-/* Returns whether the proposal is on its way; otherwise the request is finished. */
+/* Proposes the command and returns true. If that fails, responds to the request, frees it and returns
+ * false. */
 static bool propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
 {
     r->proposal.data = r;
-    int rc = group0_propose(&r->cluster->group0, &r->proposal, command, on_applied);
+    int rc = metadata_log_propose(&r->cluster->group0, &r->proposal, command, on_applied);
     if (rc == ERR_UNSUPPORTED) {
-        (void)controller_refuse(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
+        (void)controller_reject(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
                                 metadata_command_level(command));
         finish(r, 0);
     } else if (rc != 0) {
@@ -80,8 +83,8 @@ static bool propose(struct controller_request *r, const Flotilla__MetadataComman
     return rc == 0;
 }
 
-/* A request that was refused, or that needs no command: answers with what stands in the reply. */
-static void answer_now(struct controller_request *r)
+/* Sends r->reply without proposing a command, for a request that was rejected or changes nothing. */
+static void respond_now(struct controller_request *r)
 {
     r->reply.version = metadata_version(r->cluster->group0.metadata);
     finish(r, 0);
@@ -97,42 +100,43 @@ static bool propose_planned(struct controller_request *r)
     if (result == PLAN_PROPOSE) {
         proposed = propose(r, &command);
     } else {
-        answer_now(r);
+        respond_now(r);
     }
     plan_free(&plan);
     return proposed;
 }
 
-/* ---- waiting for the turn ---- */
+/* ---- the placement queue ---- */
 
-static struct controller_request *first_waiting(struct controller *controller)
+static struct controller_request *first_queued(struct controller *controller)
 {
     return QUEUE_ENTRY(queue_first(&controller->placing), struct controller_request, node);
 }
 
-static struct controller_request *take_waiting(struct controller *controller)
+static struct controller_request *dequeue(struct controller *controller)
 {
-    struct controller_request *r = first_waiting(controller);
+    struct controller_request *r = first_queued(controller);
     queue_remove(&r->node);
     controller->placing_count--;
     return r;
 }
 
-/* Who still wants it asks again; kept, it would be made once for each attempt, and also when given up. */
-static void send_back_overdue(struct cluster *c)
+/* Fails requests that have been queued too long; their senders retry. Keeping them would execute a change
+ * once per attempt, even after its sender has given up. */
+static void reject_overdue(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     uint64_t now = env_now_ns(c->env);
     while (!queue_empty(&controller->placing) &&
-           now - first_waiting(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
-        finish(take_waiting(controller), ERR_OVERLOADED);
+           now - first_queued(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
+        finish(dequeue(controller), ERR_OVERLOADED);
     }
 }
 
-static void wait_for_turn(struct controller_request *r)
+static void enqueue_placement(struct controller_request *r)
 {
     struct cluster *c = r->cluster;
-    send_back_overdue(c);
+    reject_overdue(c);
     if (c->controller.placing_count == PLACING_MAX) {
         finish(r, ERR_OVERLOADED);
         return;
@@ -143,25 +147,27 @@ static void wait_for_turn(struct controller_request *r)
     controller_place_next(c);
 }
 
-/* A new cluster's nodes come into the tables one after the other: a topic that were placed before the last
- * one would have too few replicas for good. */
+/* Placement waits until all static peers are in the metadata. The nodes of a new cluster are added one at a
+ * time, and a topic that was placed earlier would permanently have too few replicas. */
 void controller_place_next(struct cluster *c)
 {
     struct controller *controller = &c->controller;
-    send_back_overdue(c);
+    reject_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
            !queue_empty(&controller->placing)) {
-        struct controller_request *r = take_waiting(controller);
-        /* Set first: an answer may bring the next request from inside. */
+        struct controller_request *r = dequeue(controller);
+        /* Set the flag before the call, because a response callback may submit the next request
+         * synchronously. */
         controller->is_placing = true;
         controller->is_placing = propose_planned(r);
     }
 }
 
-/* ---- the simple requests ---- */
+/* ---- requests that need no placement ---- */
 
-/* Not one that has got the name of a deleted topic since the request was made. */
-static bool is_meant(const struct controller_request *r, const struct topic_meta *topic)
+/* Returns false if the request names a different topic id. This happens when the topic was deleted and
+ * recreated under the same name after the request was sent. */
+static bool topic_id_matches(const struct controller_request *r, const struct topic_meta *topic)
 {
     const ProtobufCBinaryData *id = &r->request->topic_id;
     return id->len != TOPIC_ID_SIZE || memcmp(id->data, topic->id, TOPIC_ID_SIZE) == 0;
@@ -171,15 +177,15 @@ static void serve_delete(struct controller_request *r)
 {
     const char *name = r->request->delete_topic;
     const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, name);
-    if (topic == NULL || !is_meant(r, topic)) {
-        (void)controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
-        answer_now(r);
+    if (topic == NULL || !topic_id_matches(r, topic)) {
+        (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
+        respond_now(r);
         return;
     }
     if (topic->internal) {
-        (void)controller_refuse(r, ERR_INVALID_ARGUMENT, "%s is internal: committed offsets are kept in it",
+        (void)controller_reject(r, ERR_INVALID_ARGUMENT, "%s is internal: committed offsets are kept in it",
                                 name);
-        answer_now(r);
+        respond_now(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=delete_topic topic=%s", topic->name);
@@ -197,8 +203,8 @@ static void serve_drain(struct controller_request *r)
 {
     Flotilla__DrainNode *body = r->request->drain_node;
     if (metadata_node(r->cluster->group0.metadata, body->node_id) == NULL) {
-        (void)controller_refuse(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
-        answer_now(r);
+        (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
+        respond_now(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=%s node_id=%" PRIu32,
@@ -213,8 +219,8 @@ static void serve_register(struct controller_request *r)
 {
     Flotilla__RegisterNode *body = r->request->register_node;
     if (body->node == NULL || cluster_peer_state(r->cluster, body->node->id) == NULL) {
-        (void)controller_refuse(r, ERR_NOT_FOUND, "the node is not in the controller's list of peers");
-        answer_now(r);
+        (void)controller_reject(r, ERR_NOT_FOUND, "the node is not in the controller's list of peers");
+        respond_now(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=register node_id=%" PRIu32, body->node->id);
@@ -238,8 +244,8 @@ static void serve_delete_records(struct controller_request *r)
     bool known = body->id.len == TOPIC_ID_SIZE &&
                  metadata_topic_by_id(r->cluster->group0.metadata, body->id.data) != NULL;
     if (!known) {
-        (void)controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
-        answer_now(r);
+        (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
+        respond_now(r);
         return;
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
@@ -248,17 +254,17 @@ static void serve_delete_records(struct controller_request *r)
     (void)propose(r, &command);
 }
 
-/* The sender has seen every node prepare for the level (upgrade.h). */
+/* Raises the feature level. The sender has already verified that every node has prepared (upgrade.h). */
 static void serve_raise_level(struct controller_request *r)
 {
     Flotilla__RaiseFeatureLevel *body = r->request->raise_feature_level;
     if (body->level > r->cluster->self.feature_levels.max) {
-        (void)controller_refuse(r, ERR_UPGRADE_BLOCKED,
+        (void)controller_reject(r, ERR_UPGRADE_BLOCKED,
                                 "node %" PRIu32 " is too old for feature level %" PRIu32, r->cluster->self.id,
                                 body->level);
     }
     if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->group0.metadata)) {
-        answer_now(r);
+        respond_now(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=upgrade feature_level=%" PRIu32, body->level);
@@ -273,14 +279,14 @@ static void serve(struct controller_request *r)
     char reason[sizeof r->message];
     int rc = request_check_size(r->request, reason, sizeof reason);
     if (rc != 0) {
-        (void)controller_refuse(r, rc, "%s", reason);
-        answer_now(r);
+        (void)controller_reject(r, rc, "%s", reason);
+        respond_now(r);
         return;
     }
     switch (r->request->request_case) {
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
-        wait_for_turn(r);
+        enqueue_placement(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         serve_delete(r);
@@ -301,29 +307,30 @@ static void serve(struct controller_request *r)
         serve_raise_level(r);
         break;
     default:
-        (void)controller_refuse(r, ERR_UNSUPPORTED,
-                                "the controller does not know this request: it runs an older version");
-        answer_now(r);
+        (void)controller_reject(
+            r, ERR_UNSUPPORTED,
+            "the controller does not support this request because it runs an older version");
+        respond_now(r);
         break;
     }
 }
 
-void controller_serve(struct cluster *c, const void *request, size_t size, controller_answer_cb answer,
+void controller_serve(struct cluster *c, const void *request, size_t size, controller_response_cb cb,
                       void *data)
 {
     if (!c->group0.is_ready || c->phase != CLUSTER_RUNNING) {
-        answer(data, ERR_NOT_LEADER, NULL);
+        cb(data, ERR_NOT_LEADER, NULL);
         return;
     }
     Flotilla__ControllerRequest *unpacked = flotilla__controller_request__unpack(NULL, size, request);
     if (unpacked == NULL) {
-        answer(data, ERR_PROTOCOL, NULL);
+        cb(data, ERR_PROTOCOL, NULL);
         return;
     }
     struct controller_request *r = memory_zalloc(sizeof *r);
     r->cluster = c;
     r->request = unpacked;
-    r->answer = answer;
+    r->cb = cb;
     r->data = data;
     flotilla__controller_answer__init(&r->reply);
     queue_init(&r->node);
@@ -333,15 +340,15 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
 void controller_close(struct cluster *c)
 {
     while (!queue_empty(&c->controller.placing)) {
-        finish(take_waiting(&c->controller), ERR_NOT_LEADER);
+        finish(dequeue(&c->controller), ERR_NOT_LEADER);
     }
 }
 
-/* ---- requests of other nodes ---- */
+/* ---- requests from other nodes ---- */
 
-static void respond(void *data, int status, const Flotilla__ControllerAnswer *answer)
+static void respond(void *data, int status, const Flotilla__ControllerAnswer *response)
 {
-    rpc_respond(data, status, &(struct rpc_body){.header = status == 0 ? &answer->base : NULL});
+    rpc_respond(data, status, &(struct rpc_body){.header = status == 0 ? &response->base : NULL});
 }
 
 void controller_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request)

@@ -1,5 +1,5 @@
-/* A request that the controller serves, for controller.c and for plan.c, which turns topic requests into
- * commands. */
+/* The state of a request on the controller. It is shared by controller.c and plan.c, which converts topic
+ * requests into metadata commands. */
 #ifndef CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 #define CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 
@@ -7,26 +7,27 @@
 #include <stdarg.h>
 
 struct controller_request {
-    struct queue node; /* while it waits for its turn to place */
+    struct queue node; /* Link in the controller's placement queue. */
     uint64_t queued_ns;
     struct cluster *cluster;
     Flotilla__ControllerRequest *request;
     Flotilla__ControllerAnswer reply;
-    uint8_t topic_id[TOPIC_ID_SIZE]; /* what the reply points to */
+    uint8_t topic_id[TOPIC_ID_SIZE]; /* Storage for reply.topic_id. */
     char message[256];
-    char summary[320]; /* for the log once it is applied */
-    struct group0_proposal proposal;
-    controller_answer_cb answer;
+    char summary[320]; /* Text that is logged once the command is applied. */
+    struct metadata_log_proposal proposal;
+    controller_response_cb cb;
     void *data;
 };
 
-/* Puts the error and the reason into the reply; returns the error. */
-__attribute__((format(printf, 3, 4))) int controller_refuse(struct controller_request *r, int error,
+/* Stores the error and a formatted message in r->reply, and returns the error. */
+__attribute__((format(printf, 3, 4))) int controller_reject(struct controller_request *r, int error,
                                                             const char *format, ...);
 
 /* ---- plan.c ---- */
 
-/* What a planned command points to. Zeroed to begin with. */
+/* Storage for the messages that a planned command points to. The caller zeroes it and later calls
+ * plan_free. */
 struct plan {
     Flotilla__CreateTopic create;
     Flotilla__AlterTopic alter;
@@ -41,14 +42,14 @@ struct plan {
 
 enum plan_result {
     PLAN_PROPOSE,
-    PLAN_ANSWER, /* refused, or there is nothing to do: the reply says it */
+    PLAN_RESPOND, /* The request was rejected or needs no command, and r->reply is ready to send. */
 };
 
 enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                              Flotilla__MetadataCommand *command);
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command);
-/* A topic of the cluster's own; 0 or an error. */
+/* Builds the command that creates an internal topic. Returns 0 or an error. */
 int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, uint32_t replicas,
                         struct plan *plan, Flotilla__MetadataCommand *command);
 void plan_free(struct plan *plan);

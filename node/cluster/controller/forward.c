@@ -1,30 +1,31 @@
-/* The way of a request to the controller: served here when this node is it, else forwarded to the node that
- * is, and tried again while leadership moves. */
+/* Delivers requests to the controller. A request is served locally if this node is the controller and is
+ * forwarded otherwise. It is retried when the controller changes. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <stdlib.h>
 
 enum {
     RETRY_PAUSE_MS = 25,
-    /* The controller places one at a time, so more gain nothing. The others wait here, where there is one
-       copy of each. */
+    /* Limit on concurrent placement requests from this node. The controller serves them one at a time, so
+     * sending more would only fill its queue with retries. */
     PLACING_ATTEMPTS_MAX = 8,
 };
 
 struct request {
     struct queue node;
-    struct cluster *cluster; /* NULL: given up, only the attempt under way keeps the struct */
+    /* NULL after the request has completed. The struct is then freed when the in-flight attempt ends. */
+    struct cluster *cluster;
     struct bytes packed;
     uint64_t deadline_ns;
-    struct env_timer timer; /* the next attempt, or the deadline */
+    struct env_timer timer; /* Fires at the next retry or at the deadline. */
     struct rpc_request forward;
     bool needs_placement;
     bool is_attempting;
-    bool is_pausing; /* after an attempt that failed */
-    bool is_due;     /* scratch of requests_step */
+    bool is_pausing; /* The request is waiting to retry after a failed attempt. */
+    bool is_due;     /* The current run of requests_step has yet to visit this request. */
     bool uncertain;
     int last_error;
-    uint32_t tried_node; /* of the last attempt */
+    uint32_t tried_node; /* The node that the last attempt was sent to. */
     request_done_cb done;
     void *data;
 };
@@ -35,8 +36,8 @@ static void request_free(struct request *r)
     free(r);
 }
 
-/* The attempt is over, or given up: the next request may go. */
-static void make_room(struct request *r)
+/* Releases the request's placement slot, so that the next request can be sent. */
+static void release_placement_slot(struct request *r)
 {
     if (r->is_attempting && r->needs_placement) {
         r->cluster->placing_attempts--;
@@ -44,15 +45,15 @@ static void make_room(struct request *r)
     }
 }
 
-/* Tells the asker; the struct stays while an attempt is under way. */
-static void complete(struct request *r, int status, const Flotilla__ControllerAnswer *answer)
+/* Calls the request's callback. Frees the request unless an attempt is still in flight. */
+static void complete(struct request *r, int status, const Flotilla__ControllerAnswer *reply)
 {
     struct cluster *c = r->cluster;
-    make_room(r);
+    release_placement_slot(r);
     queue_remove(&r->node);
     env_timer_stop(c->env, &r->timer);
     r->cluster = NULL;
-    r->done(r->data, status, answer, r->uncertain);
+    r->done(r->data, status, reply, r->uncertain);
     if (!r->is_attempting) {
         request_free(r);
     }
@@ -89,14 +90,14 @@ static void wait_ns(struct request *r, uint64_t pause_ns)
     env_timer_start(r->cluster->env, &r->timer, pause_ns < left ? pause_ns : left, on_timer);
 }
 
-static bool is_worth_a_retry(int error)
+static bool is_retriable(int error)
 {
     enum error_class class = error_class_of(error);
     return error == ERR_CANCELED || class == ERROR_RETRIABLE || class == ERROR_OUTCOME_UNKNOWN;
 }
 
-/* Errors after which the controller may or may not have done it. */
-static bool leaves_doubt(int error)
+/* Returns true if the controller may have executed the request despite this error. */
+static bool is_outcome_unknown(int error)
 {
     return error == ERR_TIMED_OUT || error == ERR_OUTCOME_UNKNOWN || error == ERR_CANCELED ||
            error == ERR_CLOSED || error == ERR_CONNECTION_LOST;
@@ -105,8 +106,8 @@ static bool leaves_doubt(int error)
 static void on_attempt_failed(struct request *r, int error)
 {
     r->last_error = error;
-    r->uncertain = r->uncertain || leaves_doubt(error);
-    if (!is_worth_a_retry(error)) {
+    r->uncertain = r->uncertain || is_outcome_unknown(error);
+    if (!is_retriable(error)) {
         complete(r, error, NULL);
         return;
     }
@@ -114,32 +115,32 @@ static void on_attempt_failed(struct request *r, int error)
     wait_ns(r, RETRY_PAUSE_MS * NS_PER_MS);
 }
 
-static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer)
+static void on_response(void *data, int status, const Flotilla__ControllerAnswer *reply)
 {
     struct request *r = data;
     if (r->cluster == NULL) {
         request_free(r);
         return;
     }
-    make_room(r);
+    release_placement_slot(r);
     r->is_attempting = false;
     if (status != 0) {
         on_attempt_failed(r, status);
         return;
     }
-    complete(r, 0, answer);
+    complete(r, 0, reply);
 }
 
 static void on_forwarded(struct rpc_request *forward, int status, const struct rpc_received *response)
 {
     struct request *r = forward->data;
-    Flotilla__ControllerAnswer *answer = NULL;
+    Flotilla__ControllerAnswer *reply = NULL;
     if (status == 0) {
-        answer = flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
-        status = answer == NULL ? ERR_PROTOCOL : 0;
+        reply = flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
+        status = reply == NULL ? ERR_PROTOCOL : 0;
     }
-    on_answer(r, status, answer);
-    flotilla__controller_answer__free_unpacked(answer, NULL);
+    on_response(r, status, reply);
+    flotilla__controller_answer__free_unpacked(reply, NULL);
 }
 
 static void attempt(struct request *r, uint32_t controller)
@@ -149,7 +150,7 @@ static void attempt(struct request *r, uint32_t controller)
     c->placing_attempts += r->needs_placement ? 1 : 0;
     wait_ns(r, UINT64_MAX);
     if (controller == c->self.id) {
-        controller_serve(c, r->packed.data, r->packed.size, on_answer, r);
+        controller_serve(c, r->packed.data, r->packed.size, on_response, r);
         return;
     }
     r->forward.data = r;
@@ -157,16 +158,17 @@ static void attempt(struct request *r, uint32_t controller)
     int rc = rpc_request_send(c->options.rpc, &r->forward, controller, RPC_REQUEST_CONTROLLER, &body,
                               ATTEMPT_TIMEOUT_MS, on_forwarded);
     if (rc != 0) {
-        on_answer(r, rc, NULL);
+        on_response(r, rc, NULL);
     }
 }
 
-/* Attempts that pause go on at once when another node has become the controller. */
+/* Starts an attempt if one is due. A request that is waiting to retry is sent immediately if the controller
+ * has changed. */
 static void step(struct request *r, uint32_t controller)
 {
     bool is_pausing = r->is_pausing && r->tried_node == controller;
-    bool has_room = !r->needs_placement || r->cluster->placing_attempts < PLACING_ATTEMPTS_MAX;
-    if (r->is_attempting || is_pausing || !has_room) {
+    bool has_slot = !r->needs_placement || r->cluster->placing_attempts < PLACING_ATTEMPTS_MAX;
+    if (r->is_attempting || is_pausing || !has_slot) {
         return;
     }
     r->tried_node = controller;
@@ -183,8 +185,8 @@ void requests_step(struct cluster *c)
     QUEUE_FOREACH (node, &c->requests) {
         QUEUE_ENTRY(node, struct request, node)->is_due = true;
     }
-    /* What is done goes to the back. A callback may add requests, which are not due, or complete any of them.
-     */
+    /* Each visited request moves to the end of the queue. This is safe even if a callback completes other
+     * requests or adds new ones, which do not have is_due set. */
     while (!queue_empty(&c->requests)) {
         struct request *r = QUEUE_ENTRY(queue_first(&c->requests), struct request, node);
         if (!r->is_due) {

@@ -1,6 +1,7 @@
-/* The public operations: each asks the controller and then waits until this node's own tables show the
- * change, so that who was told "done" can use it here at once. Creating a topic waits for its leaders,
- * draining until nothing is led. */
+/* Implements the administrative operations of cluster.h. Each one sends a request to the controller and then
+ * waits until this node has applied the change, so the caller can rely on the change as soon as the operation
+ * succeeds. Creating or altering a topic also waits for its partition leaders, and draining waits until the
+ * node leads nothing. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -23,12 +24,13 @@ struct operation {
     struct cluster *cluster;
     struct cluster_op *op;
     enum operation_kind kind;
-    bool is_answered; /* by the controller; now this node waits for the effect */
-    bool is_due;      /* scratch of operations_step */
+    /* The controller has responded, and this node is waiting for the change to take effect. */
+    bool has_response;
+    bool is_due; /* The current run of operations_step has yet to visit this operation. */
     bool drain;
     uint32_t node_id;
-    uint64_t version;    /* of the tables in which the change stands */
-    uint32_t leaderless; /* the partition that was found without a leader the last time */
+    uint64_t version;    /* The metadata version that contains the change. */
+    uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
     uint64_t deadline_ns;
     struct env_timer timer;
     char name[TOPIC_NAME_MAX + 1];
@@ -58,13 +60,13 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     op->cb(op);
 }
 
-/* ---- waiting for the effect ---- */
+/* ---- waiting for the change to take effect ---- */
 
 struct leadership_count {
     const struct cluster *cluster;
     uint32_t node_id;
-    uint32_t led;       /* by the node */
-    uint32_t immovable; /* of these, without another replica */
+    uint32_t led;       /* Number of Raft groups that the node leads. */
+    uint32_t immovable; /* Number of led groups that have no other replica. */
 };
 
 static void count_led(void *data, const struct topic_meta *topic)
@@ -116,7 +118,8 @@ static uint32_t count_leaderless(const struct cluster *c, const struct topic_met
     return leaderless;
 }
 
-/* Asked whenever one of a thousand has got its leader, so it looks first at the one that had none. */
+/* Returns true if every partition has a leader. This runs after each leader change, so to avoid quadratic
+ * cost it starts at the partition that had no leader last time. */
 static bool have_leaders(struct operation *o, const struct topic_meta *topic)
 {
     for (uint32_t i = 0; i < topic->partition_count; i++) {
@@ -133,23 +136,23 @@ static void check_leaders(struct operation *o, bool is_late)
 {
     const struct topic_meta *topic = metadata_topic_by_id(o->cluster->group0.metadata, o->op->topic_id);
     if (topic == NULL) {
-        finish(o, ERR_UNKNOWN_TOPIC, "topic %s was deleted meanwhile", o->name);
+        finish(o, ERR_UNKNOWN_TOPIC, "topic %s was deleted during the operation", o->name);
         return;
     }
     if (have_leaders(o, topic)) {
         finish(o, 0, "%s", "");
     } else if (is_late) {
         finish(o, ERR_TIMED_OUT,
-               "topic %s stands, but %" PRIu32 " of its %" PRIu32 " partitions have no leader yet", o->name,
+               "topic %s exists, but %" PRIu32 " of its %" PRIu32 " partitions have no leader yet", o->name,
                count_leaderless(o->cluster, topic), topic->partition_count);
     }
 }
 
-/* Finishes the operation when its effect is there, or when it is late. */
+/* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
 static void check(struct operation *o, bool is_late)
 {
     if (metadata_version(o->cluster->group0.metadata) < o->version) {
-        if (is_late || o->cluster->group0.has_failed) { /* it will not catch up */
+        if (is_late || o->cluster->group0.has_failed) { /* A failed replica cannot catch up. */
             finish(o, ERR_TIMED_OUT, "the change is committed, but this node has not caught up with it yet");
         }
         return;
@@ -175,8 +178,8 @@ void operations_step(struct cluster *c)
     QUEUE_FOREACH (node, &c->operations) {
         QUEUE_ENTRY(node, struct operation, node)->is_due = true;
     }
-    /* What is done goes to the back. A callback may begin operations, which are not due, or end any of them.
-     */
+    /* Each visited operation moves to the end of the queue. This is safe even if a callback finishes other
+     * operations or starts new ones, which do not have is_due set. */
     while (!queue_empty(&c->operations)) {
         struct operation *o = QUEUE_ENTRY(queue_first(&c->operations), struct operation, node);
         if (!o->is_due) {
@@ -185,7 +188,7 @@ void operations_step(struct cluster *c)
         o->is_due = false;
         queue_remove(&o->node);
         queue_push(&c->operations, &o->node);
-        if (o->is_answered) {
+        if (o->has_response) {
             check(o, false);
         }
     }
@@ -196,9 +199,9 @@ static void on_deadline(struct env_timer *timer)
     check(container_of(timer, struct operation, timer), true);
 }
 
-/* ---- the controller's answer ---- */
+/* ---- the controller's response ---- */
 
-/* Asked again after a lost answer, the controller finds that it has been done. */
+/* Returns true if the error shows that an earlier attempt, whose response was lost, deleted the topic. */
 static bool is_done_already(const struct operation *o, int error, bool uncertain)
 {
     return uncertain && o->kind == OPERATION_DELETE && error == ERR_UNKNOWN_TOPIC;
@@ -210,14 +213,15 @@ static void explain_failure(struct operation *o, int status)
     case ERR_LEADER_NOT_AVAILABLE:
     case ERR_UNREACHABLE:
     case ERR_NOT_LEADER:
-        finish(o, ERR_LEADER_NOT_AVAILABLE, "no controller answers: is a majority of the nodes in reach?");
+        finish(o, ERR_LEADER_NOT_AVAILABLE,
+               "no controller responds; check that a majority of the nodes is reachable");
         break;
     case ERR_OVERLOADED:
-        finish(o, status, "too many changes wait for the controller, and this one was not made: try again");
+        finish(o, status, "the controller has too many queued changes, so this one was not made; try again");
         break;
     case ERR_TIMED_OUT:
         finish(o, status, "%s",
-               "no answer from the controller, is a majority of the nodes in reach? "
+               "no response from the controller; check that a majority of the nodes is reachable. "
                "The change may or may not have been made");
         break;
     default:
@@ -226,32 +230,32 @@ static void explain_failure(struct operation *o, int status)
     }
 }
 
-static void on_answer(void *data, int status, const Flotilla__ControllerAnswer *answer, bool uncertain)
+static void on_response(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
 {
     struct operation *o = data;
     if (status != 0) {
         explain_failure(o, status);
         return;
     }
-    if (answer->error != 0 && !is_done_already(o, answer->error, uncertain)) {
-        finish(o, answer->error, "%s", answer->message);
+    if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {
+        finish(o, response->error, "%s", response->message);
         return;
     }
-    if (answer->topic_id.len == TOPIC_ID_SIZE) {
-        memcpy(o->op->topic_id, answer->topic_id.data, TOPIC_ID_SIZE);
+    if (response->topic_id.len == TOPIC_ID_SIZE) {
+        memcpy(o->op->topic_id, response->topic_id.data, TOPIC_ID_SIZE);
     }
-    o->op->partitions = answer->partitions;
-    o->op->replicas = answer->replicas;
+    o->op->partitions = response->partitions;
+    o->op->replicas = response->replicas;
     if (o->op->only_check) {
         finish(o, 0, "%s", "");
         return;
     }
-    if (o->kind == OPERATION_CREATE && answer->replicas == 2) {
+    if (o->kind == OPERATION_CREATE && response->replicas == 2) {
         LOG(o->cluster->logger, LOG_WARN, "a topic with two replicas tolerates no failure; use three",
             "topic=%s", o->name);
     }
-    o->version = answer->version;
-    o->is_answered = true;
+    o->version = response->version;
+    o->has_response = true;
     uint64_t now = env_now_ns(o->cluster->env);
     env_timer_start(o->cluster->env, &o->timer, o->deadline_ns > now ? o->deadline_ns - now : 0, on_deadline);
     cluster_wake(o->cluster);
@@ -262,13 +266,13 @@ void operations_close(struct cluster *c)
     while (!queue_empty(&c->operations)) {
         finish(QUEUE_ENTRY(queue_first(&c->operations), struct operation, node), ERR_SHUTTING_DOWN, "%s",
                error_text(ERR_SHUTTING_DOWN));
-        requests_close(c); /* its callback may have begun another */
+        requests_close(c); /* The callback may have started another operation. */
     }
 }
 
 /* ---- starting ---- */
 
-static void on_refused(struct env_timer *timer)
+static void on_rejected(struct env_timer *timer)
 {
     struct operation *o = container_of(timer, struct operation, timer);
     char reason[sizeof o->op->message];
@@ -292,13 +296,14 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     queue_push(&c->operations, &o->node);
     op->status = request_check_size(request, op->message, sizeof op->message);
     if (op->status != 0) {
-        env_timer_start(c->env, &o->timer, 0, on_refused); /* never from inside */
+        /* The callback must not run inside this call. */
+        env_timer_start(c->env, &o->timer, 0, on_rejected);
         return;
     }
-    request_send(c, request, timeout_ms, on_answer, o);
+    request_send(c, request, timeout_ms, on_response, o);
 }
 
-/* Settings and resets of a request, as message structs that point to the caller's texts. */
+/* The settings that a request sets and resets, as protobuf structs that point to the caller's strings. */
 struct settings {
     Flotilla__TopicConfigRecord *records;
     Flotilla__TopicConfigRecord **set;
@@ -351,7 +356,8 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     plan.partitions = partitions;
     plan.replicas = replicas;
     plan.only_check = op->only_check;
-    plan.n_config = settings.set_count; /* a reset has nothing to reset in a new topic */
+    /* Resets are dropped, because a new topic starts with the defaults. */
+    plan.n_config = settings.set_count;
     plan.config = settings.set;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
@@ -365,7 +371,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC;
     request.delete_topic = (char *)name;
-    /* The request may be long under way, and another topic have the name by then. */
+    /* Include the topic id: the request may be delayed, and the name may belong to a new topic by then. */
     const struct topic_meta *topic = metadata_topic(c->group0.metadata, name);
     if (topic != NULL) {
         request.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};

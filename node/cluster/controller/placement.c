@@ -1,3 +1,12 @@
+/* Implements replica placement. Three greedy choices are made for each partition:
+ *
+ * - The replica set gets the nodes with the fewest replicas. Ties go to the node that shares the fewest
+ *   partitions with the nodes chosen so far, which spreads each node's partitions over all other nodes.
+ * - The preferred leader is the member that leads the fewest partitions.
+ * - The successor, which is the second replica and takes over if the leader fails, is the member that is
+ *   least often the successor of that leader.
+ *
+ * A final pass balances the preferred leaders. */
 #include "node/cluster/controller/placement.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
@@ -5,18 +14,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* In three passes over the new partitions. The sets: each time the node that holds least, and among equals
- * the one that shares least with those chosen already, so that a node's partitions spread over all others.
- * The leaders: the one that leads least, then evened out. The heirs, in second place: the one that inherits
- * least from that leader.
- *
- * Until the end, `replicas` holds positions in `nodes` instead of ids. */
+/* The working state of placement_assign. Until its last step, the partitions' `replicas` arrays hold indexes
+ * into `nodes` instead of node ids. */
 struct spread {
     struct placement_node *nodes;
     unsigned node_count;
     unsigned replicas;
-    uint32_t *together; /* [a][b]: partitions that a and b share */
-    uint32_t *heirs;    /* [a][b]: partitions led by a with b in second place */
+    uint32_t *together;   /* Entry [a][b] counts the partitions with replicas on both a and b. */
+    uint32_t *successors; /* Entry [a][b] counts the partitions with leader a and successor b. */
 };
 
 static bool has_node(const struct partition_meta *p, unsigned node)
@@ -52,7 +57,7 @@ static uint64_t shared_with(const struct spread *s, const struct partition_meta 
     return shared;
 }
 
-/* What speaks against a candidate, most important first. */
+/* The cost of choosing a node. The parts are compared in order, and the lowest cost wins. */
 struct cost {
     uint64_t parts[4];
 };
@@ -67,12 +72,12 @@ static bool cheaper(const struct cost *a, const struct cost *b)
     return false;
 }
 
-/* ---- capacity ----
+/* Capacity.
  *
  * A node holds at most one replica of a partition, so it can take min(free, count) replicas of `count`
- * partitions. They fit if and only if the sum over all nodes is at least count * replicas. */
+ * partitions. The partitions fit if and only if the sum over all nodes is at least count * replicas. */
 
-static uint32_t takes(const struct placement_node *n, uint32_t count)
+static uint32_t usable_capacity(const struct placement_node *n, uint32_t count)
 {
     if (n->capacity == 0) {
         return count;
@@ -81,19 +86,20 @@ static uint32_t takes(const struct placement_node *n, uint32_t count)
     return free_replicas < count ? free_replicas : count;
 }
 
-/* Returns by how many replicas the capacity exceeds what the partitions need; negative if they do not fit. */
+/* Returns by how many replicas the capacity exceeds the need of the partitions; negative if they do not fit.
+ */
 static int64_t surplus(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
                        uint32_t count)
 {
     int64_t total = 0;
     for (unsigned i = 0; i < node_count; i++) {
-        total += takes(&nodes[i], count);
+        total += usable_capacity(&nodes[i], count);
     }
     return total - (int64_t)count * replicas;
 }
 
-uint32_t placement_room(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
-                        uint32_t count)
+uint32_t placement_count_fitting(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
+                                 uint32_t count)
 {
     while (count > 0 && surplus(nodes, node_count, replicas, count) < 0) {
         count--;
@@ -101,18 +107,18 @@ uint32_t placement_room(const struct placement_node *nodes, unsigned node_count,
     return count;
 }
 
-/* Returns how many replicas of the next partition must go to nodes that could take one of each of the `left`
- * partitions. Each such node that is left out lowers the surplus by one. */
+/* Returns how many replicas of the next partition must go to "large" nodes, which have capacity for a replica
+ * of each of the `left` remaining partitions. Skipping a large node lowers the surplus by one. */
 static int64_t large_nodes_needed(const struct spread *s, uint32_t left)
 {
     int64_t large = 0;
     for (unsigned i = 0; i < s->node_count; i++) {
-        large += takes(&s->nodes[i], left) == left;
+        large += usable_capacity(&s->nodes[i], left) == left;
     }
     return large - surplus(s->nodes, s->node_count, s->replicas, left);
 }
 
-/* ---- the sets ---- */
+/* ---- choosing the replica set ---- */
 
 static struct cost replica_cost(const struct spread *s, const struct partition_meta *p, unsigned node)
 {
@@ -120,14 +126,15 @@ static struct cost replica_cost(const struct spread *s, const struct partition_m
     return (struct cost){{n->reserve, has_rack(s, p, n->rack), n->replicas, shared_with(s, p, node)}};
 }
 
-/* Adds the cheapest node that has room for `room` replicas to the set; returns its position. */
-static unsigned choose_replica(struct spread *s, struct partition_meta *p, uint32_t room)
+/* Adds the lowest-cost node that has capacity for `min_free` more replicas to the set. Returns its index. */
+static unsigned choose_replica(struct spread *s, struct partition_meta *p, uint32_t min_free)
 {
     unsigned best = 0;
     struct cost best_cost = {{UINT64_MAX}};
     for (unsigned i = 0; i < s->node_count; i++) {
         struct cost cost = replica_cost(s, p, i);
-        if (!has_node(p, i) && takes(&s->nodes[i], room) == room && cheaper(&cost, &best_cost)) {
+        if (!has_node(p, i) && usable_capacity(&s->nodes[i], min_free) == min_free &&
+            cheaper(&cost, &best_cost)) {
             best = i;
             best_cost = cost;
         }
@@ -137,7 +144,7 @@ static unsigned choose_replica(struct spread *s, struct partition_meta *p, uint3
     return best;
 }
 
-/* `left` partitions are still to be placed, this one included. */
+/* Chooses the replica set of `p`. `left` is the number of partitions still to place, including `p`. */
 static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left)
 {
     int64_t needed = large_nodes_needed(s, left);
@@ -145,7 +152,7 @@ static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left
     while (p->replica_count < s->replicas) {
         bool must_be_large = needed >= s->replicas - p->replica_count;
         struct placement_node *chosen = &s->nodes[choose_replica(s, p, must_be_large ? left : 1)];
-        needed -= takes(chosen, left) == left;
+        needed -= usable_capacity(chosen, left) == left;
         chosen->replicas++;
     }
     for (unsigned i = 0; i < p->replica_count; i++) {
@@ -155,16 +162,16 @@ static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left
     }
 }
 
-/* ---- the order within a set ---- */
+/* ---- ordering the replicas within a set ---- */
 
-/* How often the other member that has inherited least from `node` did so. */
-static uint32_t fewest_inherited(const struct spread *s, const struct partition_meta *p, unsigned node)
+/* Returns the lowest number of times that any other member of the set is already the successor of `node`. */
+static uint32_t fewest_successions(const struct spread *s, const struct partition_meta *p, unsigned node)
 {
     uint32_t fewest = UINT32_MAX;
     for (unsigned i = 0; i < p->replica_count; i++) {
-        uint32_t inherited = s->heirs[node * s->node_count + p->replicas[i]];
-        if (p->replicas[i] != node && inherited < fewest) {
-            fewest = inherited;
+        uint32_t successions = s->successors[node * s->node_count + p->replicas[i]];
+        if (p->replicas[i] != node && successions < fewest) {
+            fewest = successions;
         }
     }
     return fewest;
@@ -173,55 +180,56 @@ static uint32_t fewest_inherited(const struct spread *s, const struct partition_
 static struct cost leader_cost(const struct spread *s, const struct partition_meta *p, unsigned node)
 {
     const struct placement_node *n = &s->nodes[node];
-    return (struct cost){{n->reserve, n->leaders, fewest_inherited(s, p, node), n->replicas}};
+    return (struct cost){{n->reserve, n->leaders, fewest_successions(s, p, node), n->replicas}};
 }
 
-static struct cost heir_cost(const struct spread *s, const struct partition_meta *p, unsigned node)
+static struct cost successor_cost(const struct spread *s, const struct partition_meta *p, unsigned node)
 {
     const struct placement_node *n = &s->nodes[node];
-    return (struct cost){{n->reserve, s->heirs[p->replicas[0] * s->node_count + node], n->leaders}};
+    return (struct cost){{n->reserve, s->successors[p->replicas[0] * s->node_count + node], n->leaders}};
 }
 
-static void swap_places(struct partition_meta *p, unsigned a, unsigned b)
+static void swap_replicas(struct partition_meta *p, unsigned a, unsigned b)
 {
     uint32_t node = p->replicas[a];
     p->replicas[a] = p->replicas[b];
     p->replicas[b] = node;
 }
 
-/* Brings the cheapest of the places from `place` on there. */
-static void choose_for_place(const struct spread *s, struct partition_meta *p, unsigned place,
-                             struct cost (*cost_of)(const struct spread *s, const struct partition_meta *p,
-                                                    unsigned node))
+/* Moves the lowest-cost replica at or after `position` to that position. */
+static void choose_for_position(const struct spread *s, struct partition_meta *p, unsigned position,
+                                struct cost (*cost_of)(const struct spread *s, const struct partition_meta *p,
+                                                       unsigned node))
 {
-    unsigned best = place;
+    unsigned best = position;
     struct cost best_cost = {{UINT64_MAX}};
-    for (unsigned i = place; i < p->replica_count; i++) {
+    for (unsigned i = position; i < p->replica_count; i++) {
         struct cost cost = cost_of(s, p, p->replicas[i]);
         if (cheaper(&cost, &best_cost)) {
             best = i;
             best_cost = cost;
         }
     }
-    swap_places(p, place, best);
+    swap_replicas(p, position, best);
 }
 
 static void choose_leader(struct spread *s, struct partition_meta *p)
 {
-    choose_for_place(s, p, 0, leader_cost);
+    choose_for_position(s, p, 0, leader_cost);
     s->nodes[p->replicas[0]].leaders++;
 }
 
-static void choose_heir(struct spread *s, struct partition_meta *p)
+static void choose_successor(struct spread *s, struct partition_meta *p)
 {
     if (p->replica_count > 1) {
-        choose_for_place(s, p, 1, heir_cost);
-        s->heirs[p->replicas[0] * s->node_count + p->replicas[1]]++;
+        choose_for_position(s, p, 1, successor_cost);
+        s->successors[p->replicas[0] * s->node_count + p->replicas[1]]++;
     }
 }
 
-/* Hands the partition to a member that leads at least two fewer. */
-static bool even_out(struct spread *s, struct partition_meta *p)
+/* Makes another member the preferred leader if it leads at least two partitions fewer than the current one.
+ * Returns true if it did. */
+static bool balance_leader(struct spread *s, struct partition_meta *p)
 {
     struct placement_node *leader = &s->nodes[p->replicas[0]];
     for (unsigned i = 1; i < p->replica_count; i++) {
@@ -229,21 +237,22 @@ static bool even_out(struct spread *s, struct partition_meta *p)
         if (other->leaders + 1 < leader->leaders && other->reserve <= leader->reserve) {
             leader->leaders--;
             other->leaders++;
-            swap_places(p, 0, i);
+            swap_replicas(p, 0, i);
             return true;
         }
     }
     return false;
 }
 
-/* Ends, because each move lowers the sum of the squares. */
-static void even_out_leaders(struct spread *s, struct partition_meta *partitions, uint32_t count)
+/* Balances the preferred leaders. The loop terminates because each move lowers the sum of the squared leader
+ * counts. */
+static void balance_leaders(struct spread *s, struct partition_meta *partitions, uint32_t count)
 {
     bool moved = true;
     while (moved) {
         moved = false;
         for (uint32_t i = 0; i < count; i++) {
-            moved = even_out(s, &partitions[i]) || moved;
+            moved = balance_leader(s, &partitions[i]) || moved;
         }
     }
 }
@@ -260,9 +269,9 @@ static void assign(struct spread *s, struct partition_meta *partitions, uint32_t
     for (uint32_t i = 0; i < count; i++) {
         choose_set(s, &partitions[i], count - i);
         choose_leader(s, &partitions[i]);
-        choose_heir(s, &partitions[i]);
+        choose_successor(s, &partitions[i]);
     }
-    even_out_leaders(s, partitions, count);
+    balance_leaders(s, partitions, count);
     for (uint32_t i = 0; i < count; i++) {
         positions_to_ids(s, &partitions[i]);
     }
@@ -283,10 +292,10 @@ int placement_assign(struct placement_node *nodes, unsigned node_count, unsigned
         .node_count = node_count,
         .replicas = replicas,
         .together = memory_zalloc(pairs * sizeof(uint32_t)),
-        .heirs = memory_zalloc(pairs * sizeof(uint32_t)),
+        .successors = memory_zalloc(pairs * sizeof(uint32_t)),
     };
     assign(&spread, partitions, count);
     free(spread.together);
-    free(spread.heirs);
+    free(spread.successors);
     return 0;
 }

@@ -1,5 +1,6 @@
-/* Where the replicas of new partitions go: spread over racks first, then evenly over nodes, preferred leaders
- * evenly too. Pure: same input, same output. */
+/* Chooses the nodes for the replicas of new partitions. It spreads each partition across racks first, and
+ * then balances the numbers of replicas and preferred leaders per node. The result depends only on the
+ * arguments. */
 #ifndef CLUSTER_CONTROLLER_PLACEMENT_H
 #define CLUSTER_CONTROLLER_PLACEMENT_H
 
@@ -7,23 +8,24 @@
 
 struct placement_node {
     uint32_t id;
-    const char *rack;  /* "" when unknown */
-    unsigned replicas; /* that it holds already */
-    unsigned capacity; /* the most replicas that it may hold; 0: unlimited */
-    unsigned leaders;  /* of which preferred */
-    bool reserve; /* out of reach or draining: taken only when the others do not suffice, and never preferred
-                     then */
+    const char *rack;  /* The node's rack, or "" if it is unknown. */
+    unsigned replicas; /* Number of replicas that the node already holds. */
+    unsigned capacity; /* Maximum number of replicas on the node; 0 means no limit. */
+    unsigned leaders;  /* Number of partitions for which the node is the preferred leader. */
+    /* The node is unreachable or draining. It gets replicas only if the other nodes do not suffice, and is
+     * the last choice for preferred leader. */
+    bool reserve;
 };
 
-/* Fills `partitions[i].replicas` and `.replica_count` for `count` partitions; counts in `nodes` are updated.
- * A node without a rack counts as a rack of its own. Returns 0, or ERR_INVALID_REPLICATION for no replica,
- * more than there are nodes, or more than PARTITION_REPLICAS_MAX; or ERR_INVALID_PARTITIONS if no placement
- * stays within the nodes' capacities. */
+/* Fills in `replicas` and `replica_count` of `count` partitions, and updates the counts in `nodes`. A node
+ * without a rack is treated as a separate rack. Returns 0; ERR_INVALID_REPLICATION if `replicas` is 0 or
+ * exceeds node_count or PARTITION_REPLICAS_MAX; or ERR_INVALID_PARTITIONS if the partitions do not fit within
+ * the nodes' capacities. */
 int placement_assign(struct placement_node *nodes, unsigned node_count, unsigned replicas,
                      struct partition_meta *partitions, uint32_t count);
 
 /* Returns how many of `count` partitions fit within the nodes' capacities. */
-uint32_t placement_room(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
-                        uint32_t count);
+uint32_t placement_count_fitting(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
+                                 uint32_t count);
 
 #endif

@@ -1,4 +1,5 @@
-/* Turns a topic request into a command: the checks whose failure deserves a sentence, and the placement. */
+/* Converts create-topic and alter-topic requests into metadata commands. It validates each request, with a
+ * descriptive message for every rejection, and places the new partitions. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
 #include "proto/error.h"
@@ -7,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- placement over the nodes as they are ---- */
+/* ---- placement on the current nodes ---- */
 
 struct candidates {
     const struct cluster *cluster;
@@ -22,7 +23,7 @@ static void add_candidate(void *data, const struct node_meta *node)
     candidates->nodes[candidates->count] = (struct placement_node){
         .id = node->id,
         .rack = node->rack,
-        /* A node that has never run is assumed to resemble this one. */
+        /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
         .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
         .reserve = node->draining || !cluster_node_alive(c, node->id),
     };
@@ -54,7 +55,7 @@ static void count_topic(void *data, const struct topic_meta *topic)
     }
 }
 
-/* The caller frees `nodes`. */
+/* Returns all nodes with their current replica and leader counts. The caller frees `nodes`. */
 static struct candidates list_candidates(const struct cluster *c)
 {
     const struct metadata *m = c->group0.metadata;
@@ -67,9 +68,10 @@ static struct candidates list_candidates(const struct cluster *c)
     return candidates;
 }
 
-/* Fills the plan's partition records, with `first_index` on and fresh group ids. */
-static int place(struct candidates *candidates, struct plan *plan, uint32_t first_index, uint32_t count,
-                 uint32_t replicas)
+/* Places `count` partitions and fills in the plan's partition records, with indexes starting at `first_index`
+ * and unused Raft group ids. Returns 0 or an error from placement_assign. */
+static int place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
+                            uint32_t count, uint32_t replicas)
 {
     const struct metadata *m = candidates->cluster->group0.metadata;
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
@@ -101,32 +103,33 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
             fullest = n;
         }
     }
-    return controller_refuse(
+    return controller_reject(
         r, ERR_INVALID_PARTITIONS,
         "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %" PRIu32
         " holds %u of at most %u replicas. Delete topics, or raise the "
         "nodes' limit of open files (ulimit -n) and max-replicas",
-        count, replicas, placement_room(candidates->nodes, candidates->count, replicas, count), fullest->id,
-        fullest->replicas, fullest->capacity);
+        count, replicas, placement_count_fitting(candidates->nodes, candidates->count, replicas, count),
+        fullest->id, fullest->replicas, fullest->capacity);
 }
 
-/* Places a client's partitions, or rejects the request. */
+/* Places the partitions of a client's request. Returns 0, or rejects the request and returns the error. */
 static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
                            uint32_t count, uint32_t replicas)
 {
     const struct cluster *c = r->cluster;
     struct candidates candidates = list_candidates(c);
-    /* In a new cluster a client may come first; the offsets topic must still fit afterwards. */
+    /* In a new cluster, a client's topic may be created before __consumer_offsets, so reserve capacity for
+     * that topic. */
     if (metadata_topic(c->group0.metadata, OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
             candidates.nodes[i].replicas += c->options.offsets_partitions;
         }
     }
-    int rc = place(&candidates, plan, first_index, count, replicas);
+    int rc = place_partitions(&candidates, plan, first_index, count, replicas);
     if (rc == ERR_INVALID_PARTITIONS) {
         (void)reject_over_capacity(r, &candidates, count, replicas);
     } else if (rc != 0) {
-        (void)controller_refuse(r, rc, "%s", error_text(rc));
+        (void)controller_reject(r, rc, "%s", error_text(rc));
     }
     free(candidates.nodes);
     return rc;
@@ -155,18 +158,18 @@ static int check_settings(struct controller_request *r, struct topic_config *con
     if (rc == 0) {
         rc = topic_config_check(config, reason, sizeof reason);
     }
-    return rc == 0 ? 0 : controller_refuse(r, rc, "%s", reason);
+    return rc == 0 ? 0 : controller_reject(r, rc, "%s", reason);
 }
 
 static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
 {
     size_t total = metadata_partition_count(r->cluster->group0.metadata);
     if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
-        return controller_refuse(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
+        return controller_reject(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
                                  partitions, TOPIC_PARTITIONS_MAX);
     }
     if (total + added > CLUSTER_PARTITIONS_MAX) {
-        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+        return controller_reject(r, ERR_INVALID_PARTITIONS,
                                  "the cluster has %zu partitions and holds at most %d", total,
                                  CLUSTER_PARTITIONS_MAX);
     }
@@ -178,7 +181,7 @@ static int check_replica_count(struct controller_request *r, uint32_t replicas)
     size_t nodes = metadata_node_count(r->cluster->group0.metadata);
     size_t most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
     if (replicas < 1 || replicas > most) {
-        return controller_refuse(r, ERR_INVALID_REPLICATION,
+        return controller_reject(r, ERR_INVALID_REPLICATION,
                                  "%" PRIu32 " replicas: with %zu nodes, 1 to %zu are possible", replicas,
                                  nodes, most);
     }
@@ -193,7 +196,7 @@ static uint32_t default_replicas(const struct cluster *c, uint32_t wanted)
     return wanted > nodes ? (uint32_t)nodes : wanted;
 }
 
-/* The same request once more, after its answer was lost. */
+/* Returns true if this request created the existing topic, and is being retried after a lost response. */
 static bool is_repeat(const struct topic_meta *topic, const Flotilla__CreateTopicPlan *request)
 {
     return request->id.len == TOPIC_ID_SIZE && memcmp(topic->id, request->id.data, TOPIC_ID_SIZE) == 0;
@@ -202,14 +205,14 @@ static bool is_repeat(const struct topic_meta *topic, const Flotilla__CreateTopi
 static int check_create(struct controller_request *r, const Flotilla__CreateTopicPlan *request)
 {
     if (topic_name_check(request->name) != 0) {
-        return controller_refuse(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
+        return controller_reject(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
     }
     if (strcmp(request->name, OFFSETS_TOPIC) == 0) {
-        return controller_refuse(r, ERR_INVALID_TOPIC,
-                                 OFFSETS_TOPIC " is internal: the cluster creates it by itself");
+        return controller_reject(r, ERR_INVALID_TOPIC,
+                                 OFFSETS_TOPIC " is internal: the cluster creates it automatically");
     }
     if (request->id.len != TOPIC_ID_SIZE) {
-        return controller_refuse(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
+        return controller_reject(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
     }
     struct topic_config config;
     topic_config_defaults(&config);
@@ -240,14 +243,14 @@ static void fill_reply(struct controller_request *r, const uint8_t id[TOPIC_ID_S
     r->reply.replicas = replicas;
 }
 
-static enum plan_result answer_existing(struct controller_request *r, const struct topic_meta *topic)
+static enum plan_result respond_to_existing(struct controller_request *r, const struct topic_meta *topic)
 {
     if (is_repeat(topic, r->request->create_topic)) {
         fill_reply(r, topic->id, topic->partition_count, topic->partitions[0].replica_count);
     } else {
-        (void)controller_refuse(r, ERR_TOPIC_EXISTS, "topic %s already exists", topic->name);
+        (void)controller_reject(r, ERR_TOPIC_EXISTS, "topic %s already exists", topic->name);
     }
-    return PLAN_ANSWER;
+    return PLAN_RESPOND;
 }
 
 enum plan_result plan_create(struct controller_request *r, struct plan *plan,
@@ -256,24 +259,24 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     const struct cluster *c = r->cluster;
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
     if (check_create(r, request) != 0) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     const struct topic_meta *existing = metadata_topic(c->group0.metadata, request->name);
     if (existing != NULL) {
-        return answer_existing(r, existing);
+        return respond_to_existing(r, existing);
     }
     uint32_t partitions = request->partitions != 0 ? request->partitions : c->options.default_partitions;
     uint32_t replicas =
         request->replicas != 0 ? request->replicas : default_replicas(c, c->options.default_replicas);
     if (check_partition_count(r, partitions, partitions) != 0 || check_replica_count(r, replicas) != 0) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     if (place_requested(r, plan, 0, partitions, replicas) != 0) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     fill_reply(r, request->id.data, partitions, replicas);
     if (request->only_check) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     fill_create(plan, request->name, request->id.data, partitions, command);
     plan->topic.n_config = request->n_config;
@@ -289,11 +292,12 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
 {
     uint8_t id[TOPIC_ID_SIZE];
     struct candidates candidates = list_candidates(c);
-    /* The cluster cannot work without it. A node that lacks the descriptors reports that. */
+    /* Ignore capacities, because the cluster cannot work without its internal topics. A node that lacks the
+     * file descriptors reports that as a problem. */
     for (unsigned i = 0; i < candidates.count; i++) {
         candidates.nodes[i].capacity = 0;
     }
-    int rc = place(&candidates, plan, 0, partitions, default_replicas(c, replicas));
+    int rc = place_partitions(&candidates, plan, 0, partitions, default_replicas(c, replicas));
     free(candidates.nodes);
     if (rc != 0) {
         return rc;
@@ -321,7 +325,7 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
     char reason[256];
     int rc = request_check_size(r->request, reason, sizeof reason);
     if (rc != 0) {
-        return controller_refuse(r, rc, "%s", reason);
+        return controller_reject(r, rc, "%s", reason);
     }
     plan->settings = memory_zalloc((request->n_set + 1) * sizeof *plan->settings);
     plan->setting_list = memory_zalloc((request->n_set + 1) * sizeof *plan->setting_list);
@@ -339,7 +343,7 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         rc = topic_config_set(&config, request->reset[i], NULL, reason, sizeof reason);
     }
     if (rc != 0) {
-        return controller_refuse(r, rc, "%s", reason);
+        return controller_reject(r, rc, "%s", reason);
     }
     return check_settings(r, &config, plan->setting_list, request->n_set);
 }
@@ -348,15 +352,15 @@ static int check_alter(struct controller_request *r, const struct topic_meta *to
 {
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
     if (topic == NULL) {
-        return controller_refuse(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", request->name);
+        return controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", request->name);
     }
     if (request->partitions != 0 && request->partitions < topic->partition_count) {
-        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+        return controller_reject(r, ERR_INVALID_PARTITIONS,
                                  "%s has %" PRIu32 " partitions; their number can only grow", topic->name,
                                  topic->partition_count);
     }
     if (request->partitions > topic->partition_count && topic->internal) {
-        return controller_refuse(r, ERR_INVALID_PARTITIONS,
+        return controller_reject(r, ERR_INVALID_PARTITIONS,
                                  "%s is internal: groups are mapped to its partitions by their number",
                                  topic->name);
     }
@@ -372,17 +376,17 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
     const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, request->name);
     if (check_alter(r, topic) != 0 || plan_settings(r, topic, plan) != 0) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     uint32_t before = topic->partition_count;
     uint32_t after = request->partitions != 0 ? request->partitions : before;
     uint32_t replicas = topic->partitions[0].replica_count;
     if (after > before && place_requested(r, plan, before, after - before, replicas) != 0) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     fill_reply(r, topic->id, after, replicas);
     if (request->only_check || (after == before && request->n_set == 0 && request->n_reset == 0)) {
-        return PLAN_ANSWER;
+        return PLAN_RESPOND;
     }
     flotilla__alter_topic__init(&plan->alter);
     memcpy(plan->topic_id, topic->id, TOPIC_ID_SIZE);

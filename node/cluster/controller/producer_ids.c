@@ -1,5 +1,5 @@
-/* Producer ids that no other producer has: blocks reserved through group 0, handed out one by one. What is
- * left of a block when the node stops is never used. */
+/* Allocates unique producer ids. A node reserves a block of ids through the metadata log and returns them one
+ * at a time. The rest of the block is discarded when the node stops. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -37,21 +37,22 @@ static void fail_all(struct cluster *c, int status, const char *message)
     }
 }
 
-static void on_block(void *data, int status, const Flotilla__ControllerAnswer *answer, bool uncertain)
+static void on_block(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
 {
-    (void)uncertain; /* a block reserved twice costs nothing */
+    (void)uncertain; /* Reserving an extra block is harmless. */
     struct cluster *c = data;
-    c->ids.is_asking = false;
-    if (status != 0 || answer->error != 0) {
-        fail_all(c, status != 0 ? status : answer->error, status != 0 ? error_text(status) : answer->message);
+    c->ids.is_requesting = false;
+    if (status != 0 || response->error != 0) {
+        fail_all(c, status != 0 ? status : response->error,
+                 status != 0 ? error_text(status) : response->message);
         return;
     }
-    c->ids.next = answer->first_producer_id;
+    c->ids.next = response->first_producer_id;
     c->ids.end = c->ids.next + BLOCK_SIZE;
     ids_step(c);
 }
 
-static void ask(struct cluster *c)
+static void request_block(struct cluster *c)
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__AllocateProducerIds body = FLOTILLA__ALLOCATE_PRODUCER_IDS__INIT;
@@ -59,7 +60,7 @@ static void ask(struct cluster *c)
     body.count = BLOCK_SIZE;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS;
     request.allocate_producer_ids = &body;
-    c->ids.is_asking = true;
+    c->ids.is_requesting = true;
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_block, c);
 }
 
@@ -71,8 +72,8 @@ void ids_step(struct cluster *c)
         ids->next++;
         finish(QUEUE_ENTRY(queue_first(&ids->waiters), struct id_waiter, node), 0, "", id);
     }
-    if (!queue_empty(&ids->waiters) && !ids->is_asking) {
-        ask(c);
+    if (!queue_empty(&ids->waiters) && !ids->is_requesting) {
+        request_block(c);
     }
 }
 

@@ -1,12 +1,12 @@
-/* How large a request to the controller may be. What it names goes over a peer link, into the metadata log,
- * and into every snapshot of the tables. Commands that are committed are not held to this. */
+/* Limits the size of controller requests, because their contents are sent to peers and stored in the metadata
+ * log and in every snapshot. The limits do not apply to commands that are already committed. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
 
-enum { SETTING_VALUE_MAX = 32 }; /* except for lists; the longest number has 19 digits */
+enum { SETTING_VALUE_MAX = 32 }; /* Lists may be longer. The longest number has 19 digits. */
 
 static int check_topic_name(const char *name, int error, char *reason, size_t reason_size)
 {

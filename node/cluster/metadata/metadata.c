@@ -1,3 +1,4 @@
+/* Stores the nodes, topics and partitions of the cluster metadata, and implements the lookups. */
 #include "node/cluster/metadata/metadata.h"
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
@@ -25,7 +26,7 @@ void metadata_destroy(struct metadata *m)
 
 /* ---- nodes ---- */
 
-/* Where the node stands, or where it would be inserted. */
+/* Returns the node's index in m->nodes, or the index at which to insert it. */
 static size_t node_position(const struct metadata *m, uint32_t id)
 {
     size_t i = 0;
@@ -95,7 +96,8 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .draining = draining,
         .feature_levels = {FEATURE_BASE, FEATURE_BASE},
     };
-    /* Older binaries drop the fields that they do not know, so below a field's level every node must. */
+    /* Older binaries drop fields that they do not know. To keep the metadata identical, every node must
+     * ignore a field until the cluster reaches the field's feature level. */
     if (m->feature_level >= FEATURE_NODE_LEVEL_RANGES) {
         node->feature_levels.min = feature_level_decode(record->min_feature_level);
         node->feature_levels.max = feature_level_decode(record->max_feature_level);
@@ -126,7 +128,7 @@ size_t metadata_node_count(const struct metadata *m)
 
 /* ---- topics ---- */
 
-/* Where the name stands, or where it would be inserted. */
+/* Returns the topic's index in m->topics, or the index at which to insert it. */
 static size_t topic_position(const struct metadata *m, const char *name, bool *found)
 {
     size_t low = 0;
@@ -244,7 +246,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
     m->partition_count += count;
 }
 
-/* By the command that is being applied, or the snapshot that is being read. */
+/* Marks the topic as changed by the command or snapshot that is currently being applied. */
 void tables_note_change(const struct metadata *m, struct topic_entry *topic)
 {
     topic->meta.changed = m->version + 1;
@@ -289,7 +291,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
         return rc;
     }
     struct topic_entry *topic = memory_zalloc(sizeof *topic);
-    strcpy(topic->meta.name, record->name); /* its length has been checked */
+    strcpy(topic->meta.name, record->name); /* check_topic has validated the length. */
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;

@@ -1,12 +1,13 @@
-/* The commands of group 0. Each function checks everything first and changes the tables only when all of it
- * holds, so that a command that no longer fits leaves the same tables, and the same answer, on every node. */
+/* Applies the commands of the metadata log. Each function validates the whole command before it changes
+ * anything, so an invalid command leaves the metadata unchanged and returns the same error on every node. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <string.h>
 
-/* Group ids only grow in log order. This is also what lets a node tell a deleted group (below next_group_id
- * and not in the tables) from one that it has not heard of yet. */
+/* Checks that the new Raft group ids are increasing and unused, and stores the next free id in `next`.
+ * Increasing ids let a node distinguish a deleted group (below next_group_id and missing from the metadata)
+ * from a group whose creation it has not applied yet. */
 static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionRecord *const *records,
                                size_t count, uint64_t *next)
 {
@@ -60,7 +61,8 @@ static int apply_create_topic(struct metadata *m, const Flotilla__MetadataComman
     }
     uint64_t next;
     int rc = check_new_group_ids(m, topic->partitions, topic->n_partitions, &next);
-    /* A name that exists is the likelier and more useful answer than ids that have gone stale with it. */
+    /* If the name is taken, the stale ids are probably a side effect of that. Return the more useful
+     * error. */
     if (rc != 0 && metadata_topic(m, topic->name) != NULL) {
         return ERR_TOPIC_EXISTS;
     }
@@ -87,7 +89,8 @@ static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataComman
     return 0;
 }
 
-/* Into a copy, so that one bad setting leaves all of them as they were. */
+/* Applies the setting changes to a copy of the topic, so that one invalid setting leaves the original
+ * unchanged. Returns 0 or ERR_INVALID_CONFIG. */
 static int alter_settings(struct topic_meta *copy, const Flotilla__AlterTopic *command)
 {
     for (size_t i = 0; i < command->n_reset; i++) {
@@ -198,7 +201,7 @@ static int apply_raise_feature_level(struct metadata *m, const Flotilla__Metadat
     return 0;
 }
 
-/* Every command, with the feature level from which it may be proposed. */
+/* All command types, each with the lowest feature level at which it may be proposed. */
 static const struct command_type {
     Flotilla__MetadataCommand__CommandCase command_case;
     uint32_t level;

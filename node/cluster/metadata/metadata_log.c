@@ -1,3 +1,5 @@
+/* Runs this node's replica of the metadata log: applies entries, proposes commands and reopens the replica
+ * after a failure. */
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -11,12 +13,12 @@
 
 enum {
     SEGMENT_BYTES = 16 << 20,
-    /* Kept although the snapshot covers it: a replica that falls behind the start of the leader's log has to
-     * discard its own, and does not vote freely until it is repaired. */
+    /* This much of the log is kept even if the snapshot covers it. A replica that falls behind the start of
+     * the leader's log must discard its own log, and its vote is restricted until it is repaired. */
     RETAINED_BYTES = 64 << 20,
     SMALL_SEGMENT_BYTES = 1 << 10,
     SMALL_RETAINED_BYTES = 1 << 10,
-    SMALL_ENTRY_MEMORY_BYTES = 1 << 9, /* so that snapshots are frequent */
+    SMALL_ENTRY_MEMORY_BYTES = 1 << 9, /* Makes snapshots frequent in tests. */
     CACHE_BYTES = 1 << 20,
     COMMAND_MAX_BYTES = 16 << 20,
 };
@@ -25,10 +27,11 @@ static const uint64_t reopen_pause_ns = UINT64_C(500) * 1000 * 1000;
 
 /* ---- the state machine ---- */
 
-/* A replica that is opened again begins with its last snapshot, while the node goes on serving. Tables that
- * went back with it would lose topics and give names to deleted ones: the node keeps those that it has until
- * the log has been applied as far. Only a controller has to decide by its own log, however short. */
-static void take_reloaded_when_due(struct group0 *g)
+/* Switches to the rebuilt metadata once it has caught up. A reopened replica restarts from its last snapshot
+ * while the node keeps serving. Exposing that older state would hide existing topics and bring back deleted
+ * ones, so the node keeps its previous metadata until then. A controller switches immediately, because it
+ * must decide based on its own log. */
+static void switch_to_reloaded_if_ready(struct group0 *g)
 {
     if (g->reloaded == NULL ||
         (metadata_version(g->reloaded) < metadata_version(g->metadata) && !g->is_ready)) {
@@ -39,17 +42,17 @@ static void take_reloaded_when_due(struct group0 *g)
     g->reloaded = NULL;
 }
 
-static struct metadata *applied_tables(const struct group0 *g)
+static struct metadata *apply_target(const struct group0 *g)
 {
     return g->reloaded != NULL ? g->reloaded : g->metadata;
 }
 
-/* The proposal of this node that made this entry, if it was one. Another leader's entry can take the index of
- * a proposal that was lost with its term. */
-static struct group0_proposal *proposal_at(struct group0 *g, uint64_t index, int32_t leader_epoch)
+/* Returns the local proposal that created this entry, or NULL. The term must match too, because another
+ * leader's entry can replace a lost proposal at the same index. */
+static struct metadata_log_proposal *proposal_at(struct group0 *g, uint64_t index, int32_t leader_epoch)
 {
     QUEUE_FOREACH (node, &g->proposals) {
-        struct group0_proposal *p = QUEUE_ENTRY(node, struct group0_proposal, node);
+        struct metadata_log_proposal *p = QUEUE_ENTRY(node, struct metadata_log_proposal, node);
         if (p->proposal.index == index) {
             return (int32_t)p->term == leader_epoch ? p : NULL;
         }
@@ -57,7 +60,8 @@ static struct group0_proposal *proposal_at(struct group0 *g, uint64_t index, int
     return NULL;
 }
 
-/* Skipping the entry would make this node's metadata differ from the others' permanently. */
+/* Fails the replica at an entry that this binary cannot interpret. Skipping the entry would make this node's
+ * metadata diverge permanently. */
 static void stop_at_unknown_entry(struct group0 *g, uint64_t index, int error)
 {
     char message[200];
@@ -76,12 +80,12 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
         return;
     }
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
-    int result = metadata_apply(applied_tables(g), record->value, record->value_size);
+    int result = metadata_apply(apply_target(g), record->value, record->value_size);
     if (result == ERR_CORRUPT || result == ERR_UNSUPPORTED_VERSION) {
         stop_at_unknown_entry(g, index, result);
         return;
     }
-    struct group0_proposal *p = proposal_at(g, index, header->leader_epoch);
+    struct metadata_log_proposal *p = proposal_at(g, index, header->leader_epoch);
     if (p != NULL) {
         p->applied = true;
         p->result = result;
@@ -90,7 +94,7 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
     }
 }
 
-bool group0_joined(struct group0 *g)
+bool metadata_log_joined(struct group0 *g)
 {
     if (g->group != NULL) {
         g->is_joined = raft_group_joined(g->group);
@@ -125,7 +129,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
         stop_at_unknown_entry(g, index, rc);
     }
     batch_reader_close(&reader);
-    take_reloaded_when_due(g);
+    switch_to_reloaded_if_ready(g);
     g->options.changed(g->options.data);
 }
 
@@ -134,7 +138,7 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
     struct group0 *g = data;
     bool was_ready = g->is_ready;
     g->is_ready = role == RAFT_GROUP_LEADER && ready;
-    take_reloaded_when_due(g);
+    switch_to_reloaded_if_ready(g);
     if (g->is_ready != was_ready) {
         LOG(g->options.logger, LOG_INFO, g->is_ready ? "became controller" : "no longer controller",
             "term=%" PRIu64, term);
@@ -145,7 +149,7 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct group0 *g = data;
-    metadata_snapshot(applied_tables(g), out);
+    metadata_snapshot(apply_target(g), out);
 }
 
 static int on_restore(void *data, const void *state, size_t size, int64_t next_offset)
@@ -156,7 +160,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         g->reloaded = metadata_create();
     }
     int rc = metadata_restore(g->reloaded, state, size);
-    take_reloaded_when_due(g);
+    switch_to_reloaded_if_ready(g);
     g->options.changed(g->options.data);
     return rc;
 }
@@ -167,12 +171,12 @@ static void on_failed(void *data, int status, const char *message)
 {
     struct group0 *g = data;
     char quoted[256];
-    bool is_reopened = raft_group_may_reopen(status);
+    bool will_reopen = raft_group_may_reopen(status);
     g->has_failed = true;
     g->failure = status;
     g->is_ready = false;
     LOG(g->options.logger, LOG_ERROR,
-        is_reopened ? "the metadata replica of this node failed and will be opened again"
+        will_reopen ? "the metadata replica of this node failed and will be reopened"
         : status == RAFT_GROUP_CONTRADICTED
             ? "a leader contradicts the committed metadata: the replica keeps its files and stays stopped; "
               "see docs/how-to/lost-majority.md"
@@ -182,8 +186,8 @@ static void on_failed(void *data, int status, const char *message)
               "other nodes run"
             : "the metadata replica of this node failed: repair its disk and restart the node",
         "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
-    if (is_reopened && g->reopening == GROUP0_STAYS) {
-        g->reopening = GROUP0_FAILED;
+    if (will_reopen && g->reopening == REOPEN_NONE) {
+        g->reopening = REOPEN_FAILED;
         env_timer_start(g->options.env, &g->timer, 0, on_timer);
     }
     g->options.changed(g->options.data);
@@ -198,11 +202,12 @@ static const struct raft_group_callbacks raft_group_callbacks = {
     .failed = on_failed,
 };
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static void on_reopened(void *data, struct raft_group *group, int status, const char *message);
 
-/* Without room for it the node runs all the same: whoever is to make some can see what is wrong. */
+/* Completes the first open. If the disk is full, the node starts anyway and retries in the background, so
+ * that the operator can query it for the problem. */
 static void on_opened(void *data, struct raft_group *group, int status, const char *message)
 {
     struct group0 *g = data;
@@ -243,16 +248,17 @@ static int open_group(struct group0 *g, struct raft_group **group,
     return raft_group_open(g->options.consensus, &options, group, opened);
 }
 
-/* The node runs without metadata, so that it can report why. It starts and erases no partition. */
+/* Starts the node without metadata, so that it can report the contradiction. In this state the node neither
+ * starts nor erases any partition. */
 static void on_contradicted_at_start(struct env_timer *timer)
 {
     struct group0 *g = container_of(timer, struct group0, timer);
-    on_failed(g, RAFT_GROUP_CONTRADICTED, "it was stopped before this start");
+    on_failed(g, RAFT_GROUP_CONTRADICTED, "the replica was stopped in an earlier run");
     g->opened(g->options.data, 0, "");
 }
 
-int group0_open(struct group0 *g, const struct group0_options *options,
-                void (*opened)(void *data, int status, const char *message))
+int metadata_log_open(struct group0 *g, const struct metadata_log_options *options,
+                      void (*opened)(void *data, int status, const char *message))
 {
     *g = (struct group0){.metadata = metadata_create(), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
@@ -266,17 +272,17 @@ int group0_open(struct group0 *g, const struct group0_options *options,
     return rc;
 }
 
-bool group0_is_open(const struct group0 *g)
+bool metadata_log_is_open(const struct group0 *g)
 {
     return g->is_open;
 }
 
-bool group0_caught_up(const struct group0 *g)
+bool metadata_log_caught_up(const struct group0 *g)
 {
     return g->group != NULL && raft_group_caught_up(g->group);
 }
 
-void group0_trim(struct group0 *g)
+void metadata_log_trim(struct group0 *g)
 {
     if (g->group == NULL || metadata_feature_level(g->metadata) < FEATURE_METADATA_TRIMMING) {
         return;
@@ -288,24 +294,24 @@ void group0_trim(struct group0 *g)
     }
 }
 
-void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data)
+void metadata_log_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data)
 {
     struct raft_group *group = g->group != NULL ? g->group : g->reopened;
     g->is_open = false;
     g->group = NULL;
     g->is_ready = false;
     env_timer_stop(g->options.env, &g->timer);
-    if (g->reopening == GROUP0_CLOSES) {
+    if (g->reopening == REOPEN_CLOSING) {
         g->closed = closed;
         g->closed_data = data;
-    } else if (g->reopening == GROUP0_PAUSES) {
+    } else if (g->reopening == REOPEN_BACKING_OFF) {
         closed(data);
     } else {
         raft_group_close(group, clean, closed, data);
     }
 }
 
-void group0_release(struct group0 *g)
+void metadata_log_release(struct group0 *g)
 {
     ASSERT(g->group == NULL);
     metadata_destroy(g->metadata);
@@ -313,14 +319,14 @@ void group0_release(struct group0 *g)
     g->metadata = g->reloaded = NULL;
 }
 
-/* ---- opening again ---- */
+/* ---- reopening after a failure ---- */
 
 static void pause_reopening(struct group0 *g)
 {
     uint64_t pause_ns = retry_note_failure(&g->retry, env_now_ns(g->options.env), reopen_pause_ns);
-    LOG(g->options.logger, LOG_WARN, "the metadata replica is opened again soon",
+    LOG(g->options.logger, LOG_WARN, "the metadata replica will be reopened after a backoff",
         "after_ms=%" PRIu64 " failures=%u", pause_ns / NS_PER_MS, g->retry.failures);
-    g->reopening = GROUP0_PAUSES;
+    g->reopening = REOPEN_BACKING_OFF;
     env_timer_start(g->options.env, &g->timer, pause_ns, on_timer);
 }
 
@@ -338,7 +344,7 @@ static void on_closed_to_reopen(void *data)
 static void close_to_reopen(struct group0 *g)
 {
     struct raft_group *group = g->group != NULL ? g->group : g->reopened;
-    g->reopening = GROUP0_CLOSES;
+    g->reopening = REOPEN_CLOSING;
     g->group = NULL;
     g->reopened = group;
     raft_group_close(group, false, on_closed_to_reopen, g);
@@ -349,28 +355,28 @@ static void on_reopened(void *data, struct raft_group *group, int status, const 
     struct group0 *g = data;
     char quoted[256];
     if (!g->is_open) {
-        return; /* is being closed */
+        return; /* The metadata log is being closed. */
     }
     if (status != 0) {
         LOG(g->options.logger, LOG_ERROR, "cannot open the metadata replica, will try again",
             "error=%s reason=%s", error_name(status), logger_quote(quoted, sizeof quoted, message));
-        g->reopening = GROUP0_FAILED;
+        g->reopening = REOPEN_FAILED;
         env_timer_start(g->options.env, &g->timer, 0, on_timer);
         return;
     }
-    LOG(g->options.logger, LOG_INFO, "the metadata replica runs again", "failures=%u", g->retry.failures);
+    LOG(g->options.logger, LOG_INFO, "the metadata replica was reopened", "failures=%u", g->retry.failures);
     retry_note_success(&g->retry, env_now_ns(g->options.env));
-    g->reopening = GROUP0_STAYS;
+    g->reopening = REOPEN_NONE;
     g->reopened = NULL;
     g->group = group;
     g->has_failed = false;
     g->options.changed(g->options.data);
 }
 
-static void open_again(struct group0 *g)
+static void reopen(struct group0 *g)
 {
     g->options.campaign_at_once = false;
-    g->reopening = GROUP0_OPENS;
+    g->reopening = REOPEN_OPENING;
     if (open_group(g, &g->reopened, on_reopened) != 0) {
         g->reopened = NULL;
         pause_reopening(g);
@@ -380,10 +386,10 @@ static void open_again(struct group0 *g)
 static void on_timer(struct env_timer *timer)
 {
     struct group0 *g = container_of(timer, struct group0, timer);
-    if (g->reopening == GROUP0_FAILED) {
+    if (g->reopening == REOPEN_FAILED) {
         close_to_reopen(g);
     } else {
-        open_again(g);
+        reopen(g);
     }
 }
 
@@ -391,9 +397,10 @@ static void on_timer(struct env_timer *timer)
 
 static void on_proposal_done(struct proposal *proposal, int status)
 {
-    struct group0_proposal *p = proposal->data;
+    struct metadata_log_proposal *p = proposal->data;
     queue_remove(&p->node);
-    p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status); /* behind an unknown entry */
+    /* A committed command is not applied if an earlier entry could not be interpreted. */
+    p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status);
 }
 
 static struct slice command_batch(struct env *env, const Flotilla__MetadataCommand *command)
@@ -418,8 +425,9 @@ static struct slice command_batch(struct env *env, const Flotilla__MetadataComma
     return slice;
 }
 
-int group0_propose(struct group0 *g, struct group0_proposal *p, const Flotilla__MetadataCommand *command,
-                   void (*cb)(struct group0_proposal *p, int status))
+int metadata_log_propose(struct group0 *g, struct metadata_log_proposal *p,
+                         const Flotilla__MetadataCommand *command,
+                         void (*cb)(struct metadata_log_proposal *p, int status))
 {
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;

@@ -1,5 +1,10 @@
-/* Group 0 as a replicated state machine: commands in, tables out. Each command is the one record of a record
- * batch. A replica whose files turn out to be damaged is closed and opened again, until that works. */
+/* The metadata log: the Raft group (id 0) that replicates metadata commands and applies them to the cluster
+ * metadata. Each command is stored as a record batch with a single record.
+ *
+ * `struct metadata_log` owns this node's replica and the resulting metadata. If the replica is corrupt or its
+ * disk is full, it is closed and reopened with backoff until that succeeds. The node keeps serving its
+ * previous metadata in the meantime, so the visible metadata does not go back, except on a node that becomes
+ * the controller. */
 #ifndef CLUSTER_METADATA_METADATA_LOG_H
 #define CLUSTER_METADATA_METADATA_LOG_H
 
@@ -7,82 +12,99 @@
 #include "node/cluster/retry.h"
 #include "node/consensus/raft_group.h"
 
-struct group0_options {
+struct metadata_log_options {
     struct env *env;
     struct logger *logger;
     struct consensus *consensus;
     struct data_dir *data_dir;
-    const uint32_t *voters; /* copied */
+    const uint32_t *voters; /* The array is copied. */
     unsigned voter_count;
     bool campaign_at_once;
-    /* This node stands on a replaced disk, and the tables show now what there was before it came: see
-     * raft_group_callbacks.joined. */
+    /* Called on a node with a replaced disk, once the metadata includes everything that was committed before
+     * the node rejoined. See raft_group_callbacks.joined. */
     void (*joined)(void *data);
-    /* The tables or this node's role changed. May be called from inside an apply: defer. */
+    /* Called when the metadata or this node's role has changed. It may be called while an entry is being
+     * applied, so it must defer any real work. */
     void (*changed)(void *data);
     void *data;
 };
 
-/* The way from a failure back to a replica that runs. */
-enum group0_reopening { GROUP0_STAYS, GROUP0_FAILED, GROUP0_CLOSES, GROUP0_PAUSES, GROUP0_OPENS };
+/* The steps of reopening a failed replica, in order. */
+enum metadata_log_reopening {
+    REOPEN_NONE,
+    REOPEN_FAILED,
+    REOPEN_CLOSING,
+    REOPEN_BACKING_OFF,
+    REOPEN_OPENING
+};
 
 struct group0 {
-    struct raft_group *group; /* NULL while closed, also between two openings */
+    struct raft_group *group; /* NULL while the replica is closed or is being reopened. */
     struct metadata *metadata;
-    bool is_ready;             /* read-only: this node leads and has applied everything before its term */
-    struct queue proposals;    /* private from here */
-    struct metadata *reloaded; /* what the log has been applied to while that is behind `metadata`; or NULL */
-    bool has_unknown_entry;    /* nothing more is applied */
+    /* True if this node is the leader and has applied all entries of earlier terms. Read-only. */
+    bool is_ready;
+    struct queue proposals; /* This and the following fields are private. */
+    /* The metadata that is being rebuilt from the snapshot and the log. It replaces `metadata` once it has
+     * caught up. NULL if no rebuild is in progress. */
+    struct metadata *reloaded;
+    bool has_unknown_entry; /* An entry could not be interpreted, so no further entries are applied. */
     bool has_failed;
-    int failure;    /* the error, while has_failed */
-    bool is_joined; /* when it was open last */
-    struct group0_options options;
+    int failure;    /* The error of the failure; valid while has_failed is set. */
+    bool is_joined; /* The last known result of raft_group_joined. */
+    struct metadata_log_options options;
     uint32_t voters[PARTITION_REPLICAS_MAX];
     void (*opened)(void *data, int status, const char *message);
     bool is_open;
-    enum group0_reopening reopening;
-    struct raft_group *reopened; /* what is being closed or opened meanwhile */
+    enum metadata_log_reopening reopening;
+    struct raft_group *reopened; /* The Raft group that is being closed or opened during a reopen. */
     struct retry retry;
     struct env_timer timer;
     void (*closed)(void *data);
     void *closed_data;
 };
 
-/* A nonzero return: nothing was opened. Otherwise `opened` is called once, and group0_close is due even after
- * an error, if group0_is_open. A contradicted replica stays closed, with has_failed set. */
-int group0_open(struct group0 *g, const struct group0_options *options,
-                void (*opened)(void *data, int status, const char *message));
-/* Whether group0_close is due. */
-bool group0_is_open(const struct group0 *g);
-/* Its tables show everything that a leader has announced. */
-bool group0_caught_up(const struct group0 *g);
-/* False while this node knows nothing, or stands on a replaced disk and the tables do not show yet what there
- * was before it came. */
-bool group0_joined(struct group0 *g);
+/* Opens the metadata replica. If the return value is nonzero, nothing was opened. Otherwise `opened` is
+ * called exactly once; even if it reports an error, the caller must call metadata_log_close if
+ * metadata_log_is_open. A replica that a leader has contradicted stays closed, with has_failed set. */
+int metadata_log_open(struct group0 *g, const struct metadata_log_options *options,
+                      void (*opened)(void *data, int status, const char *message));
+/* Returns true if the caller must call metadata_log_close. */
+bool metadata_log_is_open(const struct group0 *g);
+/* Returns true if this node has applied every entry that the leader has announced as committed. */
+bool metadata_log_caught_up(const struct group0 *g);
+/* Returns true if the replica has joined its Raft group. It returns false while the replica is uninitialized,
+ * and on a replaced disk until the metadata includes everything that was committed before the node
+ * rejoined. */
+bool metadata_log_joined(struct group0 *g);
 /* Deletes the segments that the durable snapshot covers, except for the last 64 MiB of the log. Does nothing
- * below FEATURE_METADATA_TRIMMING. Cheap; must not be called from inside a callback of the replica. */
-void group0_trim(struct group0 *g);
-/* Outstanding proposals complete first. */
-void group0_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data);
-/* After closing: frees the tables. */
-void group0_release(struct group0 *g);
+ * below FEATURE_METADATA_TRIMMING. The call is cheap, but must not be made from a callback of the replica. */
+void metadata_log_trim(struct group0 *g);
+/* Closes the replica. Outstanding proposals complete before `closed` is called. */
+void metadata_log_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data);
+/* Frees the metadata. Call it after the replica is closed. */
+void metadata_log_release(struct group0 *g);
 
-/* One command on its way. The struct stays in place until the callback. */
-struct group0_proposal {
+/* A proposed metadata command. The caller must keep the struct in place until the callback. */
+struct metadata_log_proposal {
     void *data;
-    int result;                /* what metadata_apply said */
-    uint64_t version;          /* of the tables after it */
-    int64_t first_producer_id; /* the table's next id before it: the begin of a range that it reserved */
-    /* status 0: committed and applied, see `result`; else the outcome is unknown. */
-    void (*cb)(struct group0_proposal *p, int status); /* private from here */
+    int result;       /* The return value of metadata_apply for this command. */
+    uint64_t version; /* The metadata version after the command was applied. */
+    /* The next free producer id before the command was applied. For an allocation, this is the first id of
+     * the reserved block. */
+    int64_t first_producer_id;
+    /* Status 0 means that the command was committed and applied; `result` then holds its result. Any other
+     * status means that the outcome is unknown. */
+    void (*cb)(struct metadata_log_proposal *p, int status); /* The following fields are private. */
     struct queue node;
     struct proposal proposal;
     uint64_t term;
     bool applied;
 };
 
-/* A nonzero return: not proposed, no callback. ERR_UNSUPPORTED: the command needs a higher feature level. */
-int group0_propose(struct group0 *g, struct group0_proposal *p, const Flotilla__MetadataCommand *command,
-                   void (*cb)(struct group0_proposal *p, int status));
+/* Proposes a command. If the return value is nonzero, nothing was proposed and `cb` is not called.
+ * ERR_UNSUPPORTED means that the command needs a higher feature level. */
+int metadata_log_propose(struct group0 *g, struct metadata_log_proposal *p,
+                         const Flotilla__MetadataCommand *command,
+                         void (*cb)(struct metadata_log_proposal *p, int status));
 
 #endif

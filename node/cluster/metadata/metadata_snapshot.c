@@ -1,4 +1,5 @@
-/* The tables as one MetadataSnapshot message, in a fixed order, so that equal tables give equal bytes. */
+/* Encodes and decodes the metadata as one MetadataSnapshot message. The order of the records is fixed, so
+ * equal metadata produces equal bytes. */
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/node_listeners.h"
@@ -6,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Level 1 is omitted, so that a snapshot at level 1 has the same bytes as one from a binary of level 1. */
+/* Returns 0 for level 1, which omits the field. A snapshot at level 1 thus has the same bytes as one written
+ * by a level 1 binary. */
 static uint32_t encode_level(uint32_t level)
 {
     return level == FEATURE_BASE ? 0 : level;
@@ -29,7 +31,7 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->max_feature_level = encode_level(node->feature_levels.max);
 }
 
-/* The message structs of one topic, which point into the tables. */
+/* The protobuf structs for one topic. They point into the metadata. */
 struct topic_pack {
     Flotilla__TopicRecord record;
     Flotilla__PartitionRecord *partitions;
@@ -147,7 +149,8 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     free(nodes);
 }
 
-/* Ids stand in name order here, not in the order of creation: only that they are used once can be checked. */
+/* Checks that the topic's Raft group ids are valid and unused. Their order across topics cannot be checked,
+ * because a snapshot sorts topics by name and not by creation. */
 static int check_group_ids(const struct metadata *m, const Flotilla__TopicRecord *topic)
 {
     for (size_t i = 0; i < topic->n_partitions; i++) {

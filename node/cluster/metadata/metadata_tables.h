@@ -1,5 +1,5 @@
-/* The tables behind metadata.h, for the files that fill them: metadata.c (lookups), metadata_apply.c
- * (commands) and metadata_snapshot.c. */
+/* The private data structures behind metadata.h. They are shared by metadata.c (storage and lookups),
+ * metadata_apply.c (commands), metadata_snapshot.c and topic_settings.c. */
 #ifndef CLUSTER_METADATA_METADATA_TABLES_H
 #define CLUSTER_METADATA_METADATA_TABLES_H
 
@@ -24,46 +24,51 @@ struct group_entry {
     UT_hash_handle by_group;
 };
 
-/* The source of a new topic's inherited_producer_ids. A hash collision or an overflow of the list can only
- * make that value too high, which relaxes a check and never rejects a producer. */
+/* Recently deleted topics, from which a new topic of the same name gets its inherited_producer_ids. A hash
+ * collision or an overflow of the list can only make that value too high, which relaxes a check and never
+ * rejects a producer. */
 struct deleted_topics {
     struct deleted_topic {
         uint32_t name_hash;
         int64_t next_producer_id;
-    } list[DELETED_TOPICS_MAX]; /* oldest first */
+    } list[DELETED_TOPICS_MAX]; /* Sorted from oldest to newest. */
     size_t count;
-    int64_t inherited_producer_ids; /* for all names: of the last entry that was dropped from the list */
+    /* The value for names that are not in the list. It comes from the last entry that was evicted. */
+    int64_t inherited_producer_ids;
 };
 
 struct metadata {
     uint64_t version;
     uint32_t feature_level;
-    uint64_t deleted;       /* the version in which topics were last deleted, or a later one */
-    uint64_t next_group_id; /* all ids ever used are below it */
+    /* The version in which a topic was last deleted. It is higher after a snapshot restore. */
+    uint64_t deleted;
+    uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */
     int64_t next_producer_id;
     struct deleted_topics deleted_topics;
-    struct node_meta **nodes; /* in id order */
+    struct node_meta **nodes; /* Sorted by id. */
     size_t node_count;
-    struct topic_entry **topics; /* in name order */
+    struct topic_entry **topics; /* Sorted by name. */
     size_t topic_count;
     size_t partition_count;
     struct topic_entry *topics_by_id;
     struct group_entry *groups;
 };
 
-/* Empties the tables, keeps the struct. */
+/* Frees all nodes and topics, and resets `m` to its initial state. */
 void tables_clear(struct metadata *m);
 
-/* Adds or replaces; keeps the draining flag of a known node when `keep_draining`. */
+/* Adds or replaces a node. If `keep_draining` is true, an existing node keeps its draining flag. Returns 0 or
+ * ERR_INVALID_ARGUMENT. */
 int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool keep_draining);
 struct node_meta *tables_node(const struct metadata *m, uint32_t id);
 struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id, size_t size);
 
-/* Checks everything about a new topic except the freshness of its group ids, and adds it. On an error nothing
- * changed. */
+/* Validates a new topic and adds it. The caller must check that its Raft group ids are unused. On an error,
+ * nothing is changed. */
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic);
-/* Replicas known, distinct and not too many; indexes from `first_index` on; the cluster's bound. */
+/* Validates new partitions: their indexes must be consecutive from `first_index`, their replicas must be
+ * distinct known nodes, and all partition and replica limits must hold. Returns 0 or an error. */
 int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord *const *records, size_t count,
                             size_t first_index);
 void tables_note_change(const struct metadata *m, struct topic_entry *topic);
@@ -71,9 +76,9 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
 bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);
 
-/* A topic's own settings: a sorted list of names and values with the effective configuration beside it. A
- * known key with a value that is not allowed is refused; a key that this version does not know is kept as
- * text, so that nodes of different versions have the same tables. */
+/* Stores a setting in the topic's sorted list and updates the effective configuration. Returns
+ * ERR_INVALID_CONFIG for an invalid value. A key that this version does not know is stored as text, so that
+ * nodes of different versions keep identical metadata. */
 int settings_set(struct topic_meta *topic, const char *name, const char *value);
 void settings_reset(struct topic_meta *topic, const char *name);
 void settings_copy(struct topic_meta *to, const struct topic_meta *from);

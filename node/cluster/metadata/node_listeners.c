@@ -1,3 +1,4 @@
+/* Encodes, validates, decodes and compares the listeners in a node's metadata record. */
 #include "node/cluster/metadata/node_listeners.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"

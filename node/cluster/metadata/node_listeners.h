@@ -1,4 +1,4 @@
-/* The listeners in a node's metadata record: conversion between `struct endpoint` and protobuf. */
+/* Converts the listeners in a node's metadata record between `struct endpoint` and protobuf. */
 #ifndef CLUSTER_METADATA_NODE_LISTENERS_H
 #define CLUSTER_METADATA_NODE_LISTENERS_H
 

@@ -1,3 +1,4 @@
+/* The table of topic settings, with their parsers and list operations. */
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -9,9 +10,9 @@
 #include <string.h>
 #include <strings.h>
 
-/* ---- text ---- */
+/* ---- tokens and lists ---- */
 
-/* A value or a list item without the white space around it, which Kafka ignores. Not terminated. */
+/* A value or list item without the surrounding white space, which Kafka ignores. It is not NUL-terminated. */
 struct token {
     const char *data;
     size_t size;
@@ -181,7 +182,7 @@ static const char *parse_format_version(const char *text, int64_t *value)
     return is_version ? NULL : "not a Kafka version such as 3.0-IV1";
 }
 
-/* ---- the table ---- */
+/* ---- the table of settings ---- */
 
 #define LONG_MAX_TEXT       "9223372036854775807"
 #define BOOLEAN(text)       .type = TOPIC_CONFIG_BOOLEAN, .default_value = (text), .max = true
@@ -194,9 +195,9 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define FIELD(member)                                                                                        \
     .field_offset = offsetof(struct topic_config, member),                                                   \
     .field_size = sizeof(((struct topic_config *)0)->member)
-#define OBEYED(member, text) FIELD(member), .support = TOPIC_CONFIG_OBEYED, .help = (text)
-#define NO_EFFECT(reason)    .support = TOPIC_CONFIG_NO_EFFECT, .help = "No effect: " reason
-#define UNLISTED(reason)     .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
+#define SUPPORTED(member, text) FIELD(member), .support = TOPIC_CONFIG_OBEYED, .help = (text)
+#define NO_EFFECT(reason)       .support = TOPIC_CONFIG_NO_EFFECT, .help = "No effect: " reason
+#define UNLISTED(reason)        .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
 
 #define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
 #define NO_COMPACTION     "there is no log compaction"
@@ -208,16 +209,16 @@ static const char *parse_format_version(const char *text, int64_t *value)
 /* A committed metadata command is validated again whenever it is applied, so a range must never shrink. */
 static const struct topic_config_key keys[] = {
     {"cleanup.policy", "log.cleanup.policy", PARSED(LIST, "delete", parse_cleanup_policy),
-     OBEYED(cleanup_delete, "delete: retention.ms and retention.bytes apply; empty: records are kept")},
+     SUPPORTED(cleanup_delete, "delete: retention.ms and retention.bytes apply; empty: records are kept")},
     {"compression.gzip.level", "compression.gzip.level", INT("-1", -1, 9), .parse = parse_gzip_level,
-     OBEYED(gzip_level, "Level for compression.type=gzip: 1 to 9, or -1 for the default of zlib")},
+     SUPPORTED(gzip_level, "Level for compression.type=gzip: 1 to 9, or -1 for the default of zlib")},
     {"compression.lz4.level", "compression.lz4.level", INT("9", 1, 17),
-     OBEYED(lz4_level, "Level for compression.type=lz4: 1 to 17; 9 selects the fast compressor")},
+     SUPPORTED(lz4_level, "Level for compression.type=lz4: 1 to 17; 9 selects the fast compressor")},
     {"compression.type", "compression.type", PARSED(STRING, "producer", parse_compression),
-     OBEYED(compression,
-            "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
+     SUPPORTED(compression,
+               "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
     {"compression.zstd.level", "compression.zstd.level", INT("3", -131072, 22),
-     OBEYED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
+     SUPPORTED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
     {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0), NO_EFFECT(NO_COMPACTION)},
     {"file.delete.delay.ms", "log.segment.delete.delay.ms", LONG("60000", 0),
      NO_EFFECT("a segment is deleted as soon as it is no longer needed")},
@@ -234,44 +235,45 @@ static const struct topic_config_key keys[] = {
     {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", LONG(LONG_MAX_TEXT, 1),
      FIELD(max_compaction_lag_ms), NO_EFFECT(NO_COMPACTION)},
     {"max.message.bytes", "message.max.bytes", INT("1048588", 0, INT32_MAX),
-     OBEYED(max_message_bytes,
-            "Largest record batch, after compression; values above 67108864 act as 67108864")},
+     SUPPORTED(max_message_bytes,
+               "Largest record batch, after compression; values above 67108864 act as 67108864")},
     {"message.downconversion.enable", NULL, BOOLEAN("true"), UNLISTED(ONE_FORMAT)},
     {"message.format.version", NULL, PARSED(STRING, "3.0-IV1", parse_format_version), UNLISTED(ONE_FORMAT)},
     {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", LONG("3600000", 0),
-     OBEYED(timestamp_after_max_ms, "How far a CreateTime timestamp may be ahead of the broker's time")},
+     SUPPORTED(timestamp_after_max_ms, "How far a CreateTime timestamp may be ahead of the broker's time")},
     {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", LONG(LONG_MAX_TEXT, 0),
-     OBEYED(timestamp_before_max_ms, "How far a CreateTime timestamp may be behind the broker's time")},
+     SUPPORTED(timestamp_before_max_ms, "How far a CreateTime timestamp may be behind the broker's time")},
     {"message.timestamp.difference.max.ms", NULL, LONG(LONG_MAX_TEXT, INT64_MAX),
      .range_reason = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
      UNLISTED("replaced by message.timestamp.before.max.ms and message.timestamp.after.max.ms")},
     {"message.timestamp.type", "log.message.timestamp.type",
      PARSED(STRING, "CreateTime", parse_timestamp_type),
-     OBEYED(log_append_time, "Source of record timestamps: CreateTime (producer) or LogAppendTime (leader)")},
+     SUPPORTED(log_append_time,
+               "Source of record timestamps: CreateTime (producer) or LogAppendTime (leader)")},
     {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", PARSED(RATIO, "0.5", parse_ratio),
      NO_EFFECT(NO_COMPACTION)},
     {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", LONG("0", 0), FIELD(min_compaction_lag_ms),
      NO_EFFECT(NO_COMPACTION)},
     {"min.insync.replicas", "min.insync.replicas", INT("1", 1, INT32_MAX),
-     OBEYED(min_insync_replicas,
-            "In-sync replicas required for acks=all, at most all; a majority always is")},
+     SUPPORTED(min_insync_replicas, "In-sync replicas required for acks=all, capped at the replica count; a "
+                                    "majority is always required")},
     {"preallocate", "log.preallocate", BOOLEAN("false"),
      NO_EFFECT("segments are always preallocated in steps")},
     {"remote.log.copy.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
     {"remote.log.delete.on.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
     {"remote.storage.enable", NULL, FALSE_ONLY(NO_REMOTE_STORAGE), NO_EFFECT("only false is allowed")},
     {"retention.bytes", "log.retention.bytes", LONG("-1", INT64_MIN),
-     OBEYED(retention_bytes,
-            "Size of a partition above which its oldest segments are deleted; -1: no limit")},
+     SUPPORTED(retention_bytes,
+               "Size of a partition above which its oldest segments are deleted; -1: no limit")},
     {"retention.ms", "log.retention.ms", LONG("604800000", -1),
-     OBEYED(retention_ms, "Age at which records are deleted; -1: no limit")},
+     SUPPORTED(retention_ms, "Age at which records are deleted; -1: no limit")},
     {"segment.bytes", "log.segment.bytes", INT("268435456", 65536, INT32_MAX),
-     OBEYED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
+     SUPPORTED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
     {"segment.index.bytes", "log.index.size.max.bytes", INT("10485760", 4, INT32_MAX), NO_EFFECT(OWN_INDEX)},
     {"segment.jitter.ms", "log.roll.jitter.ms", LONG("0", 0),
      NO_EFFECT("segments roll at exactly segment.ms")},
     {"segment.ms", "log.roll.ms", LONG("604800000", 1),
-     OBEYED(segment_ms, "Age at which a new segment file is started")},
+     SUPPORTED(segment_ms, "Age at which a new segment file is started")},
     {"unclean.leader.election.enable", "unclean.leader.election.enable",
      FALSE_ONLY("a replica that lacks acknowledged records never becomes leader"),
      NO_EFFECT("only false is allowed")},
@@ -399,7 +401,7 @@ bool topic_config_equal(const struct topic_config *a, const struct topic_config 
 
 int topic_config_compression_level(const struct topic_config *config)
 {
-    /* Kafka's numbers for the default of the codec, which is 0 for codec_compress. */
+    /* Kafka uses these numbers for the codec's default level, whereas codec_compress uses 0. */
     enum { GZIP_DEFAULT = -1, LZ4_DEFAULT = 9 };
     switch (config->compression) {
     case BATCH_GZIP:

@@ -1,10 +1,12 @@
+/* Stores a topic's explicit settings as text, sorted by name, and keeps its parsed configuration in sync with
+ * them. */
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
 
-/* Where the name stands, or where it would be inserted. */
+/* Returns the setting's index in topic->config_names, or the index at which to insert it. */
 static size_t position(const struct topic_meta *topic, const char *name, bool *found)
 {
     size_t i = 0;
@@ -63,7 +65,7 @@ static void recompute(struct topic_meta *topic)
     char reason[256];
     topic_config_defaults(&topic->config);
     for (size_t i = 0; i < topic->config_count; i++) {
-        /* Fails for keys of a newer version only, which have no effect here. */
+        /* This fails only for keys from a newer version, which this binary ignores. */
         (void)topic_config_set(&topic->config, topic->config_names[i], topic->config_values[i], reason,
                                sizeof reason);
     }

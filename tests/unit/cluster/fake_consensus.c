@@ -1,3 +1,4 @@
+/* Implements the in-memory consensus, RPC, journal and data directory of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
 #include "node/base/memory.h"
 #include <setjmp.h>
@@ -44,14 +45,14 @@ static const struct env_ops env_operations = {
     .random_bytes = random_bytes,
 };
 
-void fake_world_turn(struct fake_world *w)
+void fake_world_step(struct fake_world *w)
 {
     if (env_has_deferred(&w->env.env)) {
         env_run_deferred(&w->env.env);
         return;
     }
     uint64_t next = timer_heap_next(&w->env.env.timers);
-    assert_true(next != UINT64_MAX); /* nothing could ever happen again */
+    assert_true(next != UINT64_MAX); /* With no task and no timer, the test would hang. */
     w->env.now_ns = next > w->env.now_ns ? next : w->env.now_ns;
     (void)timer_heap_run(&w->env.env.timers, w->env.now_ns);
 }
@@ -60,12 +61,12 @@ void fake_world_run(struct fake_world *w, uint64_t ms)
 {
     uint64_t end = w->env.now_ns + ms * 1000000;
     while (env_has_deferred(&w->env.env) || timer_heap_next(&w->env.env.timers) <= end) {
-        fake_world_turn(w);
+        fake_world_step(w);
     }
     w->env.now_ns = end;
 }
 
-/* ---- the world ---- */
+/* ---- nodes and elections ---- */
 
 void fake_world_init(struct fake_world *w, unsigned nodes)
 {
@@ -143,7 +144,7 @@ static void lose_uncommitted(struct fake_world *w)
     }
 }
 
-static void tell_group0(struct fake_world *w)
+static void notify_metadata_roles(struct fake_world *w)
 {
     struct fake_leader *leader = leader_of(w, METADATA_GROUP_ID);
     for (unsigned i = 0; i < w->node_count; i++) {
@@ -164,7 +165,7 @@ void fake_world_elect(struct fake_world *w, uint64_t raft_group_id, uint32_t nod
     if (raft_group_id == METADATA_GROUP_ID) {
         lose_uncommitted(w);
         fake_world_commit(w);
-        tell_group0(w);
+        notify_metadata_roles(w);
     }
     for (unsigned i = 0; i < w->node_count; i++) {
         if (w->nodes[i].cluster != NULL && w->nodes[i].is_up) {
@@ -222,7 +223,7 @@ void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up)
     fake_world_commit(w);
 }
 
-/* ---- group 0's log ---- */
+/* ---- the metadata log ---- */
 
 static void apply_next(struct fake_world *w, struct raft_group *g)
 {
@@ -269,18 +270,18 @@ void fake_world_reload(struct fake_world *w, uint32_t node_id)
 
 void fake_world_join(struct fake_world *w)
 {
-    struct raft_group *g = fake_node(w, w->newcomer_node)->group0;
-    w->newcomer_node = 0;
+    struct raft_group *g = fake_node(w, w->wiped_node)->group0;
+    w->wiped_node = 0;
     g->callbacks->joined(g->data);
 }
 
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status)
 {
     struct raft_group *g = fake_node(w, node_id)->group0;
-    g->callbacks->failed(g->data, status, "as the test has it");
+    g->callbacks->failed(g->data, status, "injected by the test");
 }
 
-/* ---- groups ---- */
+/* ---- Raft groups ---- */
 
 struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,
                                      const struct partition_meta *partition)
@@ -299,7 +300,7 @@ static void end_transfer(struct raft_group *g, int status)
     if (g->transferred != NULL) {
         void (*cb)(void *data, int status) = g->transferred;
         g->transferred = NULL;
-        g->world->transfers_at_once--;
+        g->world->transfers_in_flight--;
         env_task_cancel(&g->world->env.env, &g->transfer_task);
         cb(g->transfer_data, status);
     }
@@ -319,13 +320,13 @@ static void on_opened(struct env_task *task)
     g->opened = NULL;
     if (g->world->fail_opens > 0) {
         g->world->fail_opens--;
-        opened(g->data, g, ERR_NO_SPACE, "as the test has it");
+        opened(g->data, g, ERR_NO_SPACE, "injected by the test");
         return;
     }
     assert_int_equal(g->callbacks->restore(g->data, NULL, 0, 0), 0);
     opened(g->data, g, 0, "");
     fake_world_commit(g->world);
-    tell_group0(g->world);
+    notify_metadata_roles(g->world);
 }
 
 int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
@@ -416,7 +417,7 @@ uint64_t raft_group_applied_index(const struct raft_group *g)
 
 bool raft_group_joined(const struct raft_group *g)
 {
-    return g->world->newcomer_node != g->node_id;
+    return g->world->wiped_node != g->node_id;
 }
 
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size)
@@ -491,8 +492,9 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
     }
     struct fake_world *w = g->world;
     w->transfers++;
-    w->transfers_at_once++;
-    w->transfers_most = w->transfers_at_once > w->transfers_most ? w->transfers_at_once : w->transfers_most;
+    w->transfers_in_flight++;
+    w->transfers_peak =
+        w->transfers_in_flight > w->transfers_peak ? w->transfers_in_flight : w->transfers_peak;
     g->transfer_target = node_id;
     g->transferred = cb;
     g->transfer_data = data;
@@ -551,35 +553,36 @@ void consensus_forget_deleted(struct consensus *c,
     struct fake_world *w = c->world;
     for (unsigned i = 0; i < w->leader_count; i++) {
         if (is_deleted(data, w->leaders[i].raft_group_id)) {
-            c->forgotten = w->leaders[i].raft_group_id;
+            c->evicted = w->leaders[i].raft_group_id;
         }
     }
 }
 
 /* ---- forwarding ---- */
 
-/* Refers to its request by ticket, because the request may time out before the response. */
+/* An incoming call. It refers to its request by ticket, because the request may time out before the
+ * response. */
 struct rpc_call {
     struct fake_world *world;
     uint64_t ticket;
 };
 
-static void on_forward_answered(struct env_task *task)
+static void on_forward_responded(struct env_task *task)
 {
     struct fake_forward *f = container_of(task, struct fake_forward, task);
     struct fake_world *w = f->world;
     struct rpc_request *req = f->req;
-    struct bytes answer = f->bytes;
+    struct bytes reply = f->bytes;
     int status = f->status;
     bytes_init(&f->bytes);
     forward_free(f);
-    if (w->lose_answers > 0) {
-        w->lose_answers--;
+    if (w->lose_responses > 0) {
+        w->lose_responses--;
         req->cb(req, ERR_CONNECTION_LOST, &(struct rpc_received){0});
     } else {
-        req->cb(req, status, &(struct rpc_received){.header = answer.data, .header_size = answer.size});
+        req->cb(req, status, &(struct rpc_received){.header = reply.data, .header_size = reply.size});
     }
-    bytes_close(&answer);
+    bytes_close(&reply);
 }
 
 static void on_forward_timeout(struct env_timer *timer)
@@ -599,7 +602,7 @@ static void on_forward_arrived(struct env_task *task)
     if (f->world->lose_requests > 0 || to->rpc.handler == NULL) {
         f->world->lose_requests -= f->world->lose_requests > 0 ? 1 : 0;
         f->status = ERR_CONNECTION_LOST;
-        env_defer(&f->world->env.env, &f->task, on_forward_answered);
+        env_defer(&f->world->env.env, &f->task, on_forward_responded);
     } else {
         struct rpc_call *call = memory_alloc(sizeof *call);
         *call = (struct rpc_call){f->world, f->ticket};
@@ -661,33 +664,33 @@ void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)
     QUEUE_FOREACH (node, &w->forwards) {
         struct fake_forward *f = QUEUE_ENTRY(node, struct fake_forward, node);
         if (f->ticket == ticket) {
-            assert_false(f->is_answered);
-            f->is_answered = true;
+            assert_false(f->has_response);
+            f->has_response = true;
             f->status = status;
             append_header(&f->bytes, body);
-            env_defer(&w->env.env, &f->task, on_forward_answered);
+            env_defer(&w->env.env, &f->task, on_forward_responded);
             return;
         }
     }
 }
 
-/* ---- journal and data directory: the node itself is handed in as both ---- */
+/* ---- Journal and data directory. Both pointers are really the node's struct consensus. ---- */
 
 void journal_get(const struct journal *j, uint64_t group, struct journal_group *state)
 {
     const struct consensus *node = (const struct consensus *)j;
     *state = (struct journal_group){0};
-    for (unsigned i = 0; i < node->emptied_count; i++) {
-        state->damaged = state->emptied |= node->emptied[i] == group;
+    for (unsigned i = 0; i < node->wiped_count; i++) {
+        state->damaged = state->emptied |= node->wiped[i] == group;
     }
 }
 
 uint64_t journal_put_emptied(struct journal *j, uint64_t group)
 {
     struct consensus *node = (struct consensus *)j;
-    assert_true(node->emptied_count < FAKE_DISK_MAX);
-    node->emptied[node->emptied_count++] = group;
-    return node->emptied_count;
+    assert_true(node->wiped_count < FAKE_DISK_MAX);
+    node->wiped[node->wiped_count++] = group;
+    return node->wiped_count;
 }
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)

@@ -1,7 +1,7 @@
-/* A whole cluster's consensus in memory, on a clock of its own: stands in for node/consensus, node/rpc, the
- * journal and the data directory, so that the cluster room can be driven step by step. Who leads, who lives
- * and what gets lost is the test's word; group 0 has one shared log that commits at once unless it is held.
- */
+/* An in-memory replacement for node/consensus, node/rpc, the journal and the data directory of all nodes,
+ * with a simulated clock. It lets a test drive the cluster module step by step. The test decides which nodes
+ * lead, which are up, and which messages are lost. The nodes share one metadata log, which commits
+ * immediately unless `hold_commits` is set. */
 #ifndef UNIT_CLUSTER_FAKE_CONSENSUS_H
 #define UNIT_CLUSTER_FAKE_CONSENSUS_H
 
@@ -16,14 +16,14 @@ struct fake_env {
     uint64_t random_state;
 };
 
-/* One replica of a group on one node. */
+/* One replica of a Raft group on one node. */
 struct raft_group {
     struct fake_world *world;
     uint32_t node_id;
     uint64_t id;
     uint32_t replicas[PARTITION_REPLICAS_MAX];
     unsigned replica_count;
-    uint64_t applied; /* of group 0 */
+    uint64_t applied; /* Number of applied entries; used only for the metadata log. */
     const struct raft_group_callbacks *callbacks;
     void *data;
     struct env_task task;
@@ -61,11 +61,11 @@ struct consensus {
     bool is_up;
     struct cluster *cluster;
     struct raft_group *group0;
-    uint64_t disk[FAKE_DISK_MAX]; /* group directories that lie there */
+    uint64_t disk[FAKE_DISK_MAX]; /* The Raft groups that have a directory on this node. */
     unsigned disk_count;
-    uint64_t emptied[FAKE_DISK_MAX]; /* groups that were marked so in the journal */
-    unsigned emptied_count;
-    uint64_t forgotten; /* the last deleted group whose leader was */
+    uint64_t wiped[FAKE_DISK_MAX]; /* The Raft groups that are marked as wiped in the journal. */
+    unsigned wiped_count;
+    uint64_t evicted; /* The last deleted Raft group whose leader entry was evicted. */
 };
 
 struct fake_forward {
@@ -76,7 +76,7 @@ struct fake_forward {
     uint32_t to;
     uint64_t ticket;
     struct bytes bytes;
-    bool is_answered;
+    bool has_response;
     int status;
     struct env_task task;
     struct env_timer timer;
@@ -84,26 +84,26 @@ struct fake_forward {
 
 struct fake_world {
     struct fake_env env;
-    struct consensus nodes[FAKE_NODES_MAX]; /* ids 1, 2, ... */
+    struct consensus nodes[FAKE_NODES_MAX]; /* Node i has id i + 1. */
     unsigned node_count;
     struct fake_leader leaders[FAKE_GROUPS_MAX];
     unsigned leader_count;
-    struct fake_entry log[FAKE_LOG_MAX]; /* of group 0 */
+    struct fake_entry log[FAKE_LOG_MAX]; /* The shared metadata log. */
     uint64_t last;
     uint64_t committed;
     bool hold_commits;
-    uint32_t held_node;    /* does not apply */
-    unsigned lose_answers; /* of forwarded requests, after they have been served */
+    uint32_t held_node;      /* Id of a node that does not apply committed entries. */
+    unsigned lose_responses; /* Number of upcoming controller responses to drop. */
     unsigned lose_requests;
-    unsigned transfers_at_once; /* under way now, and the most ever */
-    unsigned transfers_most;
+    unsigned transfers_in_flight; /* Number of leadership transfers currently in flight. */
+    unsigned transfers_peak;
     unsigned transfers;
-    uint32_t lagging_node;     /* in sync with nobody */
-    uint32_t full_node;        /* its disk has no room */
-    uint32_t electing_node;    /* its replicas don't know their leaders */
-    uint32_t catching_up_node; /* its replicas are sent files */
-    uint32_t newcomer_node;    /* stands on a replaced disk */
-    unsigned fail_opens;       /* of group 0, so many times */
+    uint32_t lagging_node;     /* Id of a node whose replicas are all out of sync. */
+    uint32_t full_node;        /* Id of a node whose disk is full. */
+    uint32_t electing_node;    /* Id of a node whose replicas do not know their leaders. */
+    uint32_t catching_up_node; /* Id of a node whose replicas are receiving segment files. */
+    uint32_t wiped_node;       /* Id of a node that has a replaced disk and has not rejoined yet. */
+    unsigned fail_opens;       /* Number of upcoming attempts to open the metadata log that fail. */
     struct env_task commit_task;
     struct queue forwards;
     uint64_t next_ticket;
@@ -113,22 +113,24 @@ void fake_world_init(struct fake_world *w, unsigned nodes);
 void fake_world_close(struct fake_world *w);
 struct consensus *fake_node(struct fake_world *w, uint32_t node_id);
 
-/* Runs what is deferred; when nothing is, goes on to the next timer. */
-void fake_world_turn(struct fake_world *w);
-/* Runs for this long. */
+/* Runs the deferred tasks. If there are none, advances the clock to the next timer and fires it. */
+void fake_world_step(struct fake_world *w);
+/* Runs the loop for `ms` milliseconds of simulated time. */
 void fake_world_run(struct fake_world *w, uint64_t ms);
 
-/* Makes `node_id` the leader in a new term; 0: nobody leads. Uncommitted entries of group 0 are lost. */
+/* Makes `node_id` the leader in a new term; 0 leaves the group without a leader. An election in the metadata
+ * log discards its uncommitted entries. */
 void fake_world_elect(struct fake_world *w, uint64_t raft_group_id, uint32_t node_id);
 uint32_t fake_world_leader(const struct fake_world *w, uint64_t raft_group_id);
-/* A dead node leads nothing and answers nobody, but its objects stay. */
+/* Marks a node as up or down. A node that is down loses its leaderships and is unreachable, but keeps its
+ * state. */
 void fake_world_set_up(struct fake_world *w, uint32_t node_id, bool up);
 void fake_world_commit(struct fake_world *w);
-/* The node's metadata group loads its core again: the tables begin anew. */
+/* Restores the node's metadata replica from an empty snapshot, so that it replays the whole log. */
 void fake_world_reload(struct fake_world *w, uint32_t node_id);
-/* All that there was before the newcomer came is in its tables. */
+/* Reports to `wiped_node` that it has rejoined the metadata log. */
 void fake_world_join(struct fake_world *w);
-/* It stops, as the core does. */
+/* Fails the node's metadata replica with `status`. */
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status);
 
 struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,

@@ -1,3 +1,4 @@
+/* Implements the three-node test fixture of fixture.h. */
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/base/memory.h"

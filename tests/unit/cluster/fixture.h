@@ -1,5 +1,5 @@
-/* Three nodes' cluster objects over a consensus in memory (fake_consensus.h), with replicas that only note
- * what they are told. */
+/* A test fixture with three cluster objects on the in-memory consensus (fake_consensus.h). Its replicas only
+ * record the calls that they receive. */
 #ifndef TESTS_UNIT_CLUSTER_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_FIXTURE_H
 
@@ -12,7 +12,7 @@
 
 #include "tests/unit/cluster/fake_consensus.h"
 
-enum { NODES = 3, OFFSETS_PARTITIONS = 4, TURNS_MAX = 200000 };
+enum { NODES = 3, OFFSETS_PARTITIONS = 4, STEPS_MAX = 200000 };
 
 struct running {
     uint64_t raft_group_id;
@@ -33,7 +33,7 @@ struct test_node {
     bool hold_starts;
     uint64_t held[FAKE_GROUPS_MAX];
     unsigned held_count;
-    int fail_starts; /* how many */
+    int fail_starts; /* Number of upcoming replica starts that fail. */
     uint64_t erased[FAKE_GROUPS_MAX];
     unsigned erased_count;
 };
@@ -45,15 +45,15 @@ struct fixture {
 
 #define RUN_UNTIL(f, condition)                                                                              \
     do {                                                                                                     \
-        unsigned run_until_turns_ = 0;                                                                       \
+        unsigned run_until_steps_ = 0;                                                                       \
         while (!(condition)) {                                                                               \
-            assert_true(run_until_turns_ < TURNS_MAX);                                                       \
-            run_until_turns_++;                                                                              \
-            fake_world_turn(&(f)->world);                                                                    \
+            assert_true(run_until_steps_ < STEPS_MAX);                                                       \
+            run_until_steps_++;                                                                              \
+            fake_world_step(&(f)->world);                                                                    \
         }                                                                                                    \
     } while (0)
 
-/* NULL when this node runs no replica of the group. */
+/* Returns the node's running replica of the Raft group, or NULL if there is none. */
 struct running *find_running(struct test_node *n, uint64_t raft_group_id);
 bool was_erased(const struct test_node *n, uint64_t raft_group_id);
 
@@ -62,9 +62,10 @@ void start_node(struct fixture *f, uint32_t id);
 void close_node(struct fixture *f, uint32_t id);
 bool all_ready(struct fixture *f);
 
-/* For cmocka: a fixture with three ready nodes, node 2 being the controller, and its end. */
+/* The cmocka setup and teardown functions. fixture_open starts three nodes, makes node 2 the controller, and
+ * waits until all are ready. */
 int fixture_open(void **state);
-int fixture_begin(void **state); /* node 2 has just become it, and the tables are empty */
+int fixture_begin(void **state); /* Like fixture_open, but returns while the metadata is still empty. */
 int fixture_close(void **state);
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, fixture_open, fixture_close)
 
@@ -77,7 +78,7 @@ struct operation {
 
 void on_done(struct cluster_op *op);
 struct cluster *cluster_of(struct fixture *f, uint32_t id);
-/* Waits for the end, and gives the status. */
+/* Creates a topic through node `id`, waits for the operation to finish, and returns its status. */
 int create_on(struct fixture *f, uint32_t id, const char *name, uint32_t partitions, uint32_t replicas);
 const struct topic_meta *topic_on(struct fixture *f, uint32_t id, const char *name);
 bool everywhere(struct fixture *f, const char *name);

@@ -1,4 +1,4 @@
-/* Which time a node uses and when it may delete by age, for given clock readings. */
+/* Tests which time a node uses, and when it may delete data by age, for given clock readings. */
 #include "node/cluster/clock_check.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-static const int64_t epoch_ms = INT64_C(1767225600000); /* the true time at uptime 0 */
+static const int64_t epoch_ms = INT64_C(1767225600000); /* The true time at uptime 0. */
 static const int64_t minute_ms = 60 * 1000;
 static const int64_t days_ms = INT64_C(8) * 24 * 3600 * 1000;
 
@@ -35,7 +35,8 @@ static void update(struct node *n, int64_t error_ms)
     clock_check_update(&n->check, reading(n, error_ms));
 }
 
-/* With a local clock that is off by `error_ms`, the time to use is off by `time_error_ms`. */
+/* Asserts that a local clock error of `error_ms` yields `expected_state` and a time that is off by
+ * `time_error_ms`. */
 #define assert_verdict(n, error_ms, expected_state, time_error_ms)                                           \
     do {                                                                                                     \
         struct clock_verdict v = clock_check_verdict(&(n)->check, reading(n, error_ms));                     \
@@ -54,7 +55,7 @@ static struct node healthy_node(unsigned node_count)
     return n;
 }
 
-static void test_start_without_majority_is_unconfirmed(void **state)
+static void test_clock_at_start_without_majority_is_unconfirmed(void **state)
 {
     (void)state;
     struct node n = node_of(5);
@@ -76,7 +77,7 @@ static void test_local_step_is_detected_without_an_update(void **state)
     assert_verdict(&n, CLOCK_TOLERANCE_MS + 1, CLOCK_OUTVOTED, 0);
 }
 
-static void test_wrong_minority_of_peers_changes_nothing(void **state)
+static void test_clock_with_skewed_minority_of_peers_stays_trusted(void **state)
 {
     (void)state;
     struct node n = healthy_node(5);
@@ -106,7 +107,7 @@ static void test_two_nodes_that_disagree_keep_the_last_agreed_time(void **state)
     assert_verdict(&n, 0, CLOCK_DISPUTED, 0);
 }
 
-static void test_old_samples_confirm_nothing(void **state)
+static void test_clock_with_stale_samples_is_unconfirmed(void **state)
 {
     (void)state;
     struct node n = healthy_node(3);
@@ -115,7 +116,7 @@ static void test_old_samples_confirm_nothing(void **state)
     assert_verdict(&n, -days_ms, CLOCK_UNCONFIRMED, 0);
 }
 
-static void test_absurd_samples_are_ignored(void **state)
+static void test_out_of_range_samples_are_ignored(void **state)
 {
     (void)state;
     struct node n = node_of(3);
@@ -124,7 +125,7 @@ static void test_absurd_samples_are_ignored(void **state)
     assert_verdict(&n, 0, CLOCK_UNCONFIRMED, 0);
 }
 
-static void test_single_node_step_is_accepted_after_its_own_size(void **state)
+static void test_clock_step_on_single_node_is_accepted_after_equal_delay(void **state)
 {
     (void)state;
     for (int64_t step_ms = -minute_ms; step_ms <= minute_ms; step_ms += 2 * minute_ms) {
@@ -140,7 +141,7 @@ static void test_single_node_step_is_accepted_after_its_own_size(void **state)
     }
 }
 
-static void test_step_of_all_nodes_ends_when_it_is_undone(void **state)
+static void test_clock_step_on_all_nodes_when_reverted_restores_trust(void **state)
 {
     (void)state;
     struct node n = healthy_node(3);
@@ -153,7 +154,7 @@ static void test_step_of_all_nodes_ends_when_it_is_undone(void **state)
     assert_verdict(&n, 0, CLOCK_TRUSTED, 0);
 }
 
-static void test_gradual_correction_is_no_step(void **state)
+static void test_gradual_clock_correction_is_not_treated_as_step(void **state)
 {
     (void)state;
     struct node n = healthy_node(1);
@@ -167,16 +168,16 @@ static void test_gradual_correction_is_no_step(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_start_without_majority_is_unconfirmed),
+        cmocka_unit_test(test_clock_at_start_without_majority_is_unconfirmed),
         cmocka_unit_test(test_local_step_is_detected_without_an_update),
-        cmocka_unit_test(test_wrong_minority_of_peers_changes_nothing),
+        cmocka_unit_test(test_clock_with_skewed_minority_of_peers_stays_trusted),
         cmocka_unit_test(test_start_with_wrong_clock_uses_the_later_time_until_a_majority_agrees),
         cmocka_unit_test(test_two_nodes_that_disagree_keep_the_last_agreed_time),
-        cmocka_unit_test(test_old_samples_confirm_nothing),
-        cmocka_unit_test(test_absurd_samples_are_ignored),
-        cmocka_unit_test(test_single_node_step_is_accepted_after_its_own_size),
-        cmocka_unit_test(test_step_of_all_nodes_ends_when_it_is_undone),
-        cmocka_unit_test(test_gradual_correction_is_no_step),
+        cmocka_unit_test(test_clock_with_stale_samples_is_unconfirmed),
+        cmocka_unit_test(test_out_of_range_samples_are_ignored),
+        cmocka_unit_test(test_clock_step_on_single_node_is_accepted_after_equal_delay),
+        cmocka_unit_test(test_clock_step_on_all_nodes_when_reverted_restores_trust),
+        cmocka_unit_test(test_gradual_clock_correction_is_not_treated_as_step),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

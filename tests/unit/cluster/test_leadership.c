@@ -1,4 +1,5 @@
-/* Who leads what: leaders come home, nodes are drained, and hand over before they stop. */
+/* Tests the leadership policy: returning to preferred leaders, draining, and transfers before a planned
+ * stop. */
 #include "node/cluster/internal.h"
 #include "tests/unit/cluster/fixture.h"
 
@@ -11,7 +12,7 @@ static unsigned leads(struct fixture *f, uint32_t node_id)
     return count;
 }
 
-static void elect_heirs(struct fixture *f)
+static void elect_successors(struct fixture *f)
 {
     for (unsigned i = 0; i < f->world.leader_count; i++) {
         if (f->world.leaders[i].node_id == 0) {
@@ -20,30 +21,32 @@ static void elect_heirs(struct fixture *f)
     }
 }
 
-static void leaders_come_back_a_few_at_a_time(void **state)
+static void test_leadership_after_node_restart_returns_gradually(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 120, 3), 0);
     unsigned before = leads(f, 1);
     assert_in_range(before, 40, 43);
     fake_world_set_up(&f->world, 1, false);
-    elect_heirs(f);
+    elect_successors(f);
     fake_world_run(&f->world, 5000);
     assert_int_equal(leads(f, 1), 0);
-    f->world.transfers = 0; /* some went from the heirs that the test chose to the second in place */
-    f->world.transfers_most = 0;
+    /* Ignore the transfers from the leaders that the test elected to each partition's second replica. */
+    f->world.transfers = 0;
+    f->world.transfers_peak = 0;
     fake_world_set_up(&f->world, 1, true);
     fake_world_run(&f->world, 1500);
     assert_int_equal(f->world.transfers, 0);
     RUN_UNTIL(f, leads(f, 1) == before);
-    /* Two nodes gave back, each at most eight at once; and nothing moves any more. */
-    assert_in_range(f->world.transfers_most, 1, 16);
+    /* Each of the two other nodes ran at most eight transfers concurrently, and no further transfers
+     * follow. */
+    assert_in_range(f->world.transfers_peak, 1, 16);
     assert_int_equal(f->world.transfers, before);
     fake_world_run(&f->world, 10000);
     assert_int_equal(f->world.transfers, before);
 }
 
-static void a_draining_node_leads_nothing(void **state)
+static void test_draining_node_gives_up_leaderships(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 30, 3), 0);
@@ -52,7 +55,7 @@ static void a_draining_node_leads_nothing(void **state)
     cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, 10000, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
-    /* Its partition without another replica stays; group 0, which it led, does not. */
+    /* Node 2 keeps leading its single-replica partition, but gives up the metadata log. */
     assert_int_equal(o.op.still_leads, 1);
     assert_int_equal(leads(f, 2), 1);
     assert_int_not_equal(fake_world_leader(&f->world, METADATA_GROUP_ID), 2);
@@ -67,7 +70,7 @@ static void a_draining_node_leads_nothing(void **state)
     RUN_UNTIL(f, leads(f, 2) >= 10);
 }
 
-static void a_node_without_room_leads_nothing(void **state)
+static void test_node_with_full_disk_gives_up_leaderships(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 30, 3), 0);
@@ -80,16 +83,16 @@ static void a_node_without_room_leads_nothing(void **state)
     RUN_UNTIL(f, leads(f, 2) >= 10);
 }
 
-/* Nobody can produce for long without its metadata's, although every other partition may have room. */
-static void the_metadata_counts_among_what_has_no_room(void **state)
+/* The metadata replica must be counted: producers depend on it even if all partitions can still write. */
+static void test_disk_full_count_includes_metadata_replica(void **state)
 {
     struct fixture *f = *state;
-    assert_int_equal(readiness_without_room(cluster_of(f, 2)), 0);
+    assert_int_equal(readiness_disk_full(cluster_of(f, 2)), 0);
     f->world.full_node = 2;
-    assert_int_equal(readiness_without_room(cluster_of(f, 2)), f->nodes[1].running_count + 1);
+    assert_int_equal(readiness_disk_full(cluster_of(f, 2)), f->nodes[1].running_count + 1);
 }
 
-static void a_replica_that_lags_is_not_made_leader(void **state)
+static void test_lagging_replica_is_not_made_leader(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 12, 3), 0);
@@ -112,31 +115,31 @@ static void a_replica_that_lags_is_not_made_leader(void **state)
     RUN_UNTIL(f, leads(f, 3) >= 4);
 }
 
-static void on_handed_over(void *data, unsigned still_leads)
+static void on_transferred(void *data, unsigned still_leads)
 {
     *(unsigned *)data = still_leads;
 }
 
-static void hand_over_leaves_nothing_behind(void **state)
+static void test_planned_stop_transfers_all_leaderships(void **state)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
     assert_int_equal(create_on(f, 1, "t", 450, 3), 0);
     fake_world_run(&f->world, 5000);
     uint64_t begin = f->world.env.now_ns;
-    cluster_hand_over(cluster_of(f, 2), 5000, on_handed_over, &still_leads);
+    cluster_hand_over(cluster_of(f, 2), 5000, on_transferred, &still_leads);
     RUN_UNTIL(f, still_leads != UINT32_MAX);
     assert_int_equal(still_leads, 0);
     assert_int_equal(leads(f, 2), 0);
-    assert_in_range(f->world.transfers_most, 2, 64);
+    assert_in_range(f->world.transfers_peak, 2, 64);
     assert_true(f->world.env.now_ns - begin < 1000000000);
-    /* Nothing is handed back while the node closes. */
+    /* Leadership must not return to the node while it is closing. */
     fake_world_run(&f->world, 1900);
     assert_int_equal(leads(f, 2), 0);
 }
 
-/* A node that closes its files before its successors serve takes the disk from them; but not for ever. */
-static void hand_over_waits_until_the_new_leaders_serve(void **state)
+/* The node must not close its files while the new leaders need the disk to commit their first entries. */
+static void test_planned_stop_waits_until_new_leaders_are_ready(void **state)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
@@ -144,7 +147,7 @@ static void hand_over_waits_until_the_new_leaders_serve(void **state)
     fake_world_run(&f->world, 5000);
     assert_true(leads(f, 2) > 0);
     f->world.electing_node = 2;
-    cluster_hand_over(cluster_of(f, 2), 5000, on_handed_over, &still_leads);
+    cluster_hand_over(cluster_of(f, 2), 5000, on_transferred, &still_leads);
     fake_world_run(&f->world, 500);
     assert_int_equal(leads(f, 2), 0);
     assert_int_equal(still_leads, UINT32_MAX);
@@ -153,20 +156,20 @@ static void hand_over_waits_until_the_new_leaders_serve(void **state)
     assert_int_equal(still_leads, 0);
 }
 
-static void hand_over_does_not_wait_for_ever(void **state)
+static void test_planned_stop_with_unready_new_leaders_stops_waiting(void **state)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
     assert_int_equal(create_on(f, 1, "t", 9, 3), 0);
     fake_world_run(&f->world, 5000);
     f->world.electing_node = 2;
-    cluster_hand_over(cluster_of(f, 2), 10000, on_handed_over, &still_leads);
+    cluster_hand_over(cluster_of(f, 2), 10000, on_transferred, &still_leads);
     fake_world_run(&f->world, 2000);
     assert_int_equal(still_leads, 0);
 }
 
-/* None of them knows of the others that they are stopping, too. */
-static void nodes_that_stop_together_do_not_pass_leaderships_round(void **state)
+/* None of the nodes knows that the others are stopping too. */
+static void test_planned_stop_of_all_nodes_does_not_cycle_leaderships(void **state)
 {
     struct fixture *f = *state;
     unsigned still_lead[NODES] = {UINT32_MAX, UINT32_MAX, UINT32_MAX};
@@ -174,7 +177,7 @@ static void nodes_that_stop_together_do_not_pass_leaderships_round(void **state)
     fake_world_run(&f->world, 5000);
     uint64_t begin = f->world.env.now_ns;
     for (uint32_t id = 1; id <= NODES; id++) {
-        cluster_hand_over(cluster_of(f, id), 10000, on_handed_over, &still_lead[id - 1]);
+        cluster_hand_over(cluster_of(f, id), 10000, on_transferred, &still_lead[id - 1]);
     }
     for (uint32_t id = 1; id <= NODES; id++) {
         RUN_UNTIL(f, still_lead[id - 1] != UINT32_MAX);
@@ -185,15 +188,15 @@ static void nodes_that_stop_together_do_not_pass_leaderships_round(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(leaders_come_back_a_few_at_a_time),
-        WITH_CLUSTER(a_draining_node_leads_nothing),
-        WITH_CLUSTER(a_node_without_room_leads_nothing),
-        WITH_CLUSTER(the_metadata_counts_among_what_has_no_room),
-        WITH_CLUSTER(a_replica_that_lags_is_not_made_leader),
-        WITH_CLUSTER(hand_over_leaves_nothing_behind),
-        WITH_CLUSTER(hand_over_waits_until_the_new_leaders_serve),
-        WITH_CLUSTER(hand_over_does_not_wait_for_ever),
-        WITH_CLUSTER(nodes_that_stop_together_do_not_pass_leaderships_round),
+        WITH_CLUSTER(test_leadership_after_node_restart_returns_gradually),
+        WITH_CLUSTER(test_draining_node_gives_up_leaderships),
+        WITH_CLUSTER(test_node_with_full_disk_gives_up_leaderships),
+        WITH_CLUSTER(test_disk_full_count_includes_metadata_replica),
+        WITH_CLUSTER(test_lagging_replica_is_not_made_leader),
+        WITH_CLUSTER(test_planned_stop_transfers_all_leaderships),
+        WITH_CLUSTER(test_planned_stop_waits_until_new_leaders_are_ready),
+        WITH_CLUSTER(test_planned_stop_with_unready_new_leaders_stops_waiting),
+        WITH_CLUSTER(test_planned_stop_of_all_nodes_does_not_cycle_leaderships),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

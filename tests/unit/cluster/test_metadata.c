@@ -1,3 +1,4 @@
+/* Tests the metadata state machine: commands, lookups, snapshots and feature levels. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,7 +44,8 @@ static int register_node(struct metadata *m, uint32_t id, const char *host, bool
     return apply_message(m, &command);
 }
 
-/* A topic record with everything it points to; valid as it comes from topic_of, to be spoiled by tests. */
+/* A topic record and the storage that it points to. topic_of builds a valid record, which tests may then make
+ * invalid. */
 struct topic_builder {
     Flotilla__TopicRecord record;
     uint8_t id[TOPIC_ID_SIZE];
@@ -116,7 +118,7 @@ static int delete_topic(struct metadata *m, uint8_t id)
     return apply_message(m, &command);
 }
 
-/* `b` carries the partitions to add and the configuration to set; `reset` may be NULL. */
+/* Applies an AlterTopic command with the partitions and settings in `b`. `reset` may be NULL. */
 static int alter(struct metadata *m, struct topic_builder *b, const char *reset)
 {
     char *reset_list[1] = {(char *)reset};
@@ -183,7 +185,7 @@ static struct metadata *three_nodes(void)
     return m;
 }
 
-static void assert_same_tables(const struct metadata *a, const struct metadata *b)
+static void assert_same_metadata(const struct metadata *a, const struct metadata *b)
 {
     struct bytes left;
     struct bytes right;
@@ -210,7 +212,7 @@ static struct metadata *restored_copy(const struct metadata *m)
 
 /* ---- tests ---- */
 
-static void topic_is_found_by_name_id_and_group(void **state)
+static void test_topic_is_found_by_name_id_and_raft_group(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -321,7 +323,7 @@ static const struct spoiled spoiled_topics[] = {
     {spoil_config, ERR_INVALID_CONFIG},
 };
 
-static void wrong_topics_change_nothing(void **state)
+static void test_create_invalid_topic_leaves_metadata_unchanged(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -334,7 +336,7 @@ static void wrong_topics_change_nothing(void **state)
         topic_of(&b, "new", 2, 3, 2);
         spoiled_topics[i].spoil(&b);
         assert_int_equal(create(m, &b), spoiled_topics[i].error);
-        assert_same_tables(m, before);
+        assert_same_metadata(m, before);
     }
     struct topic_builder b;
     topic_of(&b, "new", 2, 3, 2);
@@ -343,7 +345,7 @@ static void wrong_topics_change_nothing(void **state)
     metadata_destroy(m);
 }
 
-static void partitions_only_grow(void **state)
+static void test_add_partitions_with_used_index_or_id_is_rejected(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -354,7 +356,7 @@ static void partitions_only_grow(void **state)
     b.record.n_partitions = 3;
     assert_int_equal(alter(m, &b, NULL), 0);
     assert_int_equal(metadata_topic(m, "orders")->partition_count, 5);
-    /* The same once more: its indexes and group ids are taken. */
+    /* Repeating the command fails, because its indexes and Raft group ids are taken. */
     assert_int_equal(alter(m, &b, NULL), ERR_INVALID_PARTITIONS);
     fill_partitions(&b, 5, 3, 1);
     b.record.n_partitions = 1;
@@ -363,7 +365,7 @@ static void partitions_only_grow(void **state)
     metadata_destroy(m);
 }
 
-static void settings_change_together_or_not_at_all(void **state)
+static void test_alter_settings_is_atomic(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -389,8 +391,8 @@ static void settings_change_together_or_not_at_all(void **state)
     metadata_destroy(m);
 }
 
-/* A newer node's key must not make an older one's tables differ. */
-static void keys_of_a_newer_version_are_kept(void **state)
+/* An older node must store a newer version's key, or its metadata would diverge. */
+static void test_unknown_setting_from_newer_version_is_kept(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -404,7 +406,7 @@ static void keys_of_a_newer_version_are_kept(void **state)
     metadata_destroy(m);
 }
 
-static void starts_only_go_up(void **state)
+static void test_delete_records_never_lowers_start_offset(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -436,7 +438,7 @@ static void assert_changed(const struct metadata *m, uint64_t since, const char 
     assert_int_equal(metadata_has_deleted_topics(m, since), has_deleted);
 }
 
-static void changes_are_told_apart(void **state)
+static void test_changed_topics_since_version_are_reported(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -461,12 +463,12 @@ static void changes_are_told_apart(void **state)
     bytes_init(&snapshot);
     metadata_snapshot(m, &snapshot);
     assert_int_equal(metadata_restore(m, snapshot.data, snapshot.size), 0);
-    assert_changed(m, both + 3, "b", true); /* who knows what was before */
+    assert_changed(m, both + 3, "b", true); /* After a restore, every topic counts as changed. */
     bytes_close(&snapshot);
     metadata_destroy(m);
 }
 
-static void registering_again_keeps_the_draining_flag(void **state)
+static void test_node_registered_again_keeps_draining_flag(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -477,11 +479,11 @@ static void registering_again_keeps_the_draining_flag(void **state)
     assert_int_equal(drain(m, 2, false), 0);
     assert_false(metadata_node(m, 2)->draining);
     assert_int_equal(drain(m, 9, true), ERR_NOT_FOUND);
-    assert_int_equal(register_node(m, 0, "nobody", false), ERR_INVALID_ARGUMENT);
+    assert_int_equal(register_node(m, 0, "invalid", false), ERR_INVALID_ARGUMENT);
     metadata_destroy(m);
 }
 
-static void producer_ids_are_given_once(void **state)
+static void test_producer_id_blocks_do_not_overlap(void **state)
 {
     (void)state;
     struct metadata *m = metadata_create();
@@ -542,7 +544,7 @@ static void random_command(struct metadata *m)
     char name[16];
     struct topic_builder b;
     uint8_t which = (uint8_t)(1 + prng_below(&prng, 20));
-    /* Mostly fresh group ids, sometimes stale ones, as after a lost race between controllers. */
+    /* Use mostly unused Raft group ids, but sometimes stale ones, as a deposed controller would. */
     uint64_t group = metadata_next_group_id(m) + prng_below(&prng, 3) - (prng_below(&prng, 5) == 0 ? 1 : 0);
     (void)snprintf(name, sizeof name, "topic-%u", which);
     topic_of(&b, name, which, group, 1 + (unsigned)prng_below(&prng, PARTITIONS_MAX));
@@ -573,8 +575,9 @@ static void random_command(struct metadata *m)
     }
 }
 
-/* Two nodes, one of which is restored from a snapshot again and again, end with the same tables. */
-static void restored_tables_go_on_the_same_way(void **state)
+/* Two nodes apply the same commands, and one of them is repeatedly restored from a snapshot. Both must end
+ * with the same metadata. */
+static void test_metadata_restored_from_snapshot_applies_commands_identically(void **state)
 {
     (void)state;
     for (int round = 0; round < 20; round++) {
@@ -591,7 +594,7 @@ static void restored_tables_go_on_the_same_way(void **state)
                 b = copy;
             }
         }
-        assert_same_tables(a, b);
+        assert_same_metadata(a, b);
         char last[TOPIC_NAME_MAX + 1] = "";
         metadata_each_topic(a, remember_name, last);
         metadata_destroy(a);
@@ -599,7 +602,7 @@ static void restored_tables_go_on_the_same_way(void **state)
     }
 }
 
-static void garbage_is_refused(void **state)
+static void test_corrupt_snapshot_or_command_is_rejected(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -673,7 +676,7 @@ static void test_every_command_has_a_supported_level(void **state)
 static void test_snapshot_at_level_1_has_no_newer_field(void **state)
 {
     (void)state;
-    /* version 1, next_group_id 1, and one node that has only its id */
+    /* The snapshot has version 1, next_group_id 1, and one node with only an id. */
     static const unsigned char expected[] = {0x10, 1, 0x18, 1, 0x2a, 2, 0x08, 1};
     struct metadata *m = metadata_create();
     struct bytes snapshot;
@@ -701,7 +704,8 @@ static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
     assert_int_equal(metadata_feature_level(restored), FEATURE_LEVEL_MAX);
     assert_int_equal(metadata_node(restored, 1)->feature_levels.min, 2);
     assert_int_equal(metadata_node(restored, 1)->feature_levels.max, 7);
-    bytes_append(&snapshot, (unsigned char[]){0x48, FEATURE_LEVEL_MAX + 1}, 2); /* feature_level */
+    /* Overrides feature_level. */
+    bytes_append(&snapshot, (unsigned char[]){0x48, FEATURE_LEVEL_MAX + 1}, 2);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), ERR_UNSUPPORTED_VERSION);
     bytes_close(&snapshot);
     metadata_destroy(restored);
@@ -712,18 +716,18 @@ int main(void)
 {
     prng_init(&prng, unit_seed());
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(topic_is_found_by_name_id_and_group),
-        cmocka_unit_test(wrong_topics_change_nothing),
-        cmocka_unit_test(partitions_only_grow),
-        cmocka_unit_test(settings_change_together_or_not_at_all),
-        cmocka_unit_test(keys_of_a_newer_version_are_kept),
-        cmocka_unit_test(starts_only_go_up),
-        cmocka_unit_test(changes_are_told_apart),
-        cmocka_unit_test(registering_again_keeps_the_draining_flag),
-        cmocka_unit_test(producer_ids_are_given_once),
+        cmocka_unit_test(test_topic_is_found_by_name_id_and_raft_group),
+        cmocka_unit_test(test_create_invalid_topic_leaves_metadata_unchanged),
+        cmocka_unit_test(test_add_partitions_with_used_index_or_id_is_rejected),
+        cmocka_unit_test(test_alter_settings_is_atomic),
+        cmocka_unit_test(test_unknown_setting_from_newer_version_is_kept),
+        cmocka_unit_test(test_delete_records_never_lowers_start_offset),
+        cmocka_unit_test(test_changed_topics_since_version_are_reported),
+        cmocka_unit_test(test_node_registered_again_keeps_draining_flag),
+        cmocka_unit_test(test_producer_id_blocks_do_not_overlap),
         cmocka_unit_test(test_recreated_topic_inherits_the_producer_ids_before_the_deletion),
-        cmocka_unit_test(restored_tables_go_on_the_same_way),
-        cmocka_unit_test(garbage_is_refused),
+        cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
+        cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
         cmocka_unit_test(test_every_command_has_a_supported_level),
         cmocka_unit_test(test_snapshot_at_level_1_has_no_newer_field),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),

@@ -1,4 +1,4 @@
-/* Nodes register; topics are made, altered and deleted through any node. */
+/* Tests node registration and the administrative operations, sent through any node. */
 #include "tests/unit/cluster/fixture.h"
 
 #include "node/base/memory.h"
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void nodes_register_and_the_offsets_topic_is_made_once(void **state)
+static void test_new_cluster_registers_nodes_and_creates_offsets_topic_once(void **state)
 {
     struct fixture *f = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
@@ -27,7 +27,7 @@ static void nodes_register_and_the_offsets_topic_is_made_once(void **state)
     assert_int_equal(f->world.last, entries);
 }
 
-static void topic_made_on_one_node_is_there_on_all(void **state)
+static void test_topic_created_through_any_node_appears_on_all_nodes(void **state)
 {
     struct fixture *f = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
@@ -39,7 +39,7 @@ static void topic_made_on_one_node_is_there_on_all(void **state)
         assert_int_equal(o.op.status, 0);
         assert_int_equal(o.op.partitions, 6);
         assert_int_equal(o.op.replicas, 3);
-        /* What was made is in the tables of the node that was asked, with leaders. */
+        /* The node that received the request must already know the topic and its leaders. */
         const struct topic_meta *topic = topic_on(f, id, name);
         assert_memory_equal(topic->id, o.op.topic_id, TOPIC_ID_SIZE);
         unsigned led[NODES + 1] = {0};
@@ -54,9 +54,9 @@ static void topic_made_on_one_node_is_there_on_all(void **state)
     assert_int_equal(create_on(f, 1, "topic-2", 1, 1), ERR_TOPIC_EXISTS);
 }
 
-/* A script creates its topics as soon as a new cluster answers, while the nodes come into the tables one
- * after the other. */
-static void topic_of_the_first_moment_has_all_its_replicas(void **state)
+/* A script may create topics as soon as a new cluster responds, while the nodes are still being added to the
+ * metadata. */
+static void test_topic_created_during_bootstrap_gets_all_replicas(void **state)
 {
     struct fixture *f = *state;
     struct operation many[20] = {0};
@@ -64,7 +64,7 @@ static void topic_of_the_first_moment_has_all_its_replicas(void **state)
         char name[16];
         (void)snprintf(name, sizeof name, "topic-%u", i);
         cluster_create_topic(cluster_of(f, 2), &many[i].op, name, 1, 0, NULL, 0, 0, on_done);
-        fake_world_turn(&f->world);
+        fake_world_step(&f->world);
     }
     for (unsigned i = 0; i < 20; i++) {
         RUN_UNTIL(f, many[i].is_done);
@@ -73,7 +73,7 @@ static void topic_of_the_first_moment_has_all_its_replicas(void **state)
     }
 }
 
-static void done_means_done_here(void **state)
+static void test_operation_completes_only_after_local_apply(void **state)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -99,8 +99,9 @@ static void done_means_done_here(void **state)
     assert_null(topic_on(f, 3, "t"));
 }
 
-/* Its tables will not show the change: nobody waits for that, and who asked can ask another node. */
-static void a_node_without_its_metadata_replica_does_not_wait(void **state)
+/* The node can never apply the change, so it fails the operation early and the client can use another
+ * node. */
+static void test_operation_with_failed_metadata_replica_fails_early(void **state)
 {
     struct fixture *f = *state;
     struct operation before = {0}, after = {0};
@@ -119,7 +120,7 @@ static void a_node_without_its_metadata_replica_does_not_wait(void **state)
     assert_non_null(topic_on(f, 1, "u"));
 }
 
-static void wrong_requests_are_explained(void **state)
+static void test_invalid_requests_fail_with_specific_errors(void **state)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -146,9 +147,10 @@ static void wrong_requests_are_explained(void **state)
     assert_int_equal(o.op.status, ERR_NOT_FOUND);
 }
 
-/* Neither as a new topic nor as a change of "t" do the settings leave node 1, which is not the controller. */
-static void assert_refused_here(struct fixture *f, const struct topic_config_entry *config, size_t count,
-                                const char *says)
+/* Asserts that node 1, which is not the controller, rejects the settings without forwarding them, both for a
+ * new topic and for a change of topic "t". */
+static void assert_rejected_locally(struct fixture *f, const struct topic_config_entry *config, size_t count,
+                                    const char *expected_text)
 {
     struct operation o[2] = {0};
     uint64_t forwarded = f->world.next_ticket;
@@ -158,12 +160,12 @@ static void assert_refused_here(struct fixture *f, const struct topic_config_ent
     RUN_UNTIL(f, o[0].is_done && o[1].is_done);
     for (unsigned i = 0; i < 2; i++) {
         assert_int_equal(o[i].op.status, ERR_INVALID_CONFIG);
-        assert_non_null(strstr(o[i].op.message, says));
+        assert_non_null(strstr(o[i].op.message, expected_text));
     }
     assert_int_equal(f->world.next_ticket, forwarded);
 }
 
-static void repeated_settings_do_not_fill_the_log(void **state)
+static void test_request_with_too_many_settings_is_rejected_locally(void **state)
 {
     struct fixture *f = *state;
     struct topic_config_entry config[65];
@@ -179,18 +181,19 @@ static void repeated_settings_do_not_fill_the_log(void **state)
     for (size_t i = 0; i < 65; i++) {
         config[i].value = "1";
     }
-    assert_refused_here(f, config, 65, "at most 64");
+    assert_rejected_locally(f, config, 65, "at most 64");
 }
 
-static void long_texts_are_not_forwarded(void **state)
+static void test_request_with_oversized_string_is_not_forwarded(void **state)
 {
     struct fixture *f = *state;
     char zeros[1000] = {0};
     memset(zeros, '0', sizeof zeros - 1);
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
-    assert_refused_here(f, &(struct topic_config_entry){.name = "retention.ms", .value = zeros}, 1,
-                        "retention.ms");
-    assert_refused_here(f, &(struct topic_config_entry){.name = zeros, .value = "1"}, 1, "unknown setting");
+    assert_rejected_locally(f, &(struct topic_config_entry){.name = "retention.ms", .value = zeros}, 1,
+                            "retention.ms");
+    assert_rejected_locally(f, &(struct topic_config_entry){.name = zeros, .value = "1"}, 1,
+                            "unknown setting");
 
     struct operation o[3] = {0};
     const struct topic_config_entry reset = {.name = zeros, .value = NULL};
@@ -209,23 +212,23 @@ static void long_texts_are_not_forwarded(void **state)
 struct raw_forward {
     struct rpc_request req;
     bool is_done;
-    int status; /* of the way, or else the controller's */
+    int status; /* The transport error, or else the error in the controller's response. */
 };
 
-static void on_raw_answer(struct rpc_request *req, int status, const struct rpc_received *response)
+static void on_raw_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct raw_forward *raw = container_of(req, struct raw_forward, req);
     raw->is_done = true;
     raw->status = status;
     if (status == 0) {
-        Flotilla__ControllerAnswer *answer =
+        Flotilla__ControllerAnswer *reply =
             flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
-        raw->status = answer->error;
-        flotilla__controller_answer__free_unpacked(answer, NULL);
+        raw->status = reply->error;
+        flotilla__controller_answer__free_unpacked(reply, NULL);
     }
 }
 
-/* Alters "t" as a node of an older version does, which sends whatever it is asked. */
+/* Sets retention.ms of topic "t" the way an older node would, without checking the request size. */
 static void forward_retention(struct fixture *f, struct raw_forward *raw, char *value)
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
@@ -242,11 +245,11 @@ static void forward_retention(struct fixture *f, struct raw_forward *raw, char *
     size_t size = flotilla__controller_request__pack(&request, packed);
     const struct rpc_body body = {.packed_header = packed, .packed_header_size = size};
     assert_int_equal(rpc_request_send(&fake_node(&f->world, 1)->rpc, &raw->req, 2, RPC_REQUEST_CONTROLLER,
-                                      &body, 2000, on_raw_answer),
+                                      &body, 2000, on_raw_response),
                      0);
 }
 
-static void the_controller_refuses_long_values_too(void **state)
+static void test_controller_rejects_oversized_value(void **state)
 {
     struct fixture *f = *state;
     struct raw_forward raw = {0};
@@ -258,8 +261,8 @@ static void the_controller_refuses_long_values_too(void **state)
     assert_int_equal(raw.status, ERR_INVALID_CONFIG);
 }
 
-/* The answer is what it would be, on every node, and nothing has happened. */
-static void only_checking_changes_nothing(void **state)
+/* With only_check, the results match those of a real request, but the metadata does not change. */
+static void test_validate_only_request_leaves_metadata_unchanged(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "there", 2, 3), 0);
@@ -288,16 +291,16 @@ static void only_checking_changes_nothing(void **state)
     assert_int_equal(topic_on(f, 1, "there")->partition_count, 2);
 }
 
-static void a_lost_answer_is_asked_for_again(void **state)
+static void test_request_after_lost_response_is_retried(void **state)
 {
     struct fixture *f = *state;
-    f->world.lose_answers = 2;
+    f->world.lose_responses = 2;
     assert_int_equal(create_on(f, 1, "once", 2, 3), 0);
-    assert_int_equal(f->world.lose_answers, 0);
+    assert_int_equal(f->world.lose_responses, 0);
     assert_int_equal(topic_on(f, 1, "once")->partition_count, 2);
     f->world.lose_requests = 1;
     assert_int_equal(create_on(f, 3, "again", 1, 3), 0);
-    f->world.lose_answers = 1;
+    f->world.lose_responses = 1;
     struct operation o = {0};
     cluster_delete_topic(cluster_of(f, 1), &o.op, "once", 0, on_done);
     RUN_UNTIL(f, o.is_done);
@@ -305,8 +308,9 @@ static void a_lost_answer_is_asked_for_again(void **state)
     assert_null(topic_on(f, 1, "once"));
 }
 
-/* A node that was cut off asks the controller for what others have done in its place meanwhile. */
-static void a_late_deletion_spares_the_next_topic_of_that_name(void **state)
+/* Node 3 is cut off with a pending deletion. In the meantime, the topic is deleted and recreated through node
+ * 1. */
+static void test_delayed_delete_keeps_recreated_topic(void **state)
 {
     struct fixture *f = *state;
     struct operation late = {0}, o = {0};
@@ -326,7 +330,7 @@ static void a_late_deletion_spares_the_next_topic_of_that_name(void **state)
     assert_non_null(topic_on(f, 1, "t"));
 }
 
-static void a_deletion_is_given_up_in_time(void **state)
+static void test_delete_without_commit_times_out(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
@@ -341,7 +345,8 @@ static void a_deletion_is_given_up_in_time(void **state)
     assert_non_null(strstr(o.op.message, "may or may not have been made"));
 }
 
-/* Each node is asked for `count` changes of "t" at once. */
+/* Starts `count` concurrent changes of topic "t" on each node. Returns the operations, which the caller
+ * frees. */
 static struct operation *alter_many(struct fixture *f, unsigned count)
 {
     static const struct topic_config_entry set = {.name = "retention.ms", .value = "1000"};
@@ -363,7 +368,7 @@ static void assert_all_succeed(struct fixture *f, struct operation *many, unsign
     free(many);
 }
 
-static void requests_do_not_multiply_while_the_controller_is_stuck(void **state)
+static void test_requests_to_stalled_controller_are_not_duplicated(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -372,12 +377,12 @@ static void requests_do_not_multiply_while_the_controller_is_stuck(void **state)
     struct operation *many = alter_many(f, 100);
     fake_world_run(&f->world, 21000);
     assert_all_succeed(f, many, 100);
-    /* The one that was proposed all the while is made twice. */
+    /* The request that stayed proposed during the stall is retried, so it may be committed twice. */
     assert_in_range(f->world.last - before, NODES * 100, NODES * 100 + 1);
 }
 
-/* Also when a commit is so slow that not all who wait get their turn within an attempt. */
-static void each_of_many_requests_is_committed_once(void **state)
+/* Commits are so slow here that some queued requests are not served within one attempt. */
+static void test_requests_with_slow_commits_are_committed_once(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -392,10 +397,10 @@ static void each_of_many_requests_is_committed_once(void **state)
     }
     assert_all_succeed(f, many, 100);
     assert_int_equal(f->world.last - before, NODES * 100);
-    assert_in_range(f->world.next_ticket - forwarded, 200, 2000); /* nor are they sent over and over */
+    assert_in_range(f->world.next_ticket - forwarded, 200, 2000); /* Retries stay limited too. */
 }
 
-static void what_was_given_up_while_it_waited_is_not_made(void **state)
+static void test_request_timed_out_in_queue_is_not_executed(void **state)
 {
     struct fixture *f = *state;
     struct operation first = {0}, local = {0}, remote = {0};
@@ -409,13 +414,14 @@ static void what_was_given_up_while_it_waited_is_not_made(void **state)
     f->world.hold_commits = false;
     fake_world_commit(&f->world);
     RUN_UNTIL(f, first.is_done);
-    assert_int_equal(first.op.status, 0); /* its first copy made the topic, a later one is answered */
+    /* The first attempt created the topic, and a retry received the response. */
+    assert_int_equal(first.op.status, 0);
     fake_world_run(&f->world, 1000);
     assert_null(topic_on(f, 2, "local"));
     assert_null(topic_on(f, 2, "remote"));
 }
 
-static void the_controller_lets_only_so_many_wait(void **state)
+static void test_controller_with_full_queue_returns_overloaded(void **state)
 {
     struct fixture *f = *state;
     static struct raw_forward raw[1000];
@@ -432,7 +438,7 @@ static void the_controller_lets_only_so_many_wait(void **state)
     assert_int_equal(raw[100].status, 0);
 }
 
-static void requests_follow_the_controller(void **state)
+static void test_requests_after_controller_change_reach_new_controller(void **state)
 {
     struct fixture *f = *state;
     struct operation a = {0};
@@ -448,14 +454,14 @@ static void requests_follow_the_controller(void **state)
     fake_world_elect(&f->world, METADATA_GROUP_ID, 3);
     RUN_UNTIL(f, b.is_done);
     assert_int_equal(b.op.status, 0);
-    /* Back again, the old controller asks the new one. */
+    /* After it reconnects, the old controller forwards its request to the new one. */
     fake_world_set_up(&f->world, 2, true);
     RUN_UNTIL(f, a.is_done);
     assert_int_equal(a.op.status, 0);
     RUN_UNTIL(f, everywhere(f, "local") && everywhere(f, "remote"));
 }
 
-static void without_a_controller_an_operation_ends_in_time(void **state)
+static void test_operation_without_controller_fails_at_deadline(void **state)
 {
     struct fixture *f = *state;
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
@@ -467,7 +473,7 @@ static void without_a_controller_an_operation_ends_in_time(void **state)
     assert_in_range(f->world.env.now_ns - begin, 699000000, 701000000);
 }
 
-static void a_topic_without_leaders_times_out_but_stands(void **state)
+static void test_create_without_partition_leaders_times_out_but_keeps_topic(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < NODES; i++) {
@@ -486,7 +492,7 @@ static void a_topic_without_leaders_times_out_but_stands(void **state)
     }
 }
 
-static void deleting_stops_and_erases(void **state)
+static void test_delete_topic_stops_and_erases_replicas(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 3, 3), 0);
@@ -502,7 +508,7 @@ static void deleting_stops_and_erases(void **state)
     }
 }
 
-static void altering_configures_and_grows(void **state)
+static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "t", 2, 3), 0);
@@ -529,7 +535,7 @@ static void altering_configures_and_grows(void **state)
     assert_int_equal(o.op.status, ERR_INVALID_PARTITIONS);
 }
 
-static void producer_ids_differ_everywhere(void **state)
+static void test_producer_ids_are_unique_across_nodes(void **state)
 {
     struct fixture *f = *state;
     enum { COUNT = 1500 };
@@ -551,7 +557,7 @@ static void producer_ids_differ_everywhere(void **state)
     free(operations);
 }
 
-static void closing_ends_what_is_under_way(void **state)
+static void test_close_fails_pending_operations(void **state)
 {
     struct fixture *f = *state;
     struct operation a = {0};
@@ -576,8 +582,8 @@ static void begin_another(struct cluster_op *op)
     cluster_create_topic(op->data, op, "another", 1, 3, NULL, 0, 1000, on_done);
 }
 
-/* As a request does that names more topics than are made at a time. */
-static void closing_ends_what_is_begun_meanwhile(void **state)
+/* A client request with many topics starts the next creation from the callback of the previous one. */
+static void test_close_fails_operations_started_by_callbacks(void **state)
 {
     struct fixture *f = *state;
     struct operation o = {.op.data = cluster_of(f, 3)};
@@ -588,10 +594,10 @@ static void closing_ends_what_is_begun_meanwhile(void **state)
     close_node(f, 3);
     assert_true(o.is_done);
     assert_int_equal(o.op.status, ERR_SHUTTING_DOWN);
-    fake_world_run(&f->world, 2000); /* no timer of it is left */
+    fake_world_run(&f->world, 2000); /* A leftover timer of the operation would fire here. */
 }
 
-static void unusable_peer_lists_are_explained(void **state)
+static void test_start_with_invalid_peer_list_reports_reason(void **state)
 {
     (void)state;
     static const struct cluster_peer others[] = {{2, "b", 1}, {3, "c", 1}};
@@ -601,7 +607,7 @@ static void unusable_peer_lists_are_explained(void **state)
     static const struct {
         const struct cluster_peer *peers;
         unsigned count;
-        const char *says;
+        const char *expected_text;
     } lists[] = {{others, 2, "not in its own list"}, {twice, 2, "node 1 twice"}, {many, 8, "at most 7"}};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         struct fixture *f = memory_zalloc(sizeof *f);
@@ -609,7 +615,7 @@ static void unusable_peer_lists_are_explained(void **state)
         start_node_with(f, 1, lists[i].peers, lists[i].count);
         RUN_UNTIL(f, f->nodes[0].is_started);
         assert_int_equal(f->nodes[0].start_status, ERR_INVALID_ARGUMENT);
-        assert_non_null(strstr(f->nodes[0].start_message, lists[i].says));
+        assert_non_null(strstr(f->nodes[0].start_message, lists[i].expected_text));
         close_node(f, 1);
         fake_world_close(&f->world);
         free(f);
@@ -619,33 +625,33 @@ static void unusable_peer_lists_are_explained(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(nodes_register_and_the_offsets_topic_is_made_once),
-        WITH_CLUSTER(topic_made_on_one_node_is_there_on_all),
-        cmocka_unit_test_setup_teardown(topic_of_the_first_moment_has_all_its_replicas, fixture_begin,
+        WITH_CLUSTER(test_new_cluster_registers_nodes_and_creates_offsets_topic_once),
+        WITH_CLUSTER(test_topic_created_through_any_node_appears_on_all_nodes),
+        cmocka_unit_test_setup_teardown(test_topic_created_during_bootstrap_gets_all_replicas, fixture_begin,
                                         fixture_close),
-        WITH_CLUSTER(done_means_done_here),
-        WITH_CLUSTER(a_node_without_its_metadata_replica_does_not_wait),
-        WITH_CLUSTER(wrong_requests_are_explained),
-        WITH_CLUSTER(repeated_settings_do_not_fill_the_log),
-        WITH_CLUSTER(long_texts_are_not_forwarded),
-        WITH_CLUSTER(the_controller_refuses_long_values_too),
-        WITH_CLUSTER(only_checking_changes_nothing),
-        WITH_CLUSTER(a_lost_answer_is_asked_for_again),
-        WITH_CLUSTER(a_late_deletion_spares_the_next_topic_of_that_name),
-        WITH_CLUSTER(a_deletion_is_given_up_in_time),
-        WITH_CLUSTER(requests_do_not_multiply_while_the_controller_is_stuck),
-        WITH_CLUSTER(each_of_many_requests_is_committed_once),
-        WITH_CLUSTER(what_was_given_up_while_it_waited_is_not_made),
-        WITH_CLUSTER(the_controller_lets_only_so_many_wait),
-        WITH_CLUSTER(requests_follow_the_controller),
-        WITH_CLUSTER(without_a_controller_an_operation_ends_in_time),
-        WITH_CLUSTER(a_topic_without_leaders_times_out_but_stands),
-        WITH_CLUSTER(deleting_stops_and_erases),
-        WITH_CLUSTER(altering_configures_and_grows),
-        WITH_CLUSTER(producer_ids_differ_everywhere),
-        WITH_CLUSTER(closing_ends_what_is_under_way),
-        WITH_CLUSTER(closing_ends_what_is_begun_meanwhile),
-        cmocka_unit_test(unusable_peer_lists_are_explained),
+        WITH_CLUSTER(test_operation_completes_only_after_local_apply),
+        WITH_CLUSTER(test_operation_with_failed_metadata_replica_fails_early),
+        WITH_CLUSTER(test_invalid_requests_fail_with_specific_errors),
+        WITH_CLUSTER(test_request_with_too_many_settings_is_rejected_locally),
+        WITH_CLUSTER(test_request_with_oversized_string_is_not_forwarded),
+        WITH_CLUSTER(test_controller_rejects_oversized_value),
+        WITH_CLUSTER(test_validate_only_request_leaves_metadata_unchanged),
+        WITH_CLUSTER(test_request_after_lost_response_is_retried),
+        WITH_CLUSTER(test_delayed_delete_keeps_recreated_topic),
+        WITH_CLUSTER(test_delete_without_commit_times_out),
+        WITH_CLUSTER(test_requests_to_stalled_controller_are_not_duplicated),
+        WITH_CLUSTER(test_requests_with_slow_commits_are_committed_once),
+        WITH_CLUSTER(test_request_timed_out_in_queue_is_not_executed),
+        WITH_CLUSTER(test_controller_with_full_queue_returns_overloaded),
+        WITH_CLUSTER(test_requests_after_controller_change_reach_new_controller),
+        WITH_CLUSTER(test_operation_without_controller_fails_at_deadline),
+        WITH_CLUSTER(test_create_without_partition_leaders_times_out_but_keeps_topic),
+        WITH_CLUSTER(test_delete_topic_stops_and_erases_replicas),
+        WITH_CLUSTER(test_alter_topic_reconfigures_replicas_and_adds_partitions),
+        WITH_CLUSTER(test_producer_ids_are_unique_across_nodes),
+        WITH_CLUSTER(test_close_fails_pending_operations),
+        WITH_CLUSTER(test_close_fails_operations_started_by_callbacks),
+        cmocka_unit_test(test_start_with_invalid_peer_list_reports_reason),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

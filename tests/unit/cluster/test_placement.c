@@ -1,3 +1,4 @@
+/* Tests replica placement: balance, rack awareness and node capacities. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -72,9 +73,8 @@ static struct spread spread_of(unsigned count)
     return (struct spread){max[0] - min[0], max[1] - min[1]};
 }
 
-/* Topics of all sizes, one after the other: the nodes' replicas never differ by more than one.
- */
-static void spreads_evenly(void **state)
+/* After each of several topics of random size, the replica counts of any two nodes differ by at most one. */
+static void test_placement_balances_replicas_and_leaders(void **state)
 {
     (void)state;
     for (int round = 0; round < 300; round++) {
@@ -91,13 +91,13 @@ static void spreads_evenly(void **state)
             }
             struct spread spread = spread_of(count);
             assert_true(spread.replicas <= 1);
-            /* The sets come first, so that leaders can miss the optimum by a little. */
+            /* Replica sets are chosen before leaders, so the leader balance may be slightly off. */
             assert_true(spread.leaders <= (topic == 0 && replicas == count ? 1 : 4));
         }
     }
 }
 
-static void covers_as_many_racks_as_it_can(void **state)
+static void test_placement_uses_as_many_racks_as_possible(void **state)
 {
     (void)state;
     for (int round = 0; round < 300; round++) {
@@ -114,30 +114,31 @@ static void covers_as_many_racks_as_it_can(void **state)
     }
 }
 
-/* Taking the nodes with the most room first is optimal, which makes it the reference. */
+/* Returns the maximum number of partitions that fit. It always picks the nodes with the most free capacity,
+ * which is optimal and serves as the reference. */
 static uint32_t most_that_fit(unsigned count, unsigned replicas)
 {
-    unsigned room[NODES_MAX];
+    unsigned free_replicas[NODES_MAX];
     for (unsigned i = 0; i < count; i++) {
-        room[i] = nodes[i].capacity > nodes[i].replicas ? nodes[i].capacity - nodes[i].replicas : 0;
+        free_replicas[i] = nodes[i].capacity > nodes[i].replicas ? nodes[i].capacity - nodes[i].replicas : 0;
     }
     for (uint32_t placed = 0;; placed++) {
         bool is_taken[NODES_MAX] = {false};
         for (unsigned k = 0; k < replicas; k++) {
             unsigned best = count;
             for (unsigned i = 0; i < count; i++) {
-                best = !is_taken[i] && (best == count || room[i] > room[best]) ? i : best;
+                best = !is_taken[i] && (best == count || free_replicas[i] > free_replicas[best]) ? i : best;
             }
-            if (room[best] == 0) {
+            if (free_replicas[best] == 0) {
                 return placed;
             }
-            room[best]--;
+            free_replicas[best]--;
             is_taken[best] = true;
         }
     }
 }
 
-static void test_placement_with_unequal_capacities_fits_all_that_can_fit(void **state)
+static void test_placement_with_unequal_capacities_fits_maximum_partition_count(void **state)
 {
     (void)state;
     for (int round = 0; round < 2000; round++) {
@@ -152,7 +153,7 @@ static void test_placement_with_unequal_capacities_fits_all_that_can_fit(void **
             allowed[i] = nodes[i].capacity > nodes[i].replicas ? nodes[i].capacity : nodes[i].replicas;
         }
         uint32_t most = most_that_fit(count, replicas);
-        assert_int_equal(placement_room(nodes, count, replicas, PARTITIONS_MAX), most);
+        assert_int_equal(placement_count_fitting(nodes, count, replicas, PARTITIONS_MAX), most);
         assert_int_equal(placement_assign(nodes, count, replicas, partitions, most + 1),
                          ERR_INVALID_PARTITIONS);
         assert_int_equal(placement_assign(nodes, count, replicas, partitions, most), 0);
@@ -165,7 +166,7 @@ static void test_placement_with_unequal_capacities_fits_all_that_can_fit(void **
     }
 }
 
-static void prefers_the_node_that_holds_least(void **state)
+static void test_placement_prefers_least_loaded_node(void **state)
 {
     (void)state;
     make_nodes(4, 0);
@@ -177,27 +178,27 @@ static void prefers_the_node_that_holds_least(void **state)
     }
 }
 
-/* With a node down, its share of leaders moves to all others, not to one neighbour. */
-static void load_of_a_dead_node_spreads(void **state)
+/* If a node fails, its leaderships must move to all other nodes and not to a single neighbor. */
+static void test_placement_spreads_failover_over_all_other_nodes(void **state)
 {
     (void)state;
     enum { COUNT = 5, PARTITIONS = 200 };
     make_nodes(COUNT, 0);
     assert_int_equal(placement_assign(nodes, COUNT, 3, partitions, PARTITIONS), 0);
     for (unsigned dead = 0; dead < COUNT; dead++) {
-        unsigned heirs[COUNT] = {0};
+        unsigned successors[COUNT] = {0};
         for (uint32_t i = 0; i < PARTITIONS; i++) {
             if (partitions[i].replicas[0] == nodes[dead].id) {
-                heirs[(partitions[i].replicas[1] - 100) / 7]++;
+                successors[(partitions[i].replicas[1] - 100) / 7]++;
             }
         }
         for (unsigned i = 0; i < COUNT; i++) {
-            assert_true(i == dead || heirs[i] > 0);
+            assert_true(i == dead || successors[i] > 0);
         }
     }
 }
 
-static void reserve_nodes_come_last_and_do_not_lead(void **state)
+static void test_placement_uses_unavailable_nodes_last_and_not_as_leaders(void **state)
 {
     (void)state;
     make_nodes(3, 0);
@@ -213,7 +214,7 @@ static void reserve_nodes_come_last_and_do_not_lead(void **state)
     }
 }
 
-static void refuses_impossible_replication(void **state)
+static void test_placement_with_invalid_replication_factor_is_rejected(void **state)
 {
     (void)state;
     make_nodes(10, 0);
@@ -226,13 +227,13 @@ int main(void)
 {
     prng_init(&prng, unit_seed());
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(spreads_evenly),
-        cmocka_unit_test(covers_as_many_racks_as_it_can),
-        cmocka_unit_test(test_placement_with_unequal_capacities_fits_all_that_can_fit),
-        cmocka_unit_test(prefers_the_node_that_holds_least),
-        cmocka_unit_test(load_of_a_dead_node_spreads),
-        cmocka_unit_test(reserve_nodes_come_last_and_do_not_lead),
-        cmocka_unit_test(refuses_impossible_replication),
+        cmocka_unit_test(test_placement_balances_replicas_and_leaders),
+        cmocka_unit_test(test_placement_uses_as_many_racks_as_possible),
+        cmocka_unit_test(test_placement_with_unequal_capacities_fits_maximum_partition_count),
+        cmocka_unit_test(test_placement_prefers_least_loaded_node),
+        cmocka_unit_test(test_placement_spreads_failover_over_all_other_nodes),
+        cmocka_unit_test(test_placement_uses_unavailable_nodes_last_and_not_as_leaders),
+        cmocka_unit_test(test_placement_with_invalid_replication_factor_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

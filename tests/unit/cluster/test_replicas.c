@@ -1,10 +1,10 @@
-/* Replicas are started, configured, erased and opened again; and when a node is ready. */
+/* Tests how the reconciler starts, erases and reopens replicas, and when a node reports that it is ready. */
 #include "tests/unit/cluster/fixture.h"
 
 #include "proto/error.h"
 #include <string.h>
 
-static void starts_are_bounded_and_failures_are_tried_again(void **state)
+static void test_replica_starts_are_limited_and_failures_are_retried(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -15,7 +15,8 @@ static void starts_are_bounded_and_failures_are_tried_again(void **state)
     fake_world_run(&f->world, 1000);
     assert_int_equal(n->held_count, 16);
     char reason[128];
-    assert_true(cluster_ready(n->cluster, reason, sizeof reason)); /* it was before they were asked for */
+    /* New replicas do not affect readiness while they start. */
+    assert_true(cluster_ready(n->cluster, reason, sizeof reason));
     n->hold_starts = false;
     n->fail_starts = 3;
     for (unsigned i = 0; i < 16; i++) {
@@ -38,12 +39,12 @@ static bool is_ready(struct fixture *f, uint32_t id, const char *reason_unless)
     return ready;
 }
 
-static void readiness_does_not_flip_while_leaders_move(void **state)
+static void test_readiness_during_leader_changes_stays_true(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 6, 3), 0);
     RUN_UNTIL(f, all_ready(f));
-    f->world.electing_node = 1; /* partitions and metadata alike */
+    f->world.electing_node = 1; /* This affects both the partitions and the metadata log. */
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
     fake_world_run(&f->world, 1000);
     assert_true(is_ready(f, 1, "?"));
@@ -53,13 +54,14 @@ static void readiness_does_not_flip_while_leaders_move(void **state)
     f->world.catching_up_node = 1;
     assert_false(is_ready(f, 1, "catching up"));
     f->world.catching_up_node = 0;
-    assert_false(is_ready(f, 1, "catching up")); /* it must be seen to be there again */
+    /* The replicas must confirm that they have caught up again. */
+    assert_false(is_ready(f, 1, "catching up"));
     f->world.electing_node = 0;
     assert_true(is_ready(f, 1, "?"));
 }
 
-/* A node does not stop carrying its share because a topic is created. */
-static void new_replicas_count_once_they_have_caught_up(void **state)
+/* Creating a topic must not make a node unready. */
+static void test_new_replicas_affect_readiness_only_after_catching_up(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 1, "?"));
@@ -75,7 +77,7 @@ static void new_replicas_count_once_they_have_caught_up(void **state)
     assert_true(is_ready(f, 1, "?"));
 }
 
-static void readiness_ends_with_the_majority(void **state)
+static void test_readiness_after_losing_majority_is_false(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 1, "?"));
@@ -85,13 +87,14 @@ static void readiness_ends_with_the_majority(void **state)
     f->world.electing_node = 1;
     fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
     fake_world_run(&f->world, 100);
-    assert_false(is_ready(f, 1, "catching up")); /* what it missed it does not know */
+    assert_false(is_ready(f, 1, "catching up")); /* The node cannot know which entries it missed. */
     f->world.electing_node = 0;
     assert_true(is_ready(f, 1, "?"));
 }
 
-/* Closed, not erased, and opened again; not when its topic was deleted meanwhile. */
-static void damaged_replicas_are_opened_again(void **state)
+/* A failed replica is closed and reopened without being erased, unless its topic is deleted in the
+ * meantime. */
+static void test_corrupt_replica_is_reopened(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -117,7 +120,7 @@ static void damaged_replicas_are_opened_again(void **state)
     assert_int_equal(n->running_count, OFFSETS_PARTITIONS);
 }
 
-static void what_is_deleted_while_its_start_fails_is_erased(void **state)
+static void test_replica_deleted_during_failed_start_is_erased(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -133,8 +136,8 @@ static void what_is_deleted_while_its_start_fails_is_erased(void **state)
     assert_true(was_erased(n, n->held[0]));
 }
 
-/* They are not the word of anybody until they show again what they showed before. */
-static void tables_that_begin_anew_erase_nothing(void **state)
+/* While the metadata is being reloaded, missing topics must not be treated as deleted. */
+static void test_metadata_reload_erases_no_replica(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -153,14 +156,15 @@ static void tables_that_begin_anew_erase_nothing(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 4);
 }
 
-/* A partition that was there before the node came may be one that its old disk had; later ones, and those
- * without other replicas, are not marked. The journal of this test is as empty as the disk. */
-static void what_a_replaced_disk_had_is_marked_before_it_starts(void **state)
+/* The old disk may have held any partition that existed before the node rejoined, so those replicas are
+ * marked as wiped. Later partitions and single-replica partitions are not marked. The fake journal starts
+ * empty, like a new disk. */
+static void test_replicas_on_replaced_disk_are_marked_wiped_before_start(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
     const struct consensus *node = fake_node(&f->world, 3);
-    f->world.newcomer_node = 3;
+    f->world.wiped_node = 3;
     struct operation o[2] = {0};
     cluster_create_topic(cluster_of(f, 2), &o[0].op, "early", 3, 3, NULL, 0, 0, on_done);
     cluster_create_topic(cluster_of(f, 2), &o[1].op, "single", 3, 1, NULL, 0, 0, on_done);
@@ -168,17 +172,17 @@ static void what_a_replaced_disk_had_is_marked_before_it_starts(void **state)
     RUN_UNTIL(f, topic_on(f, 3, "single") != NULL);
     fake_world_run(&f->world, 2000);
     assert_int_equal(n->running_count, OFFSETS_PARTITIONS);
-    assert_int_equal(node->emptied_count, 0);
+    assert_int_equal(node->wiped_count, 0);
     fake_world_join(&f->world);
-    assert_int_equal(node->emptied_count, OFFSETS_PARTITIONS + 3);
+    assert_int_equal(node->wiped_count, OFFSETS_PARTITIONS + 3);
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 4);
     assert_int_equal(create_on(f, 1, "late", 2, 3), 0);
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 6);
-    assert_int_equal(node->emptied_count, OFFSETS_PARTITIONS + 3);
+    assert_int_equal(node->wiped_count, OFFSETS_PARTITIONS + 3);
 }
 
-/* However often it stops: less and less often, but it is never given up. */
-static void replicas_that_keep_failing_are_opened_less_often(void **state)
+/* The backoff grows with each failure, but the reconciler never stops retrying. */
+static void test_repeatedly_failing_replica_is_reopened_with_backoff(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -190,11 +194,11 @@ static void replicas_that_keep_failing_are_opened_less_often(void **state)
             cluster_replica_failed(n->cluster, raft_group_id);
             times++;
         }
-        fake_world_turn(&f->world);
+        fake_world_step(&f->world);
     }
-    assert_in_range(times, 10, 40); /* between pauses of half a second and of a minute */
+    assert_in_range(times, 10, 40); /* The backoff grows from half a second to one minute. */
     RUN_UNTIL(f, find_running(n, raft_group_id) != NULL);
-    /* After a minute of work it is as if nothing had been. */
+    /* After more than a minute without a failure, the backoff is reset. */
     fake_world_run(&f->world, 90000);
     cluster_replica_failed(n->cluster, raft_group_id);
     RUN_UNTIL(f, find_running(n, raft_group_id) == NULL);
@@ -202,7 +206,7 @@ static void replicas_that_keep_failing_are_opened_less_often(void **state)
     assert_non_null(find_running(n, raft_group_id));
 }
 
-static void a_metadata_replica_that_failed_is_opened_again(void **state)
+static void test_corrupt_metadata_replica_is_reopened(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -221,7 +225,7 @@ static void a_metadata_replica_that_failed_is_opened_again(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 2);
 }
 
-static void tables_do_not_go_back_while_the_metadata_is_loaded_again(void **state)
+static void test_metadata_during_reload_keeps_existing_topics(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "before", 1, 3), 0);
@@ -236,7 +240,7 @@ static void tables_do_not_go_back_while_the_metadata_is_loaded_again(void **stat
                      metadata_version(cluster_metadata(cluster_of(f, 1))));
 }
 
-static void a_node_is_not_ready_while_a_failed_replica_closes(void **state)
+static void test_node_with_failed_replica_closing_is_not_ready(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 3, "?"));
@@ -245,8 +249,8 @@ static void a_node_is_not_ready_while_a_failed_replica_closes(void **state)
     RUN_UNTIL(f, all_ready(f));
 }
 
-/* Nobody knows what is on a disk that has failed a sync. */
-static void a_metadata_replica_whose_disk_failed_stays_closed(void **state)
+/* After a failed sync, the contents of the disk are unknown, so reopening would be unsafe. */
+static void test_metadata_replica_after_disk_error_stays_closed(void **state)
 {
     struct fixture *f = *state;
     fake_world_fail(&f->world, 3, ERR_IO);
@@ -254,23 +258,23 @@ static void a_metadata_replica_whose_disk_failed_stays_closed(void **state)
     assert_false(is_ready(f, 3, "the metadata replica failed"));
 }
 
-/* At whatever point of being opened again. */
-static void a_node_closes_while_its_metadata_replica_is_opened_again(void **state)
+/* Each of the three nodes closes at a different step of the reopen. */
+static void test_close_during_metadata_replica_reopen_completes(void **state)
 {
     struct fixture *f = *state;
-    unsigned turns[NODES] = {1, 2, 5};
+    unsigned steps[NODES] = {1, 2, 5};
     for (unsigned i = 0; i < NODES; i++) {
         f->world.fail_opens = i;
         fake_world_fail(&f->world, i + 1, ERR_CORRUPT);
-        for (unsigned k = 0; k < turns[i]; k++) {
-            fake_world_turn(&f->world);
+        for (unsigned k = 0; k < steps[i]; k++) {
+            fake_world_step(&f->world);
         }
         close_node(f, i + 1);
     }
 }
 
-/* It is there for whoever looks after it, and heals by itself. */
-static void a_node_starts_without_room_for_its_metadata(void **state)
+/* The node starts so that an operator can inspect it, and it recovers once space is available. */
+static void test_node_with_full_disk_starts_and_recovers(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -287,7 +291,7 @@ static void a_node_starts_without_room_for_its_metadata(void **state)
     assert_int_equal(n->erased_count, 0);
 }
 
-static void only_files_of_deleted_groups_are_orphans(void **state)
+static void test_orphan_scan_erases_only_deleted_partitions(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
@@ -299,11 +303,11 @@ static void only_files_of_deleted_groups_are_orphans(void **state)
     cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", 0, on_done);
     RUN_UNTIL(f, o.is_done);
     struct consensus *node = fake_node(&f->world, 1);
-    uint64_t unheard_of = metadata_next_group_id(cluster_metadata(cluster_of(f, 2))) + 10;
+    uint64_t unknown = metadata_next_group_id(cluster_metadata(cluster_of(f, 2))) + 10;
     node->disk[0] = METADATA_GROUP_ID;
     node->disk[1] = kept;
     node->disk[2] = deleted;
-    node->disk[3] = unheard_of;
+    node->disk[3] = unknown;
     node->disk_count = 4;
     memset(n, 0, sizeof *n);
     start_node(f, 1);
@@ -312,18 +316,19 @@ static void only_files_of_deleted_groups_are_orphans(void **state)
     assert_int_equal(n->erased_count, 1);
 }
 
-static void who_led_a_deleted_group_is_forgotten(void **state)
+static void test_leader_entry_of_deleted_partition_is_evicted(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
     uint64_t deleted = topic_on(f, 1, "gone")->partitions[0].raft_group_id;
     struct operation o = {0};
     cluster_delete_topic(cluster_of(f, 2), &o.op, "gone", 0, on_done);
-    RUN_UNTIL(f, fake_node(&f->world, 1)->forgotten == deleted);
+    RUN_UNTIL(f, fake_node(&f->world, 1)->evicted == deleted);
 }
 
-/* When a node starts there is nobody yet who writes to it and would have to wait. */
-static void what_was_there_is_opened_faster_than_created(void **state)
+/* At startup no client is writing to the node yet, so it can open more replicas concurrently without delaying
+ * writes. */
+static void test_existing_replicas_open_with_higher_concurrency_than_new_ones(void **state)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -344,24 +349,24 @@ static void what_was_there_is_opened_faster_than_created(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(starts_are_bounded_and_failures_are_tried_again),
-        WITH_CLUSTER(readiness_does_not_flip_while_leaders_move),
-        WITH_CLUSTER(new_replicas_count_once_they_have_caught_up),
-        WITH_CLUSTER(readiness_ends_with_the_majority),
-        WITH_CLUSTER(damaged_replicas_are_opened_again),
-        WITH_CLUSTER(what_is_deleted_while_its_start_fails_is_erased),
-        WITH_CLUSTER(tables_that_begin_anew_erase_nothing),
-        WITH_CLUSTER(what_a_replaced_disk_had_is_marked_before_it_starts),
-        WITH_CLUSTER(replicas_that_keep_failing_are_opened_less_often),
-        WITH_CLUSTER(a_metadata_replica_that_failed_is_opened_again),
-        WITH_CLUSTER(tables_do_not_go_back_while_the_metadata_is_loaded_again),
-        WITH_CLUSTER(a_node_is_not_ready_while_a_failed_replica_closes),
-        WITH_CLUSTER(a_metadata_replica_whose_disk_failed_stays_closed),
-        WITH_CLUSTER(a_node_closes_while_its_metadata_replica_is_opened_again),
-        WITH_CLUSTER(a_node_starts_without_room_for_its_metadata),
-        WITH_CLUSTER(only_files_of_deleted_groups_are_orphans),
-        WITH_CLUSTER(who_led_a_deleted_group_is_forgotten),
-        WITH_CLUSTER(what_was_there_is_opened_faster_than_created),
+        WITH_CLUSTER(test_replica_starts_are_limited_and_failures_are_retried),
+        WITH_CLUSTER(test_readiness_during_leader_changes_stays_true),
+        WITH_CLUSTER(test_new_replicas_affect_readiness_only_after_catching_up),
+        WITH_CLUSTER(test_readiness_after_losing_majority_is_false),
+        WITH_CLUSTER(test_corrupt_replica_is_reopened),
+        WITH_CLUSTER(test_replica_deleted_during_failed_start_is_erased),
+        WITH_CLUSTER(test_metadata_reload_erases_no_replica),
+        WITH_CLUSTER(test_replicas_on_replaced_disk_are_marked_wiped_before_start),
+        WITH_CLUSTER(test_repeatedly_failing_replica_is_reopened_with_backoff),
+        WITH_CLUSTER(test_corrupt_metadata_replica_is_reopened),
+        WITH_CLUSTER(test_metadata_during_reload_keeps_existing_topics),
+        WITH_CLUSTER(test_node_with_failed_replica_closing_is_not_ready),
+        WITH_CLUSTER(test_metadata_replica_after_disk_error_stays_closed),
+        WITH_CLUSTER(test_close_during_metadata_replica_reopen_completes),
+        WITH_CLUSTER(test_node_with_full_disk_starts_and_recovers),
+        WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
+        WITH_CLUSTER(test_leader_entry_of_deleted_partition_is_evicted),
+        WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Three nodes in one process over the real consensus: real links on loopback, real logs in a temporary
- * directory. */
+/* Tests three nodes in one process on the real consensus layer, with loopback connections and logs in a
+ * temporary directory. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,7 @@ enum { NODES = 3, RUNNING_MAX = 128, OFFSETS_PARTITIONS = 2, WAIT_MS = 20000 };
 
 /* A replica whose state machine does nothing. */
 struct running {
-    struct test_node *node; /* NULL: this place is free */
+    struct test_node *node; /* NULL if this slot is free. */
     uint64_t raft_group_id;
     struct raft_group *group;
     bool is_open;
@@ -110,7 +110,7 @@ static struct running *find_running(struct test_node *n, uint64_t group)
     return NULL;
 }
 
-static struct running *free_place(struct test_node *n)
+static struct running *free_slot(struct test_node *n)
 {
     for (unsigned i = 0; i < RUNNING_MAX; i++) {
         if (n->running[i].node == NULL) {
@@ -135,7 +135,7 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
                           struct replica_start start)
 {
     struct test_node *n = data;
-    struct running *r = free_place(n);
+    struct running *r = free_slot(n);
     char directory[300];
     data_dir_group_path(n->data_dir, partition->raft_group_id, directory, sizeof directory);
     *r = (struct running){
@@ -360,19 +360,19 @@ static void on_cluster_closed(void *data)
     consensus_close(n->consensus, on_consensus_closed, n);
 }
 
-/* ---- driving ---- */
+/* ---- running the event loop ---- */
 
-static void on_nap(struct env_timer *timer)
+static void on_wakeup(struct env_timer *timer)
 {
     (void)timer;
 }
 
-static void run_turn(struct fixture *f)
+static void run_iteration(struct fixture *f)
 {
-    struct env_timer nap = {0};
-    env_timer_start(f->env, &nap, 1000000, on_nap);
+    struct env_timer wakeup = {0};
+    env_timer_start(f->env, &wakeup, 1000000, on_wakeup);
     env_run_once(f->env, true);
-    env_timer_stop(f->env, &nap);
+    env_timer_stop(f->env, &wakeup);
 }
 
 #define RUN_UNTIL(f, condition)                                                                              \
@@ -380,7 +380,7 @@ static void run_turn(struct fixture *f)
         uint64_t run_until_end_ = env_clock_ns((f)->env) + WAIT_MS * UINT64_C(1000000);                      \
         while (!(condition)) {                                                                               \
             assert_true(env_clock_ns((f)->env) < run_until_end_);                                            \
-            run_turn(f);                                                                                     \
+            run_iteration(f);                                                                                \
         }                                                                                                    \
     } while (0)
 
@@ -478,10 +478,10 @@ static uint32_t controller(struct fixture *f, uint32_t asked)
 
 /* ---- tests ---- */
 
-static void topics_live_on_all_nodes(void **state)
+static void test_topic_create_alter_and_delete_reach_all_nodes(void **state)
 {
     struct fixture *f = *state;
-    uint32_t asked = controller(f, 1) % NODES + 1; /* not the controller */
+    uint32_t asked = controller(f, 1) % NODES + 1; /* Choose a node other than the controller. */
     create(f, asked, "orders", 6);
     for (uint32_t id = 1; id <= NODES; id++) {
         RUN_UNTIL(f, topic_on(f, id, "orders") != NULL);
@@ -508,7 +508,7 @@ static void topics_live_on_all_nodes(void **state)
     }
 }
 
-static void the_controller_moves_and_the_node_comes_back(void **state)
+static void test_stopped_controller_is_replaced_and_catches_up_after_restart(void **state)
 {
     struct fixture *f = *state;
     uint32_t dead = controller(f, 1);
@@ -528,7 +528,8 @@ static void the_controller_moves_and_the_node_comes_back(void **state)
     open_consensus(n);
     open_cluster(f, n);
     RUN_UNTIL(f, all_ready(f) && topic_on(f, dead, "during") != NULL);
-    /* What was deleted meanwhile is erased here too, whether its replicas were started again or not. */
+    /* The topic that was deleted while the node was down must be erased, whether or not its replicas were
+     * restarted first. */
     RUN_UNTIL(f, n->erased == 6);
     assert_null(topic_on(f, dead, "before"));
     create(f, dead, "after", 3);
@@ -545,12 +546,12 @@ static bool leads_nothing(struct fixture *f, uint32_t asked, uint32_t node_id, c
     return true;
 }
 
-static void on_handed_over(void *data, unsigned still_leads)
+static void on_transferred(void *data, unsigned still_leads)
 {
     *(unsigned *)data = still_leads;
 }
 
-static void a_planned_stop_hands_everything_over(void **state)
+static void test_planned_stop_transfers_partition_and_controller_leadership(void **state)
 {
     struct fixture *f = *state;
     uint32_t leaving = controller(f, 1);
@@ -558,13 +559,13 @@ static void a_planned_stop_hands_everything_over(void **state)
     create(f, 1, "t", 12);
     assert_false(leads_nothing(f, other, leaving, "t"));
     unsigned still_leads = UINT32_MAX;
-    cluster_hand_over(cluster_of(f, leaving), 5000, on_handed_over, &still_leads);
+    cluster_hand_over(cluster_of(f, leaving), 5000, on_transferred, &still_leads);
     RUN_UNTIL(f, still_leads != UINT32_MAX);
     assert_int_equal(still_leads, 0);
     RUN_UNTIL(f, leads_nothing(f, other, leaving, "t") && controller(f, other) != leaving);
 }
 
-static void draining_moves_leaders_and_they_come_back(void **state)
+static void test_drain_moves_leaderships_and_undrain_restores_them(void **state)
 {
     struct fixture *f = *state;
     create(f, 1, "t", 9);
@@ -584,10 +585,10 @@ int main(void)
 {
 #define WITH_NODES(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        WITH_NODES(topics_live_on_all_nodes),
-        WITH_NODES(the_controller_moves_and_the_node_comes_back),
-        WITH_NODES(a_planned_stop_hands_everything_over),
-        WITH_NODES(draining_moves_leaders_and_they_come_back),
+        WITH_NODES(test_topic_create_alter_and_delete_reach_all_nodes),
+        WITH_NODES(test_stopped_controller_is_replaced_and_catches_up_after_restart),
+        WITH_NODES(test_planned_stop_transfers_partition_and_controller_leadership),
+        WITH_NODES(test_drain_moves_leaderships_and_undrain_restores_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the parsing and validation of topic settings and topic names. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +11,7 @@
 #include "proto/error.h"
 #include <string.h>
 
-static void defaults_are_the_documented_ones(void **state)
+static void test_defaults_match_documentation(void **state)
 {
     (void)state;
     struct topic_config config;
@@ -25,7 +26,7 @@ static void defaults_are_the_documented_ones(void **state)
     assert_false(config.log_append_time);
 }
 
-static void every_default_can_be_set_again(void **state)
+static void test_every_default_value_is_accepted(void **state)
 {
     (void)state;
     struct topic_config defaults;
@@ -43,7 +44,7 @@ static void every_default_can_be_set_again(void **state)
     assert_true(topic_config_equal(&config, &defaults));
 }
 
-static void sets_values(void **state)
+static void test_set_valid_value_updates_config(void **state)
 {
     (void)state;
     struct topic_config config;
@@ -64,16 +65,16 @@ static void sets_values(void **state)
     assert_int_equal(config.compression, BATCH_NONE);
 }
 
-struct refusal {
+struct rejection {
     const char *name;
     const char *value;
-    const char *says;
+    const char *expected_text;
 };
 
-static void refuses_with_a_reason_and_changes_nothing(void **state)
+static void test_set_invalid_value_is_rejected_with_reason(void **state)
 {
     (void)state;
-    static const struct refusal refusals[] = {
+    static const struct rejection rejections[] = {
         {"retention.ms", "-2", "-1 to 9223372036854775807"},
         {"retention.ms", "99999999999999999999", "out of range"},
         {"retention.ms", "7d", "not a whole number"},
@@ -102,8 +103,8 @@ static void refuses_with_a_reason_and_changes_nothing(void **state)
         {"retention.mss", "1", "did you mean retention.ms?"},
         {"zookeeper", "1", "unknown setting zookeeper"},
     };
-    for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
-        const struct refusal *r = &refusals[i];
+    for (size_t i = 0; i < sizeof rejections / sizeof rejections[0]; i++) {
+        const struct rejection *r = &rejections[i];
         struct topic_config defaults;
         struct topic_config config;
         char reason[256] = "";
@@ -111,13 +112,13 @@ static void refuses_with_a_reason_and_changes_nothing(void **state)
         config = defaults;
         assert_int_equal(topic_config_set(&config, r->name, r->value, reason, sizeof reason),
                          ERR_INVALID_CONFIG);
-        assert_non_null(strstr(reason, r->says));
+        assert_non_null(strstr(reason, r->expected_text));
         assert_non_null(strstr(reason, r->name));
         assert_true(topic_config_equal(&config, &defaults));
     }
 }
 
-/* The ends of the ranges, and the spellings, that Kafka 4.3 accepts. */
+/* The values cover the range limits and the spellings that Kafka 4.3 accepts. */
 static void test_set_legal_kafka_values_are_accepted(void **state)
 {
     (void)state;
@@ -183,7 +184,7 @@ static void test_resolve_list_operations_give_the_complete_value(void **state)
     assert_non_null(strstr(reason, "too long"));
 }
 
-static void topic_names(void **state)
+static void test_topic_name_check_accepts_only_valid_names(void **state)
 {
     (void)state;
     char longest[TOPIC_NAME_MAX + 2];
@@ -204,13 +205,13 @@ static void topic_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_are_the_documented_ones),
-        cmocka_unit_test(every_default_can_be_set_again),
-        cmocka_unit_test(sets_values),
-        cmocka_unit_test(refuses_with_a_reason_and_changes_nothing),
+        cmocka_unit_test(test_defaults_match_documentation),
+        cmocka_unit_test(test_every_default_value_is_accepted),
+        cmocka_unit_test(test_set_valid_value_updates_config),
+        cmocka_unit_test(test_set_invalid_value_is_rejected_with_reason),
         cmocka_unit_test(test_set_legal_kafka_values_are_accepted),
         cmocka_unit_test(test_resolve_list_operations_give_the_complete_value),
-        cmocka_unit_test(topic_names),
+        cmocka_unit_test(test_topic_name_check_accepts_only_valid_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

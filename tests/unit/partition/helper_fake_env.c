@@ -1,3 +1,4 @@
+/* Implements the fake environment of helper_fake_env.h. */
 #include "tests/unit/partition/helper_fake_env.h"
 
 #include <assert.h>
@@ -53,7 +54,7 @@ void fake_env_close(struct fake_env *e)
     env_close(&e->env);
 }
 
-void fake_env_turn(struct fake_env *e)
+void fake_env_run(struct fake_env *e)
 {
     while (e->job_count > 0 || env_has_deferred(&e->env)) {
         if (e->job_count > 0) {
@@ -71,5 +72,5 @@ void fake_env_advance(struct fake_env *e, uint64_t ms)
     e->now_ns += ms * 1000000u;
     e->wall_ms += (int64_t)ms;
     timer_heap_run(&e->env.timers, e->now_ns);
-    fake_env_turn(e);
+    fake_env_run(e);
 }

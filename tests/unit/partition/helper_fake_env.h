@@ -1,4 +1,5 @@
-/* An environment whose clock stands still until the test moves it; workers run at the next turn. */
+/* A fake environment whose clock advances only when the test moves it. Worker jobs run in the next
+ * fake_env_run. */
 #ifndef UNIT_PARTITION_HELPER_FAKE_ENV_H
 #define UNIT_PARTITION_HELPER_FAKE_ENV_H
 
@@ -10,15 +11,15 @@ struct fake_env {
     int64_t wall_ms;
     struct env_work *jobs[64];
     unsigned job_count;
-    char removed[256]; /* the last directory removed */
+    char removed[256]; /* Path of the last directory that was removed. */
     int remove_status;
 };
 
 void fake_env_init(struct fake_env *e);
 void fake_env_close(struct fake_env *e);
-/* Workers, then deferred tasks, until there are none. */
-void fake_env_turn(struct fake_env *e);
-/* Moves both clocks, fires timers, then a turn. */
+/* Runs worker jobs and deferred tasks until none remain. */
+void fake_env_run(struct fake_env *e);
+/* Advances both clocks, fires the expired timers, and then calls fake_env_run. */
 void fake_env_advance(struct fake_env *e, uint64_t ms);
 
 #endif

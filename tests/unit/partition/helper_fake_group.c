@@ -1,3 +1,4 @@
+/* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/base/memory.h"
@@ -9,15 +10,14 @@
 
 #include <cmocka.h>
 
-/* The functions below have no argument that leads to the test, so it is found through the objects handed
- * around: a struct consensus is the fixture, a struct cluster too, a struct group and a struct log are a
- * fake_group. */
+/* The faked functions reach the test's state by casting their opaque arguments. A consensus, cluster or
+ * journal pointer is really the fixture, and a raft_group or log pointer is really a fake_group. */
 static struct fake_group *of_group(const struct raft_group *g)
 {
     return (struct fake_group *)g;
 }
 
-/* ---- the group ---- */
+/* ---- the Raft group ---- */
 
 static void on_open(struct env_task *task)
 {
@@ -26,7 +26,7 @@ static void on_open(struct env_task *task)
         g->callbacks->restore(g->data, NULL, 0, 0);
         g->open = true;
     }
-    g->opened(g->data, (struct raft_group *)g, g->open_status, "the test says so");
+    g->opened(g->data, (struct raft_group *)g, g->open_status, "injected by the test");
 }
 
 int raft_group_open(struct consensus *c, const struct raft_group_options *options, struct raft_group **group,
@@ -104,7 +104,7 @@ uint64_t raft_group_term(const struct raft_group *g)
 uint64_t raft_group_snapshot_index(const struct raft_group *g)
 {
     (void)g;
-    return 0; /* nothing is compacted here */
+    return 0; /* These tests never compact the log. */
 }
 unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
@@ -144,12 +144,12 @@ int64_t log_end_offset(const struct log *log)
     return end_offset((const struct fake_group *)log);
 }
 
-static int refusal(const struct fake_group *g)
+static int propose_status(const struct fake_group *g)
 {
-    return g->refuse != 0 || g->ready ? g->refuse : ERR_NOT_LEADER;
+    return g->propose_error != 0 || g->ready ? g->propose_error : ERR_NOT_LEADER;
 }
 
-/* Takes over the reference. */
+/* Appends the batch to the log and takes ownership of its reference. */
 static void add_batch(struct fake_group *g, struct proposal *p, struct slice batch)
 {
     assert(g->count < FAKE_BATCHES_MAX);
@@ -169,7 +169,7 @@ int raft_group_propose(struct raft_group *group, struct proposal *p, const struc
                        void (*cb)(struct proposal *p, int status))
 {
     struct fake_group *g = of_group(group);
-    int status = refusal(g);
+    int status = propose_status(g);
     p->cb = cb;
     if (status == 0)
         add_batch(g, p, slice_ref(*batch));
@@ -180,7 +180,7 @@ int raft_group_propose_command(struct raft_group *group, struct proposal *p, enu
                                int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct fake_group *g = of_group(group);
-    int status = refusal(g);
+    int status = propose_status(g);
     struct bytes encoded;
     bytes_init(&encoded);
     batch_command_encode(&encoded, type, g->count + 1, g->term, end_offset(g), offset);
@@ -208,7 +208,7 @@ int64_t raft_group_trim(struct raft_group *group, int64_t offset)
     return offset;
 }
 
-/* ---- steps ---- */
+/* ---- steps that a test triggers ---- */
 
 void fake_group_store(struct fake_group *g, unsigned n)
 {
@@ -329,6 +329,6 @@ void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, cha
 
 uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
 {
-    ((struct fixture *)j)->cluster.forgotten = raft_group_id;
+    ((struct fixture *)j)->cluster.erased_group_id = raft_group_id;
     return 1;
 }

@@ -1,5 +1,5 @@
-/* Stand-ins for the rooms below the broker: a Raft group with its log in memory, moved by the test step by
- * step, and the few functions of the cluster, the data directory and the journal that the broker calls. */
+/* Fakes for the modules below the broker: a Raft group with an in-memory log, which the test advances step by
+ * step, and the few cluster, data directory and journal functions that the broker calls. */
 #ifndef UNIT_PARTITION_HELPER_FAKE_GROUP_H
 #define UNIT_PARTITION_HELPER_FAKE_GROUP_H
 
@@ -11,7 +11,7 @@ enum { FAKE_BATCHES_MAX = 4096, FAKE_SELF = 1 };
 struct fake_batch {
     struct slice bytes;
     struct batch_header header;
-    struct proposal *proposal; /* NULL once it has been answered */
+    struct proposal *proposal; /* NULL after the proposal's callback has run. */
     bool stored;
 };
 
@@ -26,33 +26,33 @@ struct fake_group {
     uint32_t leader;
     unsigned replicas;
     unsigned in_sync;
-    int refuse; /* what raft_group_propose answers when not 0 */
+    int propose_error; /* If nonzero, raft_group_propose fails with this error. */
 
     struct fake_batch batches[FAKE_BATCHES_MAX];
-    unsigned count;     /* in the log */
-    unsigned committed; /* of them, applied */
-    unsigned deleted;   /* of them, by retention */
-    bool deletes_range; /* ... while they are read, the first of each range */
+    unsigned count;     /* Number of batches in the log. */
+    unsigned committed; /* Number of batches that are committed and applied. */
+    unsigned deleted;   /* Number of batches that retention has deleted. */
+    bool deletes_range; /* Simulates retention deleting the first batch of each range during its read. */
     int64_t start_offset;
 
-    bool async_reads; /* log_read answers in the next turn, instead of at once */
-    bool is_cold;     /* the page cache holds nothing */
-    bool hold_reads;  /* or when the test says so */
-    int read_status;  /* what async reads and finds answer */
+    bool async_reads; /* Reads complete in the next loop iteration instead of immediately. */
+    bool is_cold;     /* Every read misses the page cache. */
+    bool hold_reads;  /* Asynchronous reads complete only in fake_group_release_reads. */
+    int read_status;  /* The status of asynchronous reads and timestamp searches. */
     struct log_read_req *reads[16];
     unsigned read_count;
     struct env_task read_task;
     struct log_find_req *finds[16];
     unsigned find_count;
     struct env_task find_task;
-    struct log_range_req *range; /* at most one at a time */
+    struct log_range_req *range; /* The pending range read; there is at most one. */
     struct env_task range_task;
     int range_status;
-    unsigned ranges; /* that were read */
+    unsigned ranges; /* Number of completed range reads. */
     struct read_index_req *read_index;
 
     bool disk_is_full;
-    int64_t retention_offset; /* what log_retention_offset says */
+    int64_t retention_offset; /* The offset that log_retention_offset returns. */
     int64_t retention_oldest_ms;
     uint64_t configured_segment_bytes;
 
@@ -65,13 +65,14 @@ struct fake_group {
     struct env_task close_task;
 };
 
-/* The leader's disk has the next `n` batches; the quorum has them. Without a turn of the loop. */
+/* These make the next `n` batches durable on the leader's disk (store) or on a quorum (commit). They do not
+ * run the event loop. */
 void fake_group_store(struct fake_group *g, unsigned n);
 void fake_group_commit(struct fake_group *g, unsigned n);
-/* Another node leads: outstanding proposals end as unknown; `keep` of the uncommitted batches stay in the
- * log. */
+/* Makes another node the leader. Outstanding proposals fail with ERR_OUTCOME_UNKNOWN, and only the first
+ * `keep` uncommitted batches stay in the log. */
 void fake_group_lose(struct fake_group *g, uint32_t leader, unsigned keep);
-/* This node leads in a newer term: what the log has is committed first. */
+/* Makes this node the leader in a new term, and commits all batches in the log before it becomes ready. */
 void fake_group_lead(struct fake_group *g);
 void fake_group_release_reads(struct fake_group *g);
 

@@ -1,4 +1,4 @@
-/* What the broker asks of a log, answered by the fake group that it is. */
+/* Implements the log functions that the broker calls, on the batches of a fake_group. */
 #include "node/base/memory.h"
 #include "tests/unit/partition/helper_fake_group.h"
 #include <assert.h>
@@ -69,7 +69,7 @@ void fake_group_release_reads(struct fake_group *g)
     on_read(&g->read_task);
 }
 
-/* What answers at once comes from memory. */
+/* Reads that complete immediately count as served from the tail cache. */
 bool log_is_cached(const struct log *log, int64_t offset)
 {
     const struct fake_group *g = of_log(log);
@@ -157,7 +157,7 @@ int log_read_range(struct log *log, struct log_range_req *req, uint64_t from_ind
     return 0;
 }
 
-/* The fake looks at batches, not at records. */
+/* Searches by timestamp. Unlike the real log, it checks only batch headers and not individual records. */
 static void find(const struct fake_group *g, struct log_find_req *req)
 {
     req->offset = -1;

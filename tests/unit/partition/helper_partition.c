@@ -1,3 +1,4 @@
+/* Implements the single-partition test fixture of helper_partition.h. */
 #include "tests/unit/partition/helper_partition.h"
 #include "node/base/memory.h"
 #include <setjmp.h>
@@ -43,20 +44,20 @@ void fixture_start(struct fixture *f)
     broker_set_cluster(f->broker, (struct cluster *)f);
     broker_replica_callbacks.start(f->broker, &f->topic, &f->meta,
                                    (struct replica_start){.campaign_at_once = true});
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(f->cluster.started, 1);
     assert_int_equal(f->cluster.started_status, 0);
     f->partition = broker_partition(f->broker, f->meta.raft_group_id);
     assert_non_null(f->partition);
     fake_group_lead(f->group);
-    fixture_turn(f);
+    fixture_run(f);
 }
 
 void fixture_stop(struct fixture *f)
 {
     if (broker_partition(f->broker, f->meta.raft_group_id) != NULL)
         broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-    fixture_turn(f);
+    fixture_run(f);
     broker_destroy(f->broker);
     throttle_close(&f->throttle);
     metrics_close(&f->metrics);
@@ -79,9 +80,9 @@ int fixture_teardown(void **state)
     return 0;
 }
 
-void fixture_turn(struct fixture *f)
+void fixture_run(struct fixture *f)
 {
-    fake_env_turn(&f->env);
+    fake_env_run(&f->env);
 }
 
 void fixture_confirm(struct fixture *f, int status)
@@ -90,7 +91,7 @@ void fixture_confirm(struct fixture *f, int status)
     assert(req != NULL);
     f->group->read_index = NULL;
     req->cb(req, status);
-    fixture_turn(f);
+    fixture_run(f);
 }
 
 /* ---- batches and requests ---- */
@@ -118,9 +119,9 @@ struct slice make_batch(const struct batch_spec *spec)
     return batch;
 }
 
-void assert_answer(const struct produce *p, int status, int64_t base_offset)
+void assert_response(const struct produce *p, int status, int64_t base_offset)
 {
-    assert_int_equal(p->answers, 1);
+    assert_int_equal(p->responses, 1);
     assert_int_equal(p->status, status);
     assert_int_equal(p->req.base_offset, base_offset);
 }
@@ -128,19 +129,19 @@ void assert_answer(const struct produce *p, int status, int64_t base_offset)
 static void on_produced(struct produce_req *req, int status)
 {
     struct produce *p = (struct produce *)req;
-    p->answers++;
+    p->responses++;
     p->position = ((struct fixture *)req->data)->produce_callbacks++;
     p->status = status;
 }
 
 void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec, int acks)
 {
-    p->answers = 0;
+    p->responses = 0;
     p->req = (struct produce_req){.data = f};
     struct slice batch = make_batch(spec);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);
-    assert_int_equal(p->answers, 0); /* never from inside */
+    assert_int_equal(p->responses, 0); /* The callback must not run inside the call. */
 }
 
 void produce_plain(struct fixture *f, struct produce *p, int32_t count, int acks)
@@ -153,13 +154,13 @@ void append_committed(struct fixture *f, int32_t count)
     struct produce p;
     produce_plain(f, &p, count, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_int_equal(p.answers, 1);
+    fixture_run(f);
+    assert_int_equal(p.responses, 1);
     assert_int_equal(p.status, 0);
 }
 
-void settle(struct fixture *f)
+void commit_all(struct fixture *f)
 {
     fake_group_commit(f->group, FAKE_BATCHES_MAX);
-    fixture_turn(f);
+    fixture_run(f);
 }

@@ -1,5 +1,5 @@
-/* Idempotent producers: a batch stands in the log once, however often it is sent, over changes of the leader
- * and through snapshots. */
+/* Tests idempotent producers. A batch must be stored exactly once despite retries, leader changes and
+ * snapshot restores. */
 #include "node/base/prng.h"
 #include "tests/unit/partition/helper_partition.h"
 #include "tests/unit/seed.h"
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void a_repeat_of_a_committed_batch_gets_the_first_answer(void **state)
+static void test_retry_of_committed_batch_gets_original_offset(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 100);
@@ -18,20 +18,20 @@ static void a_repeat_of_a_committed_batch_gets_the_first_answer(void **state)
     struct batch_spec spec = idempotent_batch(0, 5);
     produce(f, &p, &spec, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&p, 0, 100);
+    fixture_run(f);
+    assert_response(&p, 0, 100);
     unsigned batches = f->group->count;
 
     struct produce again;
     produce(f, &again, &spec, ACKS_LEADER);
-    fixture_turn(f);
-    assert_answer(&again, 0, 100);
+    fixture_run(f);
+    assert_response(&again, 0, 100);
     assert_true(again.req.duplicate);
     assert_int_equal(again.req.durability, ACKS_ALL);
     assert_int_equal(f->group->count, batches);
 }
 
-static void a_repeat_of_a_batch_in_flight_waits_for_it(void **state)
+static void test_retry_of_in_flight_batch_waits_for_original(void **state)
 {
     struct fixture *f = *state;
     struct batch_spec spec = idempotent_batch(0, 5);
@@ -40,29 +40,29 @@ static void a_repeat_of_a_batch_in_flight_waits_for_it(void **state)
     produce(f, &all, &spec, ACKS_ALL);
     produce(f, &leader, &spec, ACKS_LEADER);
     produce(f, &none, &spec, ACKS_NONE);
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(f->group->count, 1);
-    assert_int_equal(all.answers + leader.answers, 0);
-    assert_answer(&none, 0, 0);
+    assert_int_equal(all.responses + leader.responses, 0);
+    assert_response(&none, 0, 0);
 
     fake_group_store(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&leader, 0, 0);
-    assert_int_equal(all.answers, 0);
+    fixture_run(f);
+    assert_response(&leader, 0, 0);
+    assert_int_equal(all.responses, 0);
     produce(f, &late_leader, &spec, ACKS_LEADER);
-    fixture_turn(f);
-    assert_answer(&late_leader, 0, 0);
+    fixture_run(f);
+    assert_response(&late_leader, 0, 0);
     assert_int_equal(late_leader.req.durability, ACKS_LEADER);
 
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&first, 0, 0);
+    fixture_run(f);
+    assert_response(&first, 0, 0);
     assert_false(first.req.duplicate);
-    assert_answer(&all, 0, 0);
+    assert_response(&all, 0, 0);
     assert_true(all.req.duplicate);
 }
 
-static void gaps_and_older_epochs_are_refused(void **state)
+static void test_batch_with_sequence_gap_or_old_epoch_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct produce p, q, newer;
@@ -70,20 +70,20 @@ static void gaps_and_older_epochs_are_refused(void **state)
     produce(f, &p, &spec, ACKS_ALL);
     spec = idempotent_batch(6, 1);
     produce(f, &q, &spec, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&q, ERR_OUT_OF_ORDER_SEQUENCE, -1);
+    fixture_run(f);
+    assert_response(&q, ERR_OUT_OF_ORDER_SEQUENCE, -1);
     assert_string_equal(q.req.message, "producer 9: the next sequence is 5, this batch has 6");
     spec = idempotent_batch(0, 1);
     spec.epoch = 1;
     produce(f, &newer, &spec, ACKS_NONE);
     spec = idempotent_batch(5, 1);
     produce(f, &q, &spec, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&q, ERR_FENCED_PRODUCER, -1);
-    settle(f);
+    fixture_run(f);
+    assert_response(&q, ERR_FENCED_PRODUCER, -1);
+    commit_all(f);
 }
 
-static void a_lost_leadership_leaves_the_outcome_unknown(void **state)
+static void test_produce_during_leadership_loss_returns_outcome_unknown(void **state)
 {
     struct fixture *f = *state;
     struct produce first, repeat, waiting_leader;
@@ -91,25 +91,25 @@ static void a_lost_leadership_leaves_the_outcome_unknown(void **state)
     produce(f, &first, &spec, ACKS_ALL);
     produce(f, &repeat, &spec, ACKS_ALL);
     produce(f, &waiting_leader, &next, ACKS_LEADER);
-    fixture_turn(f);
-    fake_group_lose(f->group, 2, 1); /* the first batch survives in the log, the second is cut */
-    fixture_turn(f);
-    assert_answer(&first, ERR_OUTCOME_UNKNOWN, -1);
-    assert_answer(&repeat, ERR_OUTCOME_UNKNOWN, -1);
-    assert_answer(&waiting_leader, ERR_OUTCOME_UNKNOWN, -1);
+    fixture_run(f);
+    fake_group_lose(f->group, 2, 1); /* The first batch stays in the log, and the second is truncated. */
+    fixture_run(f);
+    assert_response(&first, ERR_OUTCOME_UNKNOWN, -1);
+    assert_response(&repeat, ERR_OUTCOME_UNKNOWN, -1);
+    assert_response(&waiting_leader, ERR_OUTCOME_UNKNOWN, -1);
 
-    fake_group_lead(f->group); /* commits it */
-    fixture_turn(f);
+    fake_group_lead(f->group); /* This commits the surviving batch. */
+    fixture_run(f);
     assert_int_equal(partition_high_watermark(f->partition), 5);
     struct produce again;
     produce(f, &again, &spec, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&again, 0, 0);
+    fixture_run(f);
+    assert_response(&again, 0, 0);
     assert_true(again.req.duplicate);
     produce(f, &again, &next, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&again, 0, 5);
+    fixture_run(f);
+    assert_response(&again, 0, 5);
     assert_false(again.req.duplicate);
 }
 
@@ -127,7 +127,7 @@ static void snapshot_and_restore(struct fixture *f)
     bytes_close(&state);
 }
 
-static void a_snapshot_keeps_the_producers(void **state)
+static void test_snapshot_restore_keeps_producer_state(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -135,62 +135,62 @@ static void a_snapshot_keeps_the_producers(void **state)
         struct batch_spec spec = idempotent_batch(i * 5, 5);
         produce(f, &p, &spec, ACKS_ALL);
         fake_group_commit(f->group, 1);
-        fixture_turn(f);
+        fixture_run(f);
     }
     snapshot_and_restore(f);
     struct batch_spec repeat = idempotent_batch(10, 5), gap = idempotent_batch(36, 1),
                       next = idempotent_batch(35, 1);
     produce(f, &p, &repeat, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&p, 0, 10);
+    fixture_run(f);
+    assert_response(&p, 0, 10);
     struct batch_spec old = idempotent_batch(0, 5);
     produce(f, &p, &old, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&p, ERR_DUPLICATE_SEQUENCE, -1);
+    fixture_run(f);
+    assert_response(&p, ERR_DUPLICATE_SEQUENCE, -1);
     produce(f, &p, &gap, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&p, ERR_OUT_OF_ORDER_SEQUENCE, -1);
+    fixture_run(f);
+    assert_response(&p, ERR_OUT_OF_ORDER_SEQUENCE, -1);
     produce(f, &p, &next, ACKS_NONE);
-    fixture_turn(f);
-    assert_answer(&p, 0, 35);
+    fixture_run(f);
+    assert_response(&p, 0, 35);
 }
 
-static void a_garbage_snapshot_is_refused(void **state)
+static void test_malformed_snapshot_is_rejected(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(f->group->callbacks->restore(f->group->data, "\x0a\xff\xff\xff", 4, 0), ERR_CORRUPT);
-    /* producer 0 without batches */
+    /* This snapshot lists producer 0 without any batches. */
     assert_int_equal(f->group->callbacks->restore(f->group->data, "\x0a\x00", 2, 0), ERR_CORRUPT);
 }
 
-/* Whatever a disk makes of a snapshot: an error or another table, never a crash. */
-static void mutilated_snapshots_do_no_harm(void **state)
+/* Restoring a snapshot with any single bit flipped must succeed or return ERR_CORRUPT, and never crash. */
+static void test_snapshot_with_flipped_bit_does_not_crash(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
     for (int i = 0; i < 6; i++) {
         struct batch_spec spec = idempotent_batch(i * 5, 5);
         produce(f, &p, &spec, ACKS_ALL);
-        settle(f);
+        commit_all(f);
     }
     struct bytes good;
     bytes_init(&good);
     f->group->callbacks->snapshot(f->group->data, &good);
-    unsigned refused = 0;
+    unsigned rejections = 0;
     for (size_t at = 0; at < good.size; at++) {
         for (unsigned bit = 0; bit < 8; bit++) {
             good.data[at] ^= (unsigned char)(1u << bit);
             int status = f->group->callbacks->restore(f->group->data, good.data, good.size, 30);
             assert_true(status == 0 || status == ERR_CORRUPT);
-            refused += status != 0;
+            rejections += status != 0;
             good.data[at] ^= (unsigned char)(1u << bit);
         }
     }
-    assert_true(refused > 0);
+    assert_true(rejections > 0);
     bytes_close(&good);
 }
 
-/* ---- producers that retry through lost answers and leader changes ---- */
+/* ---- producers that retry after lost responses and leader changes ---- */
 
 enum { RANDOM_PRODUCERS = 4, RANDOM_PIPELINE = 5, RANDOM_STEPS = 8000 };
 
@@ -198,7 +198,7 @@ struct sender {
     struct produce sent[RANDOM_PIPELINE];
     int32_t sequences[RANDOM_PIPELINE];
     int32_t counts[RANDOM_PIPELINE];
-    unsigned waiting; /* sent and not acknowledged: sequences[0] is the oldest */
+    unsigned waiting; /* Number of unacknowledged batches; index 0 is the oldest. */
     int32_t next_sequence;
 };
 
@@ -207,18 +207,19 @@ static struct batch_spec sender_spec(int64_t id, int32_t sequence, int32_t count
     return (struct batch_spec){.producer_id = id, .sequence = sequence, .count = count};
 }
 
-static bool all_answered(const struct sender *s)
+static bool all_completed(const struct sender *s)
 {
     for (unsigned i = 0; i < s->waiting; i++)
-        if (s->sent[i].answers == 0)
+        if (s->sent[i].responses == 0)
             return false;
     return true;
 }
 
-/* Drops what is acknowledged from the front; once all are answered sends the rest again, in order. */
+/* Once all of the sender's requests have completed, removes the acknowledged batches, adds new ones, and
+ * sends all that remain in order. */
 static void sender_step(struct fixture *f, struct sender *s, int64_t id, struct prng *random)
 {
-    if (!all_answered(s))
+    if (!all_completed(s))
         return;
     unsigned acknowledged = 0;
     while (acknowledged < s->waiting && s->sent[acknowledged].status == 0)
@@ -245,17 +246,17 @@ static void check_log(const struct fixture *f, const struct sender *senders)
     for (unsigned i = 0; i < f->group->committed; i++) {
         const struct batch_header *h = &f->group->batches[i].header;
         assert_int_equal(h->base_offset, offset);
-        assert_int_equal(h->base_sequence, next[h->producer_id]); /* once and in order */
+        assert_int_equal(h->base_sequence, next[h->producer_id]); /* No duplicates and no gaps. */
         next[h->producer_id] += h->record_count;
         offset = batch_next_offset(h);
     }
     for (int id = 0; id < RANDOM_PRODUCERS; id++)
         for (unsigned i = 0; i < senders[id].waiting; i++)
-            if (senders[id].sent[i].answers == 1 && senders[id].sent[i].status == 0)
+            if (senders[id].sent[i].responses == 1 && senders[id].sent[i].status == 0)
                 assert_true(next[id] >= senders[id].sequences[i] + senders[id].counts[i]);
 }
 
-static void random_retries_give_each_record_once(void **state)
+static void test_random_retries_store_each_record_once(void **state)
 {
     struct fixture *f = *state;
     struct prng random;
@@ -278,13 +279,13 @@ static void random_retries_give_each_record_once(void **state)
         } else {
             sender_step(f, &senders[id], id, &random);
         }
-        fixture_turn(f);
+        fixture_run(f);
     }
     check_log(f, senders);
     assert_true(f->group->committed > 200);
     assert_true(changes > 20);
     fake_group_lose(f->group, 2, 0);
-    fixture_turn(f);
+    fixture_run(f);
     free(senders);
 }
 
@@ -293,14 +294,14 @@ static void random_retries_give_each_record_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_repeat_of_a_committed_batch_gets_the_first_answer),
-        TEST(a_repeat_of_a_batch_in_flight_waits_for_it),
-        TEST(gaps_and_older_epochs_are_refused),
-        TEST(a_lost_leadership_leaves_the_outcome_unknown),
-        TEST(a_snapshot_keeps_the_producers),
-        TEST(a_garbage_snapshot_is_refused),
-        TEST(mutilated_snapshots_do_no_harm),
-        TEST(random_retries_give_each_record_once),
+        TEST(test_retry_of_committed_batch_gets_original_offset),
+        TEST(test_retry_of_in_flight_batch_waits_for_original),
+        TEST(test_batch_with_sequence_gap_or_old_epoch_is_rejected),
+        TEST(test_produce_during_leadership_loss_returns_outcome_unknown),
+        TEST(test_snapshot_restore_keeps_producer_state),
+        TEST(test_malformed_snapshot_is_rejected),
+        TEST(test_snapshot_with_flipped_bit_does_not_crash),
+        TEST(test_random_retries_store_each_record_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Offsets by name and by time. */
+/* Tests ListOffsets lookups of the start offset, the end offset and timestamps. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include <setjmp.h>
@@ -8,28 +8,28 @@
 
 struct list {
     struct list_offset_req req;
-    unsigned answers;
+    unsigned responses;
     int status;
 };
 
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list *t = (struct list *)req;
-    t->answers++;
+    t->responses++;
     t->status = status;
 }
 
 static void list(struct fixture *f, struct list *t, int64_t timestamp_ms)
 {
-    t->answers = 0;
+    t->responses = 0;
     partition_list_offset(f->partition, &t->req, timestamp_ms, on_listed);
-    assert_int_equal(t->answers, 0); /* never from inside */
-    fixture_turn(f);
+    assert_int_equal(t->responses, 0); /* The callback must not run inside the call. */
+    fixture_run(f);
 }
 
 static void assert_found(const struct list *t, int64_t offset, int64_t timestamp_ms)
 {
-    assert_int_equal(t->answers, 1);
+    assert_int_equal(t->responses, 1);
     assert_int_equal(t->status, 0);
     assert_int_equal(t->req.offset, offset);
     assert_int_equal(t->req.timestamp_ms, timestamp_ms);
@@ -40,11 +40,11 @@ static void append_at(struct fixture *f, int64_t timestamp_ms)
     struct produce p;
     produce(f, &p, &(struct batch_spec){.producer_id = -1, .timestamp_ms = timestamp_ms}, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(p.status, 0);
 }
 
-static void test_end_is_confirmed_first(void **state)
+static void test_end_offset_is_returned_after_leadership_check(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
@@ -52,18 +52,18 @@ static void test_end_is_confirmed_first(void **state)
     produce_plain(f, &p, 5, ACKS_ALL);
     struct list t;
     list(f, &t, OFFSET_END);
-    assert_int_equal(t.answers, 0);
+    assert_int_equal(t.responses, 0);
     fixture_confirm(f, 0);
-    assert_found(&t, 5, -1); /* committed, not the log's end */
+    assert_found(&t, 5, -1); /* The result is the high watermark, not the log end offset. */
     assert_int_equal(t.req.leader_epoch, f->group->term);
     list(f, &t, OFFSET_END);
-    fixture_confirm(f, ERR_NOT_LEADER); /* a deposed leader must not answer */
+    fixture_confirm(f, ERR_NOT_LEADER); /* A deposed leader must not return an offset. */
     assert_int_equal(t.status, ERR_NOT_LEADER);
     assert_int_equal(t.req.offset, -1);
-    settle(f);
+    commit_all(f);
 }
 
-static void test_start(void **state)
+static void test_start_offset_lookup_returns_log_start(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
@@ -74,7 +74,7 @@ static void test_start(void **state)
     assert_found(&t, 5, -1);
 }
 
-static void test_by_time(void **state)
+static void test_timestamp_lookup_returns_first_matching_record(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -90,7 +90,7 @@ static void test_by_time(void **state)
     assert_found(&t, 1, 3000);
 }
 
-/* They are still in the log, and younger than what is behind them. */
+/* The deleted record is still in the log, and has a higher timestamp than the records after it. */
 static void test_deleted_records_are_not_found(void **state)
 {
     struct fixture *f = *state;
@@ -108,20 +108,21 @@ static void test_deleted_records_are_not_found(void **state)
     list(f, &t, 2500);
     fixture_confirm(f, 0);
     assert_found(&t, -1, -1);
-    settle(f);
+    commit_all(f);
 }
 
-static void test_that_nothing_is_so_young_is_confirmed_first(void **state)
+static void test_timestamp_lookup_without_match_waits_for_leadership_check(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
     struct list t;
     list(f, &t, 1001);
-    assert_int_equal(t.answers, 0);
+    assert_int_equal(t.responses, 0);
     append_at(f, 2000);
     fixture_confirm(f, 0);
     assert_found(&t, -1, -1);
-    assert_int_equal(t.req.end_offset, 1); /* what came meanwhile lies behind it */
+    /* The record that was appended after the search is not included. */
+    assert_int_equal(t.req.end_offset, 1);
     list(f, &t, 3000);
     fixture_confirm(f, ERR_NOT_LEADER);
     assert_int_equal(t.status, ERR_NOT_LEADER);
@@ -137,10 +138,10 @@ static void test_uncommitted_records_are_not_found(void **state)
     list(f, &t, 2000);
     fixture_confirm(f, 0);
     assert_found(&t, -1, -1);
-    settle(f);
+    commit_all(f);
 }
 
-static void test_refusals(void **state)
+static void test_lookup_with_invalid_timestamp_or_on_follower_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct list t;
@@ -151,19 +152,19 @@ static void test_refusals(void **state)
     assert_int_equal(t.status, ERR_NOT_LEADER);
 }
 
-static void test_stop_answers_what_is_outstanding(void **state)
+static void test_stop_fails_pending_lookups(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 1);
     struct list end, time;
     list(f, &end, OFFSET_END);
-    time.answers = 0;
+    time.responses = 0;
     partition_list_offset(f->partition, &time.req, 0, on_listed);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-    fixture_turn(f);
-    assert_int_equal(end.answers, 1);
+    fixture_run(f);
+    assert_int_equal(end.responses, 1);
     assert_int_equal(end.status, ERR_NOT_LEADER);
-    assert_int_equal(time.answers, 1);
+    assert_int_equal(time.responses, 1);
     assert_int_equal(time.status, ERR_NOT_LEADER);
     assert_int_equal(f->cluster.stopped, 1);
 }
@@ -173,33 +174,33 @@ enum { LISTS = 15 };
 static void search_all(struct fixture *f, struct list lists[LISTS])
 {
     for (unsigned i = 0; i < LISTS; i++) {
-        lists[i].answers = 0;
+        lists[i].responses = 0;
         partition_list_offset(f->partition, &lists[i].req, 1000, on_listed);
     }
 }
 
-static void test_few_searches_run_at_once(void **state)
+static void test_concurrent_timestamp_searches_are_limited(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
     struct list lists[LISTS];
     search_all(f, lists);
     assert_int_equal(f->group->find_count, 4);
-    fixture_turn(f);
+    fixture_run(f);
     for (unsigned i = 0; i < LISTS; i++)
         assert_found(&lists[i], 0, 1000);
 }
 
-static void test_stop_answers_waiting_searches(void **state)
+static void test_stop_fails_queued_searches(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
     struct list lists[LISTS];
     search_all(f, lists);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-    fixture_turn(f);
+    fixture_run(f);
     for (unsigned i = 0; i < LISTS; i++) {
-        assert_int_equal(lists[i].answers, 1);
+        assert_int_equal(lists[i].responses, 1);
         assert_int_equal(lists[i].status, ERR_NOT_LEADER);
     }
 }
@@ -209,16 +210,16 @@ static void test_stop_answers_waiting_searches(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_end_is_confirmed_first),
-        TEST(test_start),
-        TEST(test_that_nothing_is_so_young_is_confirmed_first),
-        TEST(test_by_time),
+        TEST(test_end_offset_is_returned_after_leadership_check),
+        TEST(test_start_offset_lookup_returns_log_start),
+        TEST(test_timestamp_lookup_without_match_waits_for_leadership_check),
+        TEST(test_timestamp_lookup_returns_first_matching_record),
         TEST(test_deleted_records_are_not_found),
         TEST(test_uncommitted_records_are_not_found),
-        TEST(test_refusals),
-        TEST(test_stop_answers_what_is_outstanding),
-        TEST(test_few_searches_run_at_once),
-        TEST(test_stop_answers_waiting_searches),
+        TEST(test_lookup_with_invalid_timestamp_or_on_follower_is_rejected),
+        TEST(test_stop_fails_pending_lookups),
+        TEST(test_concurrent_timestamp_searches_are_limited),
+        TEST(test_stop_fails_queued_searches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

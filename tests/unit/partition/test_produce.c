@@ -1,4 +1,4 @@
-/* Produce: who is answered when, and with what. */
+/* Tests when a produce request completes and which response it gets. */
 #include "tests/unit/partition/helper_partition.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -6,87 +6,87 @@
 
 #include <cmocka.h>
 
-static void acks_all_waits_for_the_commit(void **state)
+static void test_acks_all_waits_for_commit(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
     produce_plain(f, &p, 5, ACKS_ALL);
-    fixture_turn(f);
+    fixture_run(f);
     fake_group_store(f->group, 1);
-    fixture_turn(f);
-    assert_int_equal(p.answers, 0); /* on one disk only */
+    fixture_run(f);
+    assert_int_equal(p.responses, 0); /* The batch is only on the leader's disk. */
     assert_int_equal(partition_high_watermark(f->partition), 0);
     fake_group_commit(f->group, 1);
-    assert_int_equal(p.answers, 0); /* not inside the group's callback */
-    fixture_turn(f);
-    assert_answer(&p, 0, 0);
+    assert_int_equal(p.responses, 0); /* The callback must not run inside the Raft group's callback. */
+    fixture_run(f);
+    assert_response(&p, 0, 0);
     assert_int_equal(p.req.durability, ACKS_ALL);
     assert_false(p.req.duplicate);
     assert_int_equal(p.req.log_append_time_ms, -1);
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void acks_leader_waits_for_the_own_disk(void **state)
+static void test_acks_leader_waits_for_leader_disk(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
     produce_plain(f, &p, 5, ACKS_LEADER);
-    fixture_turn(f);
-    assert_int_equal(p.answers, 0);
+    fixture_run(f);
+    assert_int_equal(p.responses, 0);
     fake_group_store(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&p, 0, 0);
+    fixture_run(f);
+    assert_response(&p, 0, 0);
     assert_int_equal(p.req.durability, ACKS_LEADER);
-    assert_int_equal(partition_high_watermark(f->partition), 0); /* readers don't see it yet */
-    fake_group_commit(f->group, 1);                              /* the request is long gone */
-    fixture_turn(f);
-    assert_int_equal(p.answers, 1);
+    assert_int_equal(partition_high_watermark(f->partition), 0); /* Readers cannot see the batch yet. */
+    fake_group_commit(f->group, 1);                              /* The request has already completed. */
+    fixture_run(f);
+    assert_int_equal(p.responses, 1);
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void acks_none_answers_once_proposed(void **state)
+static void test_acks_none_completes_once_proposed(void **state)
 {
     struct fixture *f = *state;
     struct produce *p = malloc(sizeof *p);
     produce_plain(f, p, 5, ACKS_NONE);
-    fixture_turn(f);
-    assert_answer(p, 0, 0);
+    fixture_run(f);
+    assert_response(p, 0, 0);
     assert_int_equal(p->req.durability, ACKS_NONE);
     free(p);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void offsets_follow_one_another(void **state)
+static void test_batches_get_consecutive_offsets(void **state)
 {
     struct fixture *f = *state;
     struct produce p[3];
     for (int i = 0; i < 3; i++)
         produce_plain(f, &p[i], 10, ACKS_ALL);
     fake_group_commit(f->group, 3);
-    fixture_turn(f);
+    fixture_run(f);
     for (int i = 0; i < 3; i++)
-        assert_answer(&p[i], 0, 10 * i);
+        assert_response(&p[i], 0, 10 * i);
 }
 
 /* ---- log append time ---- */
 
-/* Retention would take them for the oldest of all, and delete them at once. */
-static void records_without_a_time_get_that_of_their_append(void **state)
+/* Without a timestamp, retention would treat the records as the oldest and delete them immediately. */
+static void test_records_without_timestamp_get_log_append_time(void **state)
 {
     struct fixture *f = *state;
     f->env.wall_ms = 1700000123456;
     struct produce p;
     produce(f, &p, &(struct batch_spec){.producer_id = -1, .timestamp_ms = -1}, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&p, 0, 0);
+    fixture_run(f);
+    assert_response(&p, 0, 0);
     assert_int_equal(p.req.log_append_time_ms, 1700000123456);
     assert_int_equal(f->group->batches[0].header.max_timestamp_ms, 1700000123456);
 }
 
-static void a_topic_may_have_the_time_of_the_append(void **state)
+static void test_topic_with_log_append_time_overwrites_timestamps(void **state)
 {
     struct fixture *f = *state;
     f->topic.config.log_append_time = true;
@@ -95,8 +95,8 @@ static void a_topic_may_have_the_time_of_the_append(void **state)
     struct produce p;
     produce(f, &p, &(struct batch_spec){.producer_id = 9, .timestamp_ms = 2000000000000}, ACKS_ALL);
     fake_group_commit(f->group, 1);
-    fixture_turn(f);
-    assert_answer(&p, 0, 0);
+    fixture_run(f);
+    assert_response(&p, 0, 0);
     assert_int_equal(p.req.log_append_time_ms, 1700000123456);
     const struct batch_header *h = &f->group->batches[0].header;
     assert_true(batch_is_log_append_time(h));
@@ -104,35 +104,35 @@ static void a_topic_may_have_the_time_of_the_append(void **state)
 
     f->env.wall_ms += 5000;
     produce(f, &p, &(struct batch_spec){.producer_id = 9, .timestamp_ms = 2000000000000}, ACKS_ALL);
-    fixture_turn(f);
+    fixture_run(f);
     assert_true(p.req.duplicate);
     assert_int_equal(p.req.log_append_time_ms, 1700000123456);
 }
 
-/* ---- ends ---- */
+/* ---- stopping and metrics ---- */
 
-static void a_stop_answers_what_is_in_flight(void **state)
+static void test_stop_fails_in_flight_produce_requests(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
     produce_plain(f, &p, 5, ACKS_ALL);
-    fixture_turn(f);
+    fixture_run(f);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     struct produce late;
     produce_plain(f, &late, 1, ACKS_ALL);
-    fixture_turn(f);
-    assert_answer(&p, ERR_OUTCOME_UNKNOWN, -1);
-    assert_answer(&late, ERR_NOT_LEADER, -1);
+    fixture_run(f);
+    assert_response(&p, ERR_OUTCOME_UNKNOWN, -1);
+    assert_response(&late, ERR_NOT_LEADER, -1);
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void metrics_tell_of_records_and_answers(void **state)
+static void test_metrics_count_records_and_responses(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
     struct produce p;
     produce_plain(f, &p, 1, 7);
-    fixture_turn(f);
+    fixture_run(f);
     struct metrics_printer printer;
     struct bytes text;
     bytes_init(&text);
@@ -159,14 +159,14 @@ static void metrics_tell_of_records_and_answers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(acks_all_waits_for_the_commit),
-        TEST(acks_leader_waits_for_the_own_disk),
-        TEST(acks_none_answers_once_proposed),
-        TEST(offsets_follow_one_another),
-        TEST(records_without_a_time_get_that_of_their_append),
-        TEST(a_topic_may_have_the_time_of_the_append),
-        TEST(a_stop_answers_what_is_in_flight),
-        TEST(metrics_tell_of_records_and_answers),
+        TEST(test_acks_all_waits_for_commit),
+        TEST(test_acks_leader_waits_for_leader_disk),
+        TEST(test_acks_none_completes_once_proposed),
+        TEST(test_batches_get_consecutive_offsets),
+        TEST(test_records_without_timestamp_get_log_append_time),
+        TEST(test_topic_with_log_append_time_overwrites_timestamps),
+        TEST(test_stop_fails_in_flight_produce_requests),
+        TEST(test_metrics_count_records_and_responses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* Batches that are validated on workers: their order, the limits, and what can happen meanwhile. */
+/* Tests batches that are validated on worker threads: ordering, limits, and leadership loss or deletion
+ * during validation. */
 #include "tests/unit/partition/helper_partition.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +9,7 @@
 
 enum { WORKERS = 4 };
 
-/* Few bytes to send, but too many to decompress on the loop. */
+/* This batch is small when compressed, but too large to decompress on the event loop. */
 static const struct batch_spec expensive = {.producer_id = -1, .value_size = 200000, .codec = BATCH_ZSTD};
 static const struct batch_spec cheap = {.producer_id = -1, .value_size = 100, .codec = BATCH_ZSTD};
 
@@ -27,12 +28,12 @@ static void finish_one_job(struct fixture *f)
 static void assert_rejected_in_order(const struct produce *p, unsigned count, int status)
 {
     for (unsigned i = 0; i < count; i++) {
-        assert_answer(&p[i], status, -1);
+        assert_response(&p[i], status, -1);
         assert_true(i == 0 || p[i].position > p[i - 1].position);
     }
 }
 
-static void test_batch_cheap_needs_no_worker(void **state)
+static void test_cheap_batch_is_validated_without_worker(void **state)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -40,7 +41,7 @@ static void test_batch_cheap_needs_no_worker(void **state)
     produce(f, &p[1], &cheap, ACKS_ALL);
     assert_int_equal(f->env.job_count, 0);
     assert_int_equal(f->group->count, 2);
-    settle(f);
+    commit_all(f);
 }
 
 static void test_batches_behind_expensive_one_keep_their_order(void **state)
@@ -55,9 +56,9 @@ static void test_batches_behind_expensive_one_keep_their_order(void **state)
     }
     assert_int_equal(f->env.job_count, 1);
     assert_int_equal(f->group->count, 0);
-    fixture_turn(f);
+    fixture_run(f);
     for (int i = 0; i < 6; i++)
-        assert_answer(&p[i], 0, i);
+        assert_response(&p[i], 0, i);
 }
 
 static void test_rejections_behind_expensive_batch_keep_their_order(void **state)
@@ -69,21 +70,21 @@ static void test_rejections_behind_expensive_batch_keep_their_order(void **state
         specs[i].timestamp_ms = INT64_MAX;
         produce(f, &p[i], &specs[i], ACKS_ALL);
     }
-    fixture_turn(f);
+    fixture_run(f);
     assert_rejected_in_order(p, 2, ERR_INVALID_TIMESTAMP);
 }
 
-/* The frontend retries the first one, and the second must not be stored before it. */
+/* The frontend retries the first batch, so the second must not be stored before it. */
 static void test_expensive_batch_after_retriable_rejection_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct produce p[2];
     produce(f, &p[0], &expensive, ACKS_NONE);
     produce(f, &p[1], &expensive, ACKS_NONE);
-    f->group->refuse = ERR_OVERLOADED;
+    f->group->propose_error = ERR_OVERLOADED;
     finish_one_job(f);
-    f->group->refuse = 0;
-    fixture_turn(f);
+    f->group->propose_error = 0;
+    fixture_run(f);
     assert_rejected_in_order(p, 2, ERR_OVERLOADED);
 }
 
@@ -96,7 +97,7 @@ static void test_queue_leadership_lost_and_regained_rejects_old_batches(void **s
     produce(f, &p[2], &expensive, ACKS_NONE);
     fake_group_lose(f->group, 2, 0);
     fake_group_lead(f->group);
-    fixture_turn(f);
+    fixture_run(f);
     assert_rejected_in_order(p, 3, ERR_NOT_LEADER);
     assert_int_equal(f->group->count, 0);
 }
@@ -111,10 +112,10 @@ static void test_partition_deleted_during_validation_waits_for_worker(void **sta
     produce(f, &p[1], &cheap, ACKS_ALL);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, true);
     env_run_deferred(&f->env.env);
-    f->group = NULL; /* closed and freed */
+    f->group = NULL; /* The Raft group has been closed and freed. */
     assert_int_equal(f->env.job_count, 1);
     assert_int_equal(f->cluster.stopped, 0);
-    fixture_turn(f);
+    fixture_run(f);
     assert_rejected_in_order(p, 2, ERR_NOT_LEADER);
     assert_int_equal(f->cluster.stopped, 1);
 }
@@ -127,8 +128,8 @@ static void test_topic_with_compression_type_proposes_converted_batch(void **sta
     f->topic.config.log_append_time = true;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     produce_plain(f, &p, 3, ACKS_NONE);
-    fixture_turn(f);
-    assert_answer(&p, 0, 0);
+    fixture_run(f);
+    assert_response(&p, 0, 0);
     const struct fake_batch *stored = &f->group->batches[0];
     assert_int_equal(batch_codec_of(&stored->header), BATCH_GZIP);
     assert_true(batch_is_log_append_time(&stored->header));
@@ -137,23 +138,23 @@ static void test_topic_with_compression_type_proposes_converted_batch(void **sta
 
 static void test_queue_over_limit_rejects_waiting_batches_and_recovers(void **state)
 {
-    enum { COUNT = 6 }; /* a quarter of produce_bytes holds four */
+    enum { COUNT = 6 }; /* A partition's share of produce_bytes holds four of these batches. */
     struct fixture *f = *state;
     struct produce running, waiting[COUNT];
     const struct batch_spec large = {.producer_id = -1, .value_size = 60000};
     produce(f, &running, &expensive, ACKS_NONE);
     for (int i = 0; i < COUNT; i++)
         produce(f, &waiting[i], &large, ACKS_NONE);
-    fixture_turn(f);
-    assert_answer(&running, 0, 0);
+    fixture_run(f);
+    assert_response(&running, 0, 0);
     assert_rejected_in_order(waiting, COUNT, ERR_OVERLOADED);
     produce(f, &running, &expensive, ACKS_NONE);
     produce(f, &waiting[0], &large, ACKS_NONE);
-    fixture_turn(f);
-    assert_answer(&waiting[0], 0, 2);
+    fixture_run(f);
+    assert_response(&waiting[0], 0, 2);
 }
 
-static void test_loop_iteration_many_cheap_batches_spill_to_worker(void **state)
+static void test_cheap_batches_over_iteration_budget_go_to_worker(void **state)
 {
     enum { COUNT = 40 };
     struct fixture *f = *state;
@@ -162,16 +163,16 @@ static void test_loop_iteration_many_cheap_batches_spill_to_worker(void **state)
     for (int i = 0; i < COUNT; i++)
         produce(f, &p[i], &spec, ACKS_NONE);
     assert_in_range(f->group->count, 1, COUNT - 1);
-    fixture_turn(f);
+    fixture_run(f);
     for (int i = 0; i < COUNT; i++)
-        assert_answer(&p[i], 0, i);
+        assert_response(&p[i], 0, i);
     fake_env_advance(&f->env, 1);
     produce(f, &p[0], &spec, ACKS_NONE);
     assert_int_equal(f->env.job_count, 0);
-    fixture_turn(f);
+    fixture_run(f);
 }
 
-static void test_workers_many_partitions_share_them_in_rotation(void **state)
+static void test_partitions_share_workers_round_robin(void **state)
 {
     enum { PARTITIONS = WORKERS + 2 };
     struct fixture *f = *state;
@@ -181,7 +182,7 @@ static void test_workers_many_partitions_share_them_in_rotation(void **state)
         f->meta.raft_group_id++;
         f->meta.index++;
         broker_replica_callbacks.start(f->broker, &f->topic, &f->meta, (struct replica_start){0});
-        fixture_turn(f);
+        fixture_run(f);
         fake_group_lead(f->group);
         partitions[i] = broker_partition(f->broker, f->meta.raft_group_id);
     }
@@ -191,14 +192,14 @@ static void test_workers_many_partitions_share_them_in_rotation(void **state)
         produce(f, &second[i], &expensive, ACKS_NONE);
     }
     assert_int_equal(f->env.job_count, WORKERS);
-    fixture_turn(f);
+    fixture_run(f);
     for (unsigned i = 0; i < PARTITIONS; i++) {
-        assert_answer(&second[i], 0, 1);
+        assert_response(&second[i], 0, 1);
         assert_true(second[i].position > first[PARTITIONS - 1].position);
     }
     for (unsigned i = 1; i < PARTITIONS; i++) {
         broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-        fixture_turn(f);
+        fixture_run(f);
         f->meta.raft_group_id--;
     }
 }
@@ -208,7 +209,7 @@ static void test_workers_many_partitions_share_them_in_rotation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_batch_cheap_needs_no_worker),
+        TEST(test_cheap_batch_is_validated_without_worker),
         TEST(test_batches_behind_expensive_one_keep_their_order),
         TEST(test_rejections_behind_expensive_batch_keep_their_order),
         TEST(test_expensive_batch_after_retriable_rejection_is_rejected),
@@ -216,8 +217,8 @@ int main(void)
         TEST(test_partition_deleted_during_validation_waits_for_worker),
         TEST(test_topic_with_compression_type_proposes_converted_batch),
         TEST(test_queue_over_limit_rejects_waiting_batches_and_recovers),
-        TEST(test_loop_iteration_many_cheap_batches_spill_to_worker),
-        TEST(test_workers_many_partitions_share_them_in_rotation),
+        TEST(test_cheap_batches_over_iteration_budget_go_to_worker),
+        TEST(test_partitions_share_workers_round_robin),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* The rules for idempotent producers, one by one, and against a naive model. */
+/* Tests the sequence rules for idempotent producers, both individually and against a simple reference
+ * model. */
 #include "node/base/prng.h"
 #include "node/partition/producer_state.h"
 #include "proto/error.h"
@@ -53,9 +54,9 @@ static int check(struct producer_table *t, int64_t id, int16_t epoch, int32_t se
 
 struct rule {
     const char *name;
-    int16_t epoch; /* of what is committed: five records from `sequence` on */
+    int16_t epoch; /* Epoch of the committed batch, which has five records starting at `sequence`. */
     int32_t sequence;
-    int16_t next_epoch; /* what arrives */
+    int16_t next_epoch; /* The next_* fields describe the incoming batch. */
     int32_t next_sequence;
     int32_t next_count;
     int verdict;
@@ -64,23 +65,23 @@ struct rule {
 static const struct rule rules[] = {
     {"the next sequence", 0, 10, 0, 15, 3, PRODUCER_APPEND},
     {"a repeat", 0, 10, 0, 10, 5, PRODUCER_DUPLICATE},
-    {"same begin, other length", 0, 10, 0, 10, 4, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"same base sequence, different length", 0, 10, 0, 10, 4, ERR_OUT_OF_ORDER_SEQUENCE},
     {"inside the last batch", 0, 10, 0, 12, 3, ERR_OUT_OF_ORDER_SEQUENCE},
     {"a gap", 0, 10, 0, 16, 1, ERR_OUT_OF_ORDER_SEQUENCE},
-    {"long ago", 0, 10, 0, 0, 5, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"a sequence before the first batch", 0, 10, 0, 0, 5, ERR_OUT_OF_ORDER_SEQUENCE},
     {"a lower epoch", 3, 10, 2, 15, 1, ERR_FENCED_PRODUCER},
     {"a lower epoch's repeat", 3, 10, 2, 10, 5, ERR_FENCED_PRODUCER},
     {"a new epoch at 0", 3, 10, 4, 0, 5, PRODUCER_APPEND},
-    {"a new epoch elsewhere", 3, 10, 4, 15, 5, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"a new epoch at a nonzero sequence", 3, 10, 4, 15, 5, ERR_OUT_OF_ORDER_SEQUENCE},
     {"wrap: last record on the greatest sequence", 0, INT32_MAX - 4, 0, 0, 1, PRODUCER_APPEND},
-    {"wrap: not one further", 0, INT32_MAX - 4, 0, 1, 1, ERR_OUT_OF_ORDER_SEQUENCE},
+    {"wrap: a gap of one", 0, INT32_MAX - 4, 0, 1, 1, ERR_OUT_OF_ORDER_SEQUENCE},
     {"wrap inside a batch", 0, INT32_MAX - 2, 0, 2, 1, PRODUCER_APPEND},
     {"wrap inside a batch, a repeat", 0, INT32_MAX - 2, 0, INT32_MAX - 2, 5, PRODUCER_DUPLICATE},
     {"a negative epoch", 0, 10, -1, 15, 1, ERR_INVALID_ARGUMENT},
     {"a negative sequence", 0, 10, 0, -1, 1, ERR_INVALID_ARGUMENT},
 };
 
-static void test_rules(void **state)
+static void test_sequence_check_returns_expected_verdicts(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
@@ -115,7 +116,7 @@ static void test_producer_of_a_deleted_topic_may_begin_anywhere(void **state)
     producer_table_destroy(t);
 }
 
-static void test_remembers_five_batches(void **state)
+static void test_table_keeps_offsets_of_last_five_batches(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -139,18 +140,21 @@ static void test_old_sequence_not_known_to_be_stored_is_out_of_order(void **stat
         apply_at(t, 2, 0, 10 + i, 1, 2 * i + 1, 100);
     }
     assert_int_equal(check(t, 1, 0, 0, 2, NULL), ERR_DUPLICATE_SEQUENCE);
-    assert_int_equal(check(t, 1, 0, 1, 20, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* ends in new sequences */
+    /* This batch ends with sequences that were never stored. */
+    assert_int_equal(check(t, 1, 0, 1, 20, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     assert_int_equal(check(t, 1, 0, INT32_MAX - 1, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
-    assert_int_equal(check(t, 2, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* began at 10 */
+    /* This producer started at sequence 10. */
+    assert_int_equal(check(t, 2, 0, 9, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
 
     apply_at(t, 3, 0, 0, INT32_MAX - 10, 20, 100);
     for (int i = 0; i < 5; i++)
         apply_at(t, 3, 0, INT32_MAX - 10 + i, 1, (int64_t)INT32_MAX + 10 + i, 100);
-    assert_int_equal(check(t, 3, 0, 2, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE); /* a gap across the wrap */
+    /* This is a gap across the wraparound. */
+    assert_int_equal(check(t, 3, 0, 2, 1, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     producer_table_destroy(t);
 }
 
-static void test_batches_without_producer_leave_no_trace(void **state)
+static void test_batch_without_producer_id_is_not_tracked(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -159,7 +163,7 @@ static void test_batches_without_producer_leave_no_trace(void **state)
     producer_table_destroy(t);
 }
 
-/* ---- pending ---- */
+/* ---- pending batches ---- */
 
 static void begin(struct producer_table *t, struct producer_pending *pending, int16_t epoch, int32_t sequence,
                   int32_t count)
@@ -168,7 +172,7 @@ static void begin(struct producer_table *t, struct producer_pending *pending, in
     producer_table_begin(t, &h, pending);
 }
 
-static void test_pending_batches_count(void **state)
+static void test_sequence_check_includes_pending_batches(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -183,7 +187,7 @@ static void test_pending_batches_count(void **state)
     assert_ptr_equal(found.pending, &first);
     assert_int_equal(check(t, 1, 0, 110, 1, &found), PRODUCER_REPEAT);
     assert_ptr_equal(found.pending, &second);
-    assert_int_equal(producer_table_count(t), 0); /* nothing is committed yet */
+    assert_int_equal(producer_table_count(t), 0); /* No batch is committed yet. */
 
     apply_at(t, 1, 0, 100, 10, 5, 100);
     producer_table_end(t, &first);
@@ -191,7 +195,8 @@ static void test_pending_batches_count(void **state)
     assert_int_equal(found.batch.base_offset, 5);
     assert_int_equal(check(t, 1, 0, 111, 1, NULL), PRODUCER_APPEND);
 
-    producer_table_end(t, &second); /* its outcome is unknown: what is committed counts again */
+    /* The outcome is unknown, so the expected sequence reverts to the committed state. */
+    producer_table_end(t, &second);
     assert_int_equal(check(t, 1, 0, 110, 1, NULL), PRODUCER_APPEND);
     producer_table_destroy(t);
 }
@@ -209,7 +214,7 @@ static void test_lost_first_batch_makes_the_producer_unknown_again(void **state)
     producer_table_destroy(t);
 }
 
-static void test_pending_epoch_fences(void **state)
+static void test_pending_batch_with_new_epoch_fences_old_epoch(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -243,7 +248,7 @@ static void test_expiry_removes_only_idle_producers(void **state)
     producer_table_destroy(t);
 }
 
-static void test_expiry_spares_producer_that_wrote_after_the_decision(void **state)
+static void test_expiry_keeps_producer_that_wrote_after_the_proposal(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -254,7 +259,7 @@ static void test_expiry_spares_producer_that_wrote_after_the_decision(void **sta
     producer_table_destroy(t);
 }
 
-static void test_forgetting_spares_what_is_pending(void **state)
+static void test_expiry_keeps_pending_batches(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -268,9 +273,9 @@ static void test_forgetting_spares_what_is_pending(void **state)
     producer_table_destroy(t);
 }
 
-/* ---- loading: bytes from a disk ---- */
+/* ---- loading from a snapshot ---- */
 
-static void test_load_refuses_nonsense(void **state)
+static void test_load_with_invalid_values_returns_corrupt(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -283,11 +288,12 @@ static void test_load_refuses_nonsense(void **state)
     assert_int_equal(producer_table_load(t, 1, 0, true, &negative, 1, 0), ERR_CORRUPT);
     assert_int_equal(producer_table_count(t), 0);
     assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), ERR_CORRUPT); /* twice the same */
+    /* The producer is already loaded. */
+    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), ERR_CORRUPT);
     producer_table_destroy(t);
 }
 
-/* ---- random: two replicas and a model that remembers everything ---- */
+/* ---- randomized comparison of two replicas with a reference model ---- */
 
 enum { MODEL_PRODUCERS = 6, MODEL_STEPS = 20000 };
 
@@ -349,7 +355,8 @@ static int model_check(const struct model *m, const struct batch_header *h, int6
         }
     }
     if (p->began_at_zero && (int64_t)h->base_sequence + h->record_count <= p->all[0].base_sequence)
-        return ERR_DUPLICATE_SEQUENCE; /* no producer gets from 0 to the wrap in this test */
+        /* In this test, no producer that starts at 0 reaches the wraparound. */
+        return ERR_DUPLICATE_SEQUENCE;
     uint32_t next = ((uint32_t)p->all[p->count - 1].last_sequence + 1) % (1u << 31);
     return (uint32_t)h->base_sequence == next ? PRODUCER_APPEND : ERR_OUT_OF_ORDER_SEQUENCE;
 }
@@ -365,15 +372,15 @@ static struct batch_header random_header(struct prng *random, const struct model
         const struct producer_batch *known = &p->all[prng_below(random, p->count)];
         const struct producer_batch *last = &p->all[p->count - 1];
         switch (prng_below(random, 8)) {
-        case 0: /* a repeat, or nearly one */
+        case 0: /* Repeat an earlier batch. */
             sequence = known->base_sequence;
             count =
                 1 + (int32_t)(((uint32_t)known->last_sequence - (uint32_t)known->base_sequence) % (1u << 31));
             break;
-        case 1: /* anywhere */
+        case 1: /* Use an arbitrary sequence. */
             sequence = (int32_t)prng_below(random, 5);
             break;
-        case 2: /* another epoch */
+        case 2: /* Use a different epoch. */
             epoch = (int16_t)(epoch + (int16_t)prng_below(random, 2) * 2 - 1);
             epoch = epoch < 0 ? 0 : epoch;
             sequence = (int32_t)prng_below(random, 2);
@@ -409,7 +416,7 @@ static void compare(struct producer_table *t, const struct model *m, const struc
         assert_int_equal(found.batch.base_offset, offset);
 }
 
-static void test_random_against_a_model(void **state)
+static void test_random_batches_match_reference_model(void **state)
 {
     (void)state;
     struct prng random;
@@ -422,7 +429,7 @@ static void test_random_against_a_model(void **state)
     for (int step = 0; step < MODEL_STEPS; step++) {
         struct batch_header h = random_header(&random, &m);
         compare(leader, &m, &h);
-        compare(follower, &m, &h); /* might lead by now */
+        compare(follower, &m, &h); /* The follower could become the leader at any time. */
         int64_t ignored;
         int verdict = model_check(&m, &h, &ignored);
         duplicates += verdict == PRODUCER_DUPLICATE;
@@ -439,7 +446,7 @@ static void test_random_against_a_model(void **state)
             producer_table_expire(follower, below);
             model_expire(&m, below);
         }
-        if (prng_below(&random, 50) == 0) { /* the follower is rebuilt from a snapshot */
+        if (prng_below(&random, 50) == 0) { /* Rebuild the follower from a snapshot. */
             producer_table_destroy(follower);
             follower = copy_of(leader);
         }
@@ -452,20 +459,20 @@ static void test_random_against_a_model(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rules),
+        cmocka_unit_test(test_sequence_check_returns_expected_verdicts),
         cmocka_unit_test(test_unknown_producer_must_begin_at_zero),
         cmocka_unit_test(test_producer_of_a_deleted_topic_may_begin_anywhere),
-        cmocka_unit_test(test_remembers_five_batches),
+        cmocka_unit_test(test_table_keeps_offsets_of_last_five_batches),
         cmocka_unit_test(test_old_sequence_not_known_to_be_stored_is_out_of_order),
-        cmocka_unit_test(test_batches_without_producer_leave_no_trace),
-        cmocka_unit_test(test_pending_batches_count),
+        cmocka_unit_test(test_batch_without_producer_id_is_not_tracked),
+        cmocka_unit_test(test_sequence_check_includes_pending_batches),
         cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),
-        cmocka_unit_test(test_pending_epoch_fences),
+        cmocka_unit_test(test_pending_batch_with_new_epoch_fences_old_epoch),
         cmocka_unit_test(test_expiry_removes_only_idle_producers),
-        cmocka_unit_test(test_expiry_spares_producer_that_wrote_after_the_decision),
-        cmocka_unit_test(test_forgetting_spares_what_is_pending),
-        cmocka_unit_test(test_load_refuses_nonsense),
-        cmocka_unit_test(test_random_against_a_model),
+        cmocka_unit_test(test_expiry_keeps_producer_that_wrote_after_the_proposal),
+        cmocka_unit_test(test_expiry_keeps_pending_batches),
+        cmocka_unit_test(test_load_with_invalid_values_returns_corrupt),
+        cmocka_unit_test(test_random_batches_match_reference_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

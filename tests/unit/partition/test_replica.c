@@ -1,4 +1,4 @@
-/* Replicas as the cluster starts, configures and stops them; retention. */
+/* Tests how the broker starts, configures, stops and erases replicas, and how it applies retention. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include "node/base/memory.h"
@@ -28,7 +28,7 @@ static void start(struct fixture *f)
 static void start_and_open(struct fixture *f)
 {
     start(f);
-    fixture_turn(f);
+    fixture_run(f);
 }
 
 static void lead(struct fixture *f)
@@ -36,7 +36,7 @@ static void lead(struct fixture *f)
     start_and_open(f);
     f->partition = broker_partition(f->broker, 42);
     fake_group_lead(f->group);
-    fixture_turn(f);
+    fixture_run(f);
 }
 
 static void stop(struct fixture *f, bool erase)
@@ -44,14 +44,14 @@ static void stop(struct fixture *f, bool erase)
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, erase);
 }
 
-static void test_start_and_find(void **state)
+static void test_replica_is_visible_only_after_opening(void **state)
 {
     struct fixture *f = *state;
     assert_null(broker_partition(f->broker, 42));
     start(f);
-    assert_null(broker_partition(f->broker, 42)); /* still opening */
+    assert_null(broker_partition(f->broker, 42)); /* The replica is still opening. */
     assert_null(broker_replica_callbacks.group(f->broker, 42));
-    fixture_turn(f);
+    fixture_run(f);
     struct partition *p = broker_partition(f->broker, 42);
     assert_non_null(p);
     assert_int_equal(f->cluster.started, 1);
@@ -63,64 +63,64 @@ static void test_start_and_find(void **state)
     assert_null(partition_state(p));
 }
 
-static void test_stop_and_start_again(void **state)
+static void test_replica_stopped_without_erase_can_restart(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 1; i <= 3; i++) {
         start_and_open(f);
         stop(f, false);
         assert_null(broker_partition(f->broker, 42));
-        fixture_turn(f);
+        fixture_run(f);
         assert_int_equal(f->cluster.started, i);
         assert_int_equal(f->cluster.stopped, i);
     }
     assert_string_equal(f->env.removed, "");
-    assert_int_equal(f->cluster.forgotten, 0);
+    assert_int_equal(f->cluster.erased_group_id, 0);
 }
 
-static void test_erase_removes_files_then_the_journal_s_record(void **state)
+static void test_erase_removes_files_and_journal_record(void **state)
 {
     struct fixture *f = *state;
     start_and_open(f);
     stop(f, true);
-    fixture_turn(f);
+    fixture_run(f);
     assert_string_equal(f->env.removed, "data/groups/42");
-    assert_int_equal(f->cluster.forgotten, 42);
+    assert_int_equal(f->cluster.erased_group_id, 42);
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_failed_erase_keeps_the_journal_s_record(void **state)
+static void test_failed_erase_keeps_journal_record(void **state)
 {
     struct fixture *f = *state;
     f->env.remove_status = ERR_IO;
     start_and_open(f);
     stop(f, true);
-    fixture_turn(f);
-    assert_int_equal(f->cluster.forgotten, 0);
+    fixture_run(f);
+    assert_int_equal(f->cluster.erased_group_id, 0);
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_files_of_an_earlier_life_are_erased(void **state)
+static void test_erase_of_replica_that_is_not_running_removes_files(void **state)
 {
     struct fixture *f = *state;
     f->env.remove_status = ERR_NOT_FOUND;
     stop(f, true);
-    fixture_turn(f);
+    fixture_run(f);
     assert_string_equal(f->env.removed, "data/groups/42");
-    assert_int_equal(f->cluster.forgotten, 42);
+    assert_int_equal(f->cluster.erased_group_id, 42);
     assert_int_equal(f->cluster.stopped, 1);
     stop(f, false);
     assert_int_equal(f->cluster.stopped, 2);
 }
 
-static void test_failing_open(void **state)
+static void test_failed_open_is_reported_and_can_be_retried(void **state)
 {
     struct fixture *f = *state;
-    f->cluster.open_status = ERR_TOO_MANY_FILES; /* at once */
+    f->cluster.open_status = ERR_TOO_MANY_FILES; /* The open fails synchronously. */
     start(f);
     assert_int_equal(f->cluster.started_status, ERR_TOO_MANY_FILES);
     f->cluster.open_status = 0;
-    f->cluster.opened_status = ERR_CORRUPT; /* later */
+    f->cluster.opened_status = ERR_CORRUPT; /* The open fails in its callback. */
     start_and_open(f);
     assert_int_equal(f->cluster.started, 2);
     assert_int_equal(f->cluster.started_status, ERR_CORRUPT);
@@ -130,7 +130,7 @@ static void test_failing_open(void **state)
     assert_non_null(broker_partition(f->broker, 42));
 }
 
-static void test_what_reopening_helps_is_reported(void **state)
+static void test_only_recoverable_failures_trigger_reopen(void **state)
 {
     struct fixture *f = *state;
     start_and_open(f);
@@ -138,39 +138,40 @@ static void test_what_reopening_helps_is_reported(void **state)
     assert_int_equal(f->cluster.failed, 0);
     f->group->callbacks->failed(f->group->data, ERR_CORRUPT, "a flipped bit");
     assert_int_equal(f->cluster.failed, 1);
-    f->group->callbacks->failed(f->group->data, ERR_NO_SPACE, "a sync that found no room");
+    f->group->callbacks->failed(f->group->data, ERR_NO_SPACE, "disk full during a sync");
     assert_int_equal(f->cluster.failed, 2);
 }
 
-static void test_stop_while_it_opens(void **state)
+static void test_stop_during_open_completes_after_open(void **state)
 {
     struct fixture *f = *state;
     start(f);
     stop(f, true);
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(f->cluster.started, 1);
     assert_int_equal(f->cluster.stopped, 1);
-    assert_int_equal(f->cluster.forgotten, 42);
+    assert_int_equal(f->cluster.erased_group_id, 42);
     f->cluster.opened_status = ERR_IO;
     start(f);
     stop(f, false);
-    fixture_turn(f);
+    fixture_run(f);
     assert_int_equal(f->cluster.started, 2);
     assert_int_equal(f->cluster.stopped, 2);
 }
 
-static void test_configure(void **state)
+static void test_configure_updates_segment_size(void **state)
 {
     struct fixture *f = *state;
     f->topic.config.segment_bytes = 12345;
-    broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta); /* unknown: nothing */
+    /* This is ignored, because the replica does not exist yet. */
+    broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     start_and_open(f);
     f->topic.config.segment_bytes = 54321;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     assert_int_equal(f->group->configured_segment_bytes, 54321);
 }
 
-static void test_retention(void **state)
+static void test_retention_advances_start_offset_after_commit(void **state)
 {
     struct fixture *f = *state;
     lead(f);
@@ -179,13 +180,13 @@ static void test_retention(void **state)
     produce_plain(f, &p, 10, ACKS_ALL);
     f->group->retention_offset = 15;
     fake_env_advance(&f->env, 1000);
-    assert_int_equal(f->group->count, 2); /* no limits are set */
+    assert_int_equal(f->group->count, 2); /* Nothing is proposed without retention limits. */
 
     f->topic.config.retention_ms = 5000;
     f->topic.config.cleanup_delete = false;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     fake_env_advance(&f->env, 1000);
-    assert_int_equal(f->group->count, 2); /* an empty cleanup.policy keeps all records */
+    assert_int_equal(f->group->count, 2); /* An empty cleanup.policy keeps all records. */
 
     f->topic.config.cleanup_delete = true;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
@@ -193,14 +194,16 @@ static void test_retention(void **state)
     assert_int_equal(f->group->retention_oldest_ms, f->env.wall_ms - 5000);
     assert_int_equal(f->group->count, 3);
     fake_env_advance(&f->env, 1000);
-    assert_int_equal(f->group->count, 3);                      /* it is on its way */
-    assert_int_equal(partition_start_offset(f->partition), 0); /* and counts once it is committed */
+    assert_int_equal(f->group->count, 3); /* The pending start offset is not proposed twice. */
+    /* The new start offset takes effect only after the commit. */
+    assert_int_equal(partition_start_offset(f->partition), 0);
     assert_int_equal(f->group->start_offset, 0);
-    settle(f);
-    assert_int_equal(partition_start_offset(f->partition), 10); /* what was not committed then stays */
+    commit_all(f);
+    /* Records that were uncommitted at the time of the check are kept. */
+    assert_int_equal(partition_start_offset(f->partition), 10);
     assert_int_equal(f->group->start_offset, 10);
     assert_int_equal(partition_high_watermark(f->partition), 20);
-    f->group->retention_offset = 5; /* never back */
+    f->group->retention_offset = 5; /* The start offset must never decrease. */
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->count, 3);
     assert_int_equal(partition_start_offset(f->partition), 10);
@@ -213,7 +216,8 @@ static void lead_with_retention(struct fixture *f)
     append_committed(f, 20);
 }
 
-/* Their clocks and segments differ: what one of them would delete, another still serves. */
+/* Replicas have different clocks and segments. If each decided alone, one could serve records that another
+ * has deleted. */
 static void test_followers_leave_retention_to_the_leader(void **state)
 {
     struct fixture *f = *state;
@@ -224,24 +228,25 @@ static void test_followers_leave_retention_to_the_leader(void **state)
     assert_int_equal(f->group->start_offset, 0);
     assert_int_equal(partition_start_offset(f->partition), 0);
 
-    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 12); /* as the leader has decided */
-    fixture_turn(f);
+    /* Apply the leader's decision. */
+    f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 12);
+    fixture_run(f);
     assert_int_equal(f->group->start_offset, 12);
     assert_int_equal(partition_start_offset(f->partition), 12);
     f->group->callbacks->command(f->group->data, BATCH_CONTROL_START, 11);
     assert_int_equal(partition_start_offset(f->partition), 12);
 }
 
-/* A deposed leader's proposal may be lost; whoever leads next decides anew. */
-static void test_retention_is_proposed_again(void **state)
+/* A proposal can be rejected or lost in a leader change, so the next retention check proposes it again. */
+static void test_retention_after_lost_proposal_is_proposed_again(void **state)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
     f->group->retention_offset = 15;
-    f->group->refuse = ERR_OVERLOADED;
+    f->group->propose_error = ERR_OVERLOADED;
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->count, 1);
-    f->group->refuse = 0;
+    f->group->propose_error = 0;
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->count, 2);
     fake_group_lose(f->group, 2, 0);
@@ -249,37 +254,38 @@ static void test_retention_is_proposed_again(void **state)
     assert_int_equal(partition_start_offset(f->partition), 0);
     fake_group_lead(f->group);
     fake_env_advance(&f->env, 1000);
-    settle(f);
+    commit_all(f);
     assert_int_equal(partition_start_offset(f->partition), 15);
 }
 
-/* The entry that moves the start has no room, and what is in its way is what it would delete. */
-static void test_what_one_replica_deleted_gets_into_the_log(void **state)
+/* The entry that advances the start offset cannot be stored until the old records are deleted. */
+static void test_retention_on_full_disk_trims_locally_and_proposes_later(void **state)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
     f->group->retention_offset = 15;
     f->group->disk_is_full = true;
-    f->group->refuse = ERR_READ_ONLY;
+    f->group->propose_error = ERR_READ_ONLY;
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->start_offset, 15);
     assert_int_equal(partition_start_offset(f->partition), 15);
     fake_group_lose(f->group, 2, 0);
     f->group->disk_is_full = false;
-    f->group->refuse = 0;
+    f->group->propose_error = 0;
     fake_group_lead(f->group);
-    fixture_turn(f);
-    assert_int_equal(f->group->count, 2); /* the others hear of it before the next round */
-    settle(f);
-    f->meta.start_offset = 18; /* deleted on request */
+    fixture_run(f);
+    /* The new leader proposes its start offset without waiting for the next retention check. */
+    assert_int_equal(f->group->count, 2);
+    commit_all(f);
+    f->meta.start_offset = 18; /* Simulate a DeleteRecords request. */
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     assert_int_equal(partition_start_offset(f->partition), 18);
     assert_int_equal(f->group->start_offset, 18);
     assert_int_equal(f->group->count, 3);
-    settle(f);
+    commit_all(f);
 }
 
-static void test_the_start_is_in_the_snapshot(void **state)
+static void test_snapshot_restore_keeps_start_offset(void **state)
 {
     struct fixture *f = *state;
     lead(f);
@@ -296,9 +302,9 @@ static void test_the_start_is_in_the_snapshot(void **state)
     bytes_close(&snapshot);
 }
 
-/* The only replica of a partition has lost the end of its log, start and all: what takes the place of that
- * must be readable. */
-static void test_the_start_is_not_beyond_what_is_left(void **state)
+/* The only replica has lost the end of its log, back to below the start offset. New records that reuse those
+ * offsets must be readable. */
+static void test_start_offset_after_log_loss_is_capped_at_log_end(void **state)
 {
     struct fixture *f = *state;
     struct bytes snapshot;
@@ -312,12 +318,12 @@ static void test_the_start_is_not_beyond_what_is_left(void **state)
     bytes_close(&snapshot);
 }
 
-/* Such a snapshot does not record which producers have expired. */
+/* A snapshot of version 0.1.0 does not record which producers have expired. */
 static void test_snapshot_of_version_0_1_lets_unknown_producers_continue(void **state)
 {
     struct fixture *f = *state;
-    /* Producer 1 with one batch; then the same with max_expired_producer_id -1 and tracks_expired_producers.
-     */
+    /* The first OLD_SIZE bytes encode producer 1 with one batch. The rest adds max_expired_producer_id and
+     * tracks_expired_producers. */
     static const unsigned char snapshot[] = {0x0a, 4, 0x08, 1, 0x1a, 0, 0x20, 1, 0x28, 1};
     enum { OLD_SIZE = 6 };
     const struct batch_spec continuing = idempotent_batch(500, 1);
@@ -325,12 +331,12 @@ static void test_snapshot_of_version_0_1_lets_unknown_producers_continue(void **
     lead(f);
     assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, sizeof snapshot, 0), 0);
     produce(f, &rejected, &continuing, ACKS_ALL);
-    settle(f);
-    assert_answer(&rejected, ERR_OUT_OF_ORDER_SEQUENCE, -1);
+    commit_all(f);
+    assert_response(&rejected, ERR_OUT_OF_ORDER_SEQUENCE, -1);
     assert_int_equal(f->group->callbacks->restore(f->group->data, snapshot, OLD_SIZE, 0), 0);
     produce(f, &stored, &continuing, ACKS_ALL);
-    settle(f);
-    assert_answer(&stored, 0, 0);
+    commit_all(f);
+    assert_response(&stored, 0, 0);
 }
 
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup_unstarted, fixture_teardown)
@@ -338,21 +344,21 @@ static void test_snapshot_of_version_0_1_lets_unknown_producers_continue(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_start_and_find),
-        TEST(test_stop_and_start_again),
-        TEST(test_erase_removes_files_then_the_journal_s_record),
-        TEST(test_failed_erase_keeps_the_journal_s_record),
-        TEST(test_files_of_an_earlier_life_are_erased),
-        TEST(test_failing_open),
-        TEST(test_what_reopening_helps_is_reported),
-        TEST(test_stop_while_it_opens),
-        TEST(test_configure),
-        TEST(test_retention),
+        TEST(test_replica_is_visible_only_after_opening),
+        TEST(test_replica_stopped_without_erase_can_restart),
+        TEST(test_erase_removes_files_and_journal_record),
+        TEST(test_failed_erase_keeps_journal_record),
+        TEST(test_erase_of_replica_that_is_not_running_removes_files),
+        TEST(test_failed_open_is_reported_and_can_be_retried),
+        TEST(test_only_recoverable_failures_trigger_reopen),
+        TEST(test_stop_during_open_completes_after_open),
+        TEST(test_configure_updates_segment_size),
+        TEST(test_retention_advances_start_offset_after_commit),
         TEST(test_followers_leave_retention_to_the_leader),
-        TEST(test_retention_is_proposed_again),
-        TEST(test_what_one_replica_deleted_gets_into_the_log),
-        TEST(test_the_start_is_in_the_snapshot),
-        TEST(test_the_start_is_not_beyond_what_is_left),
+        TEST(test_retention_after_lost_proposal_is_proposed_again),
+        TEST(test_retention_on_full_disk_trims_locally_and_proposes_later),
+        TEST(test_snapshot_restore_keeps_start_offset),
+        TEST(test_start_offset_after_log_loss_is_capped_at_log_end),
         TEST(test_snapshot_of_version_0_1_lets_unknown_producers_continue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

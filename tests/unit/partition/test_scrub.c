@@ -1,4 +1,4 @@
-/* What is stored is read and checked again and again, at its pace. */
+/* Tests the scrubber, which periodically reads and verifies all stored data at a limited rate. */
 #include "node/partition/internal.h"
 #include "tests/unit/partition/helper_partition.h"
 
@@ -29,7 +29,7 @@ static void add(struct fixture *f, unsigned batches)
     for (unsigned i = 0; i < batches; i++) {
         struct produce p;
         produce(f, &p, &spec, -1);
-        settle(f);
+        commit_all(f);
         assert_int_equal(p.status, 0);
     }
 }
@@ -52,7 +52,7 @@ static void advance(struct fixture *f, uint64_t ms)
     fake_env_advance(&f->env, ms);
 }
 
-static void test_a_pass_reads_everything_once_at_its_pace(void **state)
+static void test_scrub_pass_reads_all_data_once_at_configured_rate(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -65,12 +65,13 @@ static void test_a_pass_reads_everything_once_at_its_pace(void **state)
         advance(f, 1);
     assert_int_equal(scrub(f)->bytes, stored_bytes(f));
     size_t least_ms = stored_bytes(f) * 1000 / PER_SECOND;
-    assert_in_range(steps, least_ms, least_ms + BATCHES); /* each pause ends with a step of the clock */
-    assert_int_equal(f->group->ranges, BATCHES);          /* two do not fit into one read */
+    /* Each pause is rounded up to a whole clock step. */
+    assert_in_range(steps, least_ms, least_ms + BATCHES);
+    assert_int_equal(f->group->ranges, BATCHES); /* One read is too small for two batches. */
 }
 
-/* A replica that has failed is not opened again for it. */
-static void test_a_missing_file_is_not_looked_for_again_and_again(void **state)
+/* A replica whose disk has failed is not reopened, so the file stays missing. */
+static void test_scrub_with_missing_file_skips_partition(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -82,7 +83,7 @@ static void test_a_missing_file_is_not_looked_for_again_and_again(void **state)
     assert_int_equal(scrub(f)->passes, 1);
 }
 
-static void test_passes_begin_an_interval_apart_and_see_what_is_new(void **state)
+static void test_scrub_repeats_after_interval_and_includes_new_data(void **state)
 {
     struct fixture *f = *state;
     add(f, 2);
@@ -101,8 +102,8 @@ static void test_passes_begin_an_interval_apart_and_see_what_is_new(void **state
     assert_int_equal(scrub(f)->bytes, first + stored_bytes(f));
 }
 
-/* Who writes faster than this reads must not keep it from the other partitions. */
-static void test_a_pass_does_not_chase_what_is_written_meanwhile(void **state)
+/* A producer that writes faster than the scrubber reads must not keep it from reaching other partitions. */
+static void test_scrub_pass_ignores_data_appended_after_it_started(void **state)
 {
     struct fixture *f = *state;
     add(f, 3);
@@ -116,19 +117,19 @@ static void test_a_pass_does_not_chase_what_is_written_meanwhile(void **state)
     assert_int_equal(scrub(f)->bytes, stored);
 }
 
-static void test_damage_does_not_stop_the_pass(void **state)
+static void test_scrub_pass_with_corrupt_partition_completes(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
     f->group->range_status = ERR_CORRUPT;
     advance(f, INTERVAL_MS / 10);
     advance(f, 1);
-    assert_int_equal(f->group->ranges, 1); /* no more of this partition */
+    assert_int_equal(f->group->ranges, 1); /* The rest of this partition is skipped. */
     assert_int_equal(scrub(f)->passes, 1);
     assert_int_equal(scrub(f)->bytes, 0);
 }
 
-static void test_where_retention_was_faster_reading_goes_on_at_the_start(void **state)
+static void test_scrub_after_concurrent_retention_resumes_at_log_start(void **state)
 {
     struct fixture *f = *state;
     add(f, 2);
@@ -142,7 +143,7 @@ static void test_where_retention_was_faster_reading_goes_on_at_the_start(void **
     assert_int_equal(scrub(f)->bytes, f->group->batches[1].bytes.size);
 }
 
-static void test_a_partition_that_closes_under_a_read(void **state)
+static void test_partition_stopped_during_scrub_read_closes_cleanly(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -150,10 +151,10 @@ static void test_a_partition_that_closes_under_a_read(void **state)
     timer_heap_run(&f->env.env.timers, f->env.now_ns);
     assert_non_null(scrub(f)->partition);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-    fixture_turn(f);
+    fixture_run(f);
     assert_null(scrub(f)->partition);
     assert_int_equal(f->cluster.stopped, 1);
-    advance(f, INTERVAL_MS); /* there is nothing to read any more */
+    advance(f, INTERVAL_MS); /* The next pass must cope with having no partitions. */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
@@ -161,13 +162,13 @@ static void test_a_partition_that_closes_under_a_read(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_pass_reads_everything_once_at_its_pace),
-        TEST(test_a_missing_file_is_not_looked_for_again_and_again),
-        TEST(test_passes_begin_an_interval_apart_and_see_what_is_new),
-        TEST(test_a_pass_does_not_chase_what_is_written_meanwhile),
-        TEST(test_damage_does_not_stop_the_pass),
-        TEST(test_where_retention_was_faster_reading_goes_on_at_the_start),
-        TEST(test_a_partition_that_closes_under_a_read),
+        TEST(test_scrub_pass_reads_all_data_once_at_configured_rate),
+        TEST(test_scrub_with_missing_file_skips_partition),
+        TEST(test_scrub_repeats_after_interval_and_includes_new_data),
+        TEST(test_scrub_pass_ignores_data_appended_after_it_started),
+        TEST(test_scrub_pass_with_corrupt_partition_completes),
+        TEST(test_scrub_after_concurrent_retention_resumes_at_log_start),
+        TEST(test_partition_stopped_during_scrub_read_closes_cleanly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* What the broker derives from the records of a batch, and what it rejects. */
+/* Tests batch validation: the header fields that are derived from the records, recompression, and
+ * rejections. */
 #include "node/base/memory.h"
 #include "node/partition/validation.h"
 #include "proto/codec.h"
@@ -14,9 +15,10 @@
 
 struct test {
     struct validation_options options;
-    struct batch_header header; /* of the batch to send; `size` and the codec are filled in */
-    struct bytes records;       /* uncompressed */
-    struct bytes payload;       /* as sent */
+    /* Header of the batch to send. send_payload fills in the size and codec. */
+    struct batch_header header;
+    struct bytes records; /* The uncompressed records. */
+    struct bytes payload; /* The records as they are sent, possibly compressed. */
     struct slice sent;
     struct validation result;
 };
@@ -91,7 +93,7 @@ static void encode(struct test *t, enum batch_codec codec)
     encode_part(t, codec, 0, t->records.size);
 }
 
-/* Validates the payload as it is, under a matching CRC. */
+/* Builds a batch with a valid CRC from the current payload, validates it, and returns the status. */
 static int send_payload(struct test *t, enum batch_codec codec)
 {
     struct batch_header header = t->header;
@@ -152,7 +154,7 @@ static void assert_reason(const struct test *t, const char *part)
 
 /* ---- the header ---- */
 
-static void test_batch_correct_is_stored_as_sent(void **state)
+static void test_valid_batch_is_stored_as_sent(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 100000);
@@ -164,7 +166,7 @@ static void test_batch_correct_is_stored_as_sent(void **state)
     }
 }
 
-static void test_max_timestamp_wrong_is_derived_from_records(void **state)
+static void test_wrong_max_timestamp_is_corrected_from_records(void **state)
 {
     static const int64_t claimed[] = {-1, NOW_MS - 500, NOW_MS + 500, INT64_MAX, INT64_MIN};
     struct test *t = *state;
@@ -201,7 +203,7 @@ static void test_timestamp_of_any_record_beyond_limit_is_rejected(void **state)
     add_record(t, 0, 10);
     add_record(t, 1000, 10);
     add_record(t, -2000, 10);
-    add_record(t, -1 - NOW_MS, 10); /* no timestamp */
+    add_record(t, -1 - NOW_MS, 10); /* This record has no timestamp (-1). */
     for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
         configure(t, "message.timestamp.after.max.ms", "1000");
         configure(t, "message.timestamp.before.max.ms", "2000");
@@ -247,11 +249,12 @@ static void test_records_malformed_are_rejected_in_every_codec(void **state)
         {2, 7, {12, 0, 0, 0, 1, 1, 0}, "record 1 of 2 is missing"},
         {1, 8, {12, 0, 0, 0, 1, 1, 0, 0}, "1 bytes follow"},
         {1, 7, {12, 0, 0, 2, 1, 1, 0}, "offset delta"},
-        {1, 7, {14, 0, 0, 0, 1, 1, 0}, "malformed"},                               /* longer than the batch */
-        {1, 7, {12, 0, 0, 0, 3, 1, 0}, "malformed"},                               /* key length -2 */
-        {1, 7, {12, 0, 0, 0, 1, 1, 1}, "malformed"},                               /* header count -1 */
-        {1, 9, {16, 0, 0, 0, 1, 1, 2, 1, 1}, "malformed headers"},                 /* null header key */
-        {1, 12, {0x8c, 0x80, 0x80, 0x80, 0x80, 0, 0, 0, 0, 1, 1, 0}, "malformed"}, /* six-byte length */
+        {1, 7, {14, 0, 0, 0, 1, 1, 0}, "malformed"},               /* The record is longer than the batch. */
+        {1, 7, {12, 0, 0, 0, 3, 1, 0}, "malformed"},               /* The key length is -2. */
+        {1, 7, {12, 0, 0, 0, 1, 1, 1}, "malformed"},               /* The header count is -1. */
+        {1, 9, {16, 0, 0, 0, 1, 1, 2, 1, 1}, "malformed headers"}, /* A header key is null. */
+        /* The length is a six-byte varint. */
+        {1, 12, {0x8c, 0x80, 0x80, 0x80, 0x80, 0, 0, 0, 0, 1, 1, 0}, "malformed"},
     };
     struct test *t = *state;
     for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
@@ -361,7 +364,7 @@ static void test_framing_zstd_huge_window_is_replaced(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
-    /* A frame with a content size and a window of 1 GiB, then one last, raw block. */
+    /* This frame header declares a content size and a 1 GiB window. It is followed by a single raw block. */
     unsigned char head[] = {0x28, 0xb5, 0x2f, 0xfd, 0x80, 20 << 3, 0, 0, 0, 0, 0, 0, 0};
     head[6] = (unsigned char)t->records.size;
     head[10] = (unsigned char)(t->records.size << 3 | 1);
@@ -376,7 +379,7 @@ static void test_compression_type_converts_every_codec(void **state)
 {
     static const char *const types[] = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
     struct test *t = *state;
-    add_record(t, 5, 1); /* too small to shrink, and converted all the same */
+    add_record(t, 5, 1); /* The record is too small to shrink, but must still be converted. */
     for (enum batch_codec stored = BATCH_NONE; stored <= BATCH_ZSTD; stored++) {
         configure(t, "compression.type", types[stored]);
         for (enum batch_codec sent = BATCH_NONE; sent <= BATCH_ZSTD; sent++) {
@@ -387,7 +390,7 @@ static void test_compression_type_converts_every_codec(void **state)
     }
 }
 
-static void test_compression_level_higher_stores_less(void **state)
+static void test_higher_compression_level_produces_smaller_batch(void **state)
 {
     static const char *const cases[][4] = {{"gzip", "compression.gzip.level", "1", "-1"},
                                            {"lz4", "compression.lz4.level", "9", "17"},
@@ -423,8 +426,8 @@ static void test_max_message_bytes_applies_after_recompression(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_batch_correct_is_stored_as_sent),
-        TEST(test_max_timestamp_wrong_is_derived_from_records),
+        TEST(test_valid_batch_is_stored_as_sent),
+        TEST(test_wrong_max_timestamp_is_corrected_from_records),
         TEST(test_attributes_reserved_for_broker_are_cleared),
         TEST(test_timestamp_of_any_record_beyond_limit_is_rejected),
         TEST(test_timestamp_extremes_without_limit_are_accepted),
@@ -436,7 +439,7 @@ int main(void)
         TEST(test_framing_snappy_unknown_version_is_replaced),
         TEST(test_framing_zstd_huge_window_is_replaced),
         TEST(test_compression_type_converts_every_codec),
-        TEST(test_compression_level_higher_stores_less),
+        TEST(test_higher_compression_level_produces_smaller_batch),
         TEST(test_max_message_bytes_applies_after_recompression),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Watchers: told once per turn, removed when the partition is no longer served here. */
+/* Tests watchers, which are notified once per loop iteration and removed when this node stops serving the
+ * partition. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include <setjmp.h>
@@ -12,7 +13,7 @@ struct watcher {
     unsigned moved;
     unsigned ended;
     int status;
-    struct watcher *unwatch; /* from inside the callback */
+    struct watcher *unwatch; /* The watcher that this one's callback removes, or NULL. */
 };
 
 static void on_moved(struct partition_watcher *w, int status)
@@ -33,7 +34,7 @@ static void watch(struct fixture *f, struct watcher *t)
     assert_int_equal(partition_watch(f->partition, &t->watcher, on_moved), 0);
 }
 
-static void test_told_once_per_turn(void **state)
+static void test_watcher_is_notified_once_per_iteration(void **state)
 {
     struct fixture *f = *state;
     struct watcher a, b;
@@ -42,11 +43,11 @@ static void test_told_once_per_turn(void **state)
     struct produce p[3];
     for (int i = 0; i < 3; i++)
         produce_plain(f, &p[i], 1, ACKS_ALL);
-    fixture_turn(f);
-    assert_int_equal(a.moved, 0); /* nothing is committed */
+    fixture_run(f);
+    assert_int_equal(a.moved, 0); /* Nothing is committed yet. */
     fake_group_commit(f->group, 3);
-    assert_int_equal(a.moved, 0); /* not inside apply */
-    fixture_turn(f);
+    assert_int_equal(a.moved, 0); /* The callback must not run inside apply. */
+    fixture_run(f);
     assert_int_equal(a.moved, 1);
     assert_int_equal(b.moved, 1);
     partition_unwatch(&a.watcher);
@@ -57,39 +58,40 @@ static void test_told_once_per_turn(void **state)
     partition_unwatch(&b.watcher);
 }
 
-/* Thousands are told in turns, those who have waited longest first. */
-static void test_many_are_told_in_turns(void **state)
+/* Notifications are spread over several loop iterations, starting with the watchers that have waited
+ * longest. */
+static void test_many_watchers_are_notified_over_several_iterations(void **state)
 {
     struct fixture *f = *state;
-    enum { WATCHERS = 2500, PER_TURN = 1000 };
+    enum { WATCHERS = 2500, PER_ITERATION = 1000 };
     struct watcher *w = calloc(WATCHERS, sizeof(*w));
     for (unsigned i = 0; i < WATCHERS; i++)
         watch(f, &w[i]);
     append_committed(f, 1);
-    assert_int_equal(w[PER_TURN - 1].moved, 1);
-    assert_int_equal(w[PER_TURN].moved, 0);
-    append_committed(f, 1); /* goes on where it was */
+    assert_int_equal(w[PER_ITERATION - 1].moved, 1);
+    assert_int_equal(w[PER_ITERATION].moved, 0);
+    append_committed(f, 1); /* Notification continues with the next watcher. */
     assert_int_equal(w[0].moved, 1);
-    assert_int_equal(w[2 * PER_TURN - 1].moved, 1);
+    assert_int_equal(w[2 * PER_ITERATION - 1].moved, 1);
     for (unsigned i = 0; i < 3; i++)
         fake_env_advance(&f->env, 1);
-    assert_int_equal(w[0].moved, 2); /* for the second record */
-    assert_int_equal(w[PER_TURN].moved, 1);
+    assert_int_equal(w[0].moved, 2); /* The second notification is for the second record. */
+    assert_int_equal(w[PER_ITERATION].moved, 1);
     assert_int_equal(w[WATCHERS - 1].moved, 1);
     for (unsigned i = 0; i < WATCHERS; i++)
         partition_unwatch(&w[i].watcher);
     free(w);
 }
 
-static void test_unwatching_inside_the_callback(void **state)
+static void test_unwatch_inside_callback_stops_notifications(void **state)
 {
     struct fixture *f = *state;
     struct watcher a, b, c;
     watch(f, &a);
     watch(f, &b);
     watch(f, &c);
-    a.unwatch = &b; /* one that is still to be told */
-    c.unwatch = &c; /* itself */
+    a.unwatch = &b; /* Watcher a removes a watcher that has not been notified yet. */
+    c.unwatch = &c; /* Watcher c removes itself. */
     append_committed(f, 1);
     append_committed(f, 1);
     assert_int_equal(a.moved, 2);
@@ -98,14 +100,14 @@ static void test_unwatching_inside_the_callback(void **state)
     partition_unwatch(&a.watcher);
 }
 
-static void test_lost_leadership_ends_it(void **state)
+static void test_leadership_loss_removes_watcher(void **state)
 {
     struct fixture *f = *state;
     struct watcher a;
     watch(f, &a);
     fake_group_lose(f->group, 2, 0);
-    assert_int_equal(a.ended, 0); /* not inside the group's callback */
-    fixture_turn(f);
+    assert_int_equal(a.ended, 0); /* The callback must not run inside the Raft group's callback. */
+    fixture_run(f);
     assert_int_equal(a.ended, 1);
     assert_int_equal(a.status, ERR_NOT_LEADER);
     struct watcher b = {0};
@@ -115,24 +117,24 @@ static void test_lost_leadership_ends_it(void **state)
     assert_int_equal(a.moved + a.ended, 1);
 }
 
-static void test_lost_leadership_is_told_in_turns(void **state)
+static void test_leadership_loss_fails_watchers_over_several_iterations(void **state)
 {
     struct fixture *f = *state;
-    enum { WATCHERS = 2500, PER_TURN = 1000 };
+    enum { WATCHERS = 2500, PER_ITERATION = 1000 };
     struct watcher *w = calloc(WATCHERS, sizeof(*w));
     for (unsigned i = 0; i < WATCHERS; i++)
         watch(f, &w[i]);
     fake_group_lose(f->group, 2, 0);
-    fixture_turn(f);
-    assert_int_equal(w[PER_TURN - 1].ended, 1);
-    assert_int_equal(w[PER_TURN].ended, 0);
+    fixture_run(f);
+    assert_int_equal(w[PER_ITERATION - 1].ended, 1);
+    assert_int_equal(w[PER_ITERATION].ended, 0);
     for (unsigned i = 0; i < 2; i++)
         fake_env_advance(&f->env, 1);
     assert_int_equal(w[WATCHERS - 1].ended, 1);
     free(w);
 }
 
-static void test_stop_ends_it(void **state)
+static void test_partition_stop_removes_watcher(void **state)
 {
     struct fixture *f = *state;
     struct watcher a;
@@ -141,16 +143,16 @@ static void test_stop_ends_it(void **state)
     assert_int_equal(a.ended, 1);
 }
 
-static void test_stop_is_told_in_turns(void **state)
+static void test_partition_stop_fails_watchers_over_several_iterations(void **state)
 {
     struct fixture *f = *state;
-    enum { WATCHERS = 1500, PER_TURN = 1000 };
+    enum { WATCHERS = 1500, PER_ITERATION = 1000 };
     struct watcher *w = calloc(WATCHERS, sizeof(*w));
     for (unsigned i = 0; i < WATCHERS; i++)
         watch(f, &w[i]);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
-    assert_int_equal(w[PER_TURN - 1].ended, 1);
-    assert_int_equal(w[PER_TURN].ended, 0);
+    assert_int_equal(w[PER_ITERATION - 1].ended, 1);
+    assert_int_equal(w[PER_ITERATION].ended, 0);
     fake_env_advance(&f->env, 1);
     assert_int_equal(w[WATCHERS - 1].ended, 1);
     free(w);
@@ -161,13 +163,13 @@ static void test_stop_is_told_in_turns(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_told_once_per_turn),
-        TEST(test_many_are_told_in_turns),
-        TEST(test_unwatching_inside_the_callback),
-        TEST(test_lost_leadership_ends_it),
-        TEST(test_lost_leadership_is_told_in_turns),
-        TEST(test_stop_ends_it),
-        TEST(test_stop_is_told_in_turns),
+        TEST(test_watcher_is_notified_once_per_iteration),
+        TEST(test_many_watchers_are_notified_over_several_iterations),
+        TEST(test_unwatch_inside_callback_stops_notifications),
+        TEST(test_leadership_loss_removes_watcher),
+        TEST(test_leadership_loss_fails_watchers_over_several_iterations),
+        TEST(test_partition_stop_removes_watcher),
+        TEST(test_partition_stop_fails_watchers_over_several_iterations),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
