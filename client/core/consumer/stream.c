@@ -52,8 +52,10 @@ void core_consumer_stream_end(struct core_consumer_partition *p, bool send_unsub
     if (e->state != ENDPOINT_READY)
         return;
     e->subscriptions--;
-    if (!send_unsubscribe || p->unsubscribe.endpoint != NULL)
+    if (!send_unsubscribe)
         return;
+    /* The response is not needed, so an earlier UNSUBSCRIBE that is still pending can give up its slot. */
+    core_request_abandon(&p->unsubscribe);
     Flotilla__UnsubscribeRequest m = FLOTILLA__UNSUBSCRIBE_REQUEST__INIT;
     m.subscription = p->subscription;
     core_endpoint_request(e, &p->unsubscribe, FRAME_UNSUBSCRIBE, &m.base, NULL);

@@ -405,9 +405,38 @@ static void test_consumer_on_seek_drops_prefetched_batches(void **state)
     consumer_stop(c);
 }
 
+static unsigned active_subscriptions(const struct network *n)
+{
+    unsigned count = 0;
+
+    for (size_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+        for (size_t j = 0; n->connections[i].used && j < BROKER_SUBSCRIPTIONS; j++)
+            count += n->connections[i].session.subscriptions[j].active;
+    return count;
+}
+
+static void test_consumer_on_rapid_seeks_leaves_one_subscription(void **state)
+{
+    struct consumer *c = consumer_start(1, NULL);
+
+    (void)state;
+    consumer_append(c, 0, 10);
+    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
+    network_run(&c->n, 100 * MS);
+    c->n.latency_ns = 50 * MS;
+    for (int offset = 1; offset <= 5; offset++) {
+        core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, offset);
+        network_run(&c->n, 1 * MS);
+    }
+    network_run(&c->n, 500 * MS);
+    assert_int_equal(active_subscriptions(&c->n), 1);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_consumer_on_rapid_seeks_leaves_one_subscription),
         cmocka_unit_test(test_consumer_on_all_partitions_reads_in_order),
         cmocka_unit_test(test_wait_for_offset_before_start_is_woken_by_subscribe),
         cmocka_unit_test(test_consumer_with_newer_node_ignores_unknown_fields),
