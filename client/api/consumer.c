@@ -184,14 +184,23 @@ int flotilla_consumer_unsubscribe(struct flotilla_consumer *consumer, const char
     return rc;
 }
 
+static int set_paused(struct flotilla_consumer *consumer, const char *topic, int32_t partition, bool paused)
+{
+    int forked = client_check_process(consumer->client, NULL, 0);
+
+    if (forked != 0)
+        return forked;
+    return inbox_pause(consumer->inbox, topic, partition, paused) ? 0 : ERR_NOT_FOUND;
+}
+
 int flotilla_consumer_pause(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
 {
-    return inbox_pause(consumer->inbox, topic, partition, true) ? 0 : ERR_NOT_FOUND;
+    return set_paused(consumer, topic, partition, true);
 }
 
 int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
 {
-    return inbox_pause(consumer->inbox, topic, partition, false) ? 0 : ERR_NOT_FOUND;
+    return set_paused(consumer, topic, partition, false);
 }
 
 /* ---- polling ---- */
@@ -292,7 +301,8 @@ static struct inbox_progress progress_of(struct flotilla_consumer *consumer, con
 {
     struct inbox_progress progress = {-1, -1, -1};
 
-    inbox_progress(consumer->inbox, topic, partition, &progress);
+    if (client_check_process(consumer->client, NULL, 0) == 0)
+        inbox_progress(consumer->inbox, topic, partition, &progress);
     return progress;
 }
 
@@ -324,10 +334,18 @@ int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const ch
 int flotilla_consumer_wait(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
                            int64_t offset, int timeout_ms)
 {
+    int forked = client_check_process(consumer->client, NULL, 0);
+
+    if (forked != 0)
+        return forked;
     return inbox_wait_finished(consumer->inbox, topic, partition, offset, timeout_ms) ? 0 : ERR_TIMED_OUT;
 }
 
 int flotilla_consumer_fd(struct flotilla_consumer *consumer)
 {
+    int forked = client_check_process(consumer->client, NULL, 0);
+
+    if (forked != 0)
+        return forked;
     return inbox_fd(consumer->inbox);
 }

@@ -200,6 +200,10 @@ int flotilla_produce_sync(struct flotilla_producer *producer, const char *topic,
 
 int flotilla_producer_fd(struct flotilla_producer *producer)
 {
+    int forked = client_check_process(producer->client, NULL, 0);
+
+    if (forked != 0)
+        return forked;
     return accumulator_fd(producer->accumulator);
 }
 

@@ -491,6 +491,13 @@ static int checks_in_a_child(struct flotilla_client *client, struct flotilla_pro
     if (flotilla_topic_list(client, -1, &list, error, sizeof(error)) != FLOTILLA_ERR_UNSUPPORTED ||
         strstr(error, "forked") == NULL)
         return 4;
+    if (flotilla_consumer_wait(consumer, "orders", 0, INT64_MAX, -1) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_consumer_pause(consumer, "orders", 0) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_consumer_resume(consumer, "orders", 0) != FLOTILLA_ERR_UNSUPPORTED)
+        return 5;
+    if (flotilla_consumer_fd(consumer) != FLOTILLA_ERR_UNSUPPORTED ||
+        flotilla_producer_fd(producer) != FLOTILLA_ERR_UNSUPPORTED)
+        return 6;
     flotilla_consumer_destroy(consumer);
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
