@@ -61,6 +61,7 @@ static void test_elections_of_hundreds_of_groups_do_not_split_votes(void **state
 {
     (void)state;
     simulated_init(&simulated, NODES, GROUPS);
+    cluster->election_timeout_ms = 2 * FAST_MS;
     simulated_start_all(&simulated);
     assert_true(simulated_run_until(&simulated, 20000, all_have_leaders, NULL));
     sim_run_for(simulated.sim, 2000ull * MS);
