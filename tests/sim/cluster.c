@@ -1,3 +1,4 @@
+/* Configures, starts, stops and restarts the nodes of a simulated cluster. */
 #include "tests/sim/cluster.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
@@ -34,7 +35,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     configure_listeners(c);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
-    if (c->node_id == 1) /* at the default limits, the throttle would never delay the little data of a run */
+    /* At the default limits, the throttle would never delay the small amount of data in a run. */
+    if (c->node_id == 1)
         c->throttle_min_bytes_per_s = c->throttle_max_bytes_per_s = CONFIG_THROTTLE_LOWEST;
     c->offsets_partitions = 1;
     c->heartbeat_ms = options->heartbeat_ms;
@@ -66,7 +68,7 @@ static uint64_t now_ns(const struct sim_node *n)
     return sim_now_ns(n->cluster->sim);
 }
 
-/* A process that ended by itself: the init system starts it again. */
+/* Ends the node's process and schedules its restart after `down_ns`, as an init system would. */
 static void end_process(struct sim_node *n, uint64_t down_ns)
 {
     sim_host_kill(n->host);
@@ -84,15 +86,15 @@ static bool start(struct sim_node *n)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
     env->small_bounds = n->cluster->small_bounds;
-    n->life++;
+    n->incarnation++;
     int rv = node_start(env, &n->config, &n->node, message, sizeof(message));
     if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
         counters_add(n->cluster->counters, "rollbacks_rejected", 1);
-        n->config.max_feature_level = FEATURE_LEVEL_MAX; /* as the operator would */
+        n->config.max_feature_level = FEATURE_LEVEL_MAX; /* The operator reinstalls the new binary. */
     }
     if (rv != 0) {
-        fprintf(stderr, "node %u does not start: %s\n", n->id, message);
-        counters_add(n->cluster->counters, "start_refused", 1);
+        fprintf(stderr, "node %u failed to start: %s\n", n->id, message);
+        counters_add(n->cluster->counters, "node_start_failures", 1);
         end_process(n, 200 * MS);
         return false;
     }
@@ -123,9 +125,9 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
     }
 }
 
-/* ---- ending ---- */
+/* ---- stopping ---- */
 
-static const char *const bound_names[BOUNDS] = {
+static const char *const limit_names[BOUNDS] = {
 #define X(name, text) text,
     BOUND_TABLE(X)
 #undef X
@@ -144,7 +146,8 @@ static void count_metric(struct counters *counters, const char *metric, const st
     counters_add(counters, name, *m->counter);
 }
 
-/* Not while it stops: it may be gone already, and was counted when that began. */
+/* Adds the node's metrics to the counters. It skips a stopping node, which was counted when the stop began
+ * and may already be freed. */
 static void count(struct sim_node *n)
 {
     if (n->node == NULL || n->stopping)
@@ -153,7 +156,7 @@ static void count(struct sim_node *n)
         QUEUE_FOREACH (q, &f->metrics)
             count_metric(n->cluster->counters, f->name, QUEUE_ENTRY(q, struct metric, node));
     for (unsigned i = 0; i < BOUNDS; i++)
-        counters_add(n->cluster->counters, bound_names[i], n->node->env->bounds_passed[i]);
+        counters_add(n->cluster->counters, limit_names[i], n->node->env->bounds_passed[i]);
 }
 
 void cluster_count(struct sim_cluster *c)
@@ -162,7 +165,7 @@ void cluster_count(struct sim_cluster *c)
         count(&c->nodes[i]);
 }
 
-void cluster_forget(struct sim_cluster *c)
+void cluster_unregister_loggers(struct sim_cluster *c)
 {
     for (unsigned i = 0; i < c->count; i++)
         assert_unregister_logger(c->nodes[i].logger);
@@ -223,7 +226,7 @@ void cluster_thaw(struct sim_node *n)
     n->frozen = false;
 }
 
-/* ---- between events ---- */
+/* ---- restarts ---- */
 
 void cluster_step(struct sim_cluster *c)
 {
@@ -235,17 +238,17 @@ void cluster_step(struct sim_cluster *c)
         } else if (n->stopped) {
             end_process(n, sim_random(c->sim, 300) * MS);
         } else if (n->failed) {
-            counters_add(c->counters, "node_gave_up", 1);
+            counters_add(c->counters, "node_fatal_errors", 1);
             cluster_kill(n, 50 * MS + sim_random(c->sim, 500) * MS);
         }
-        n->has_run = n->turns != sim_host_turns(n->host);
-        n->turns = sim_host_turns(n->host);
+        n->has_run = n->iterations != sim_host_turns(n->host);
+        n->iterations = sim_host_turns(n->host);
     }
 }
 
-/* ---- looking into nodes ---- */
+/* ---- inspecting nodes ---- */
 
-bool cluster_node_works(const struct sim_node *n)
+bool cluster_node_is_up(const struct sim_node *n)
 {
     return n->node != NULL && !n->frozen && !n->stopping && !n->failed;
 }
@@ -279,7 +282,7 @@ struct sim_node *cluster_controller_node(struct sim_cluster *c)
 {
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
-        if (cluster_node_works(n) && n->node->cluster != NULL && n->node->cluster->group0.is_ready)
+        if (cluster_node_is_up(n) && n->node->cluster != NULL && n->node->cluster->group0.is_ready)
             return n;
     }
     return NULL;

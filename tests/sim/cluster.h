@@ -1,8 +1,8 @@
-/* A simulated cluster: whole nodes (node/app/node.h), one per simulated machine, with what an operator and
- * an init system would do around them: a node that can't go on, or does not start, is started again.
+/* A simulated cluster. `struct sim_cluster` runs one complete node (node/app/node.h) on each simulated host.
+ * Like an init system, it restarts a node that is killed, hits a fatal error or fails to start.
  *
- * The memory of a killed node stays behind until the whole program ends (see env_sim.h): run one seed per
- * process. */
+ * The memory of a killed node is never freed (see env_sim.h), so each run needs its own process or a heap
+ * reset (heap.h). */
 #ifndef SIM_CLUSTER_H
 #define SIM_CLUSTER_H
 
@@ -25,19 +25,21 @@ struct sim_node {
     uint32_t id;
     struct sim_host *host;
     struct node_config config;
-    struct node *node;     /* NULL: not running */
-    struct logger *logger; /* its; of use as an address only once it is not running */
-    unsigned life;         /* counts the starts */
-    unsigned disks;        /* counts how often it was given an empty one */
-    uint32_t disk_of;      /* the node whose disk it has: its own, unless disks were swapped */
-    int64_t clock_jump_ms; /* its wall clock is wrong by this much, give or take minutes */
+    struct node *node;     /* NULL while the node is down. */
+    struct logger *logger; /* The node's logger. Do not dereference it while the node is down. */
+    unsigned incarnation;  /* Number of times the node has been started. */
+    unsigned wipe_count;   /* Number of times the node's disk has been wiped. */
+    /* Id of the node whose disk is mounted. It equals `id` unless disks were swapped. */
+    uint32_t disk_of;
+    int64_t clock_jump_ms; /* Injected wall clock error, not counting steps of a few minutes. */
     bool frozen;
-    bool failed;  /* it said that it can't go on */
-    bool stopped; /* a planned stop is complete */
+    bool failed;  /* True if the node has reported a fatal error. */
+    bool stopped; /* True once a graceful stop has completed. */
     bool stopping;
-    bool has_run;        /* between the last two calls of cluster_step, or it was started in the last */
-    uint64_t turns;      /* of its host, then */
-    uint64_t restart_ns; /* when it is started again, while it is down */
+    /* True if the node ran between the last two calls of cluster_step, or the last call started it. */
+    bool has_run;
+    uint64_t iterations; /* The host's loop iteration count at the last cluster_step. */
+    uint64_t restart_ns; /* Time at which the node restarts, if it is down. */
 };
 
 struct sim_cluster {
@@ -58,42 +60,43 @@ struct sim_cluster_options {
     uint64_t inflight_bytes;
     enum log_level log_level;
     unsigned guards_off;
-    uint64_t sabotage;     /* a mask of 1 << enum sabotage */
-    unsigned small_bounds; /* likewise of enum bound */
-    unsigned old_binaries; /* a mask of 1 << (id - 1): nodes that start limited to feature level 1 */
+    uint64_t sabotage;     /* A mask of 1 << enum sabotage. */
+    unsigned small_bounds; /* A mask of the limits in node/env/limits.h that are made small. */
+    unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
 };
 
-/* Creates the machines "n1", "n2", ... and starts their nodes. */
+/* Creates the hosts "n1", "n2", ... and starts a node on each. */
 void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
                   struct counters *counters);
-/* What is due between events: ends of processes, restarts. Call it every now and then, outside of callbacks.
- */
+/* Ends the processes of stopped and failed nodes, and performs the restarts that are due. Call it regularly,
+ * outside of callbacks. */
 void cluster_step(struct sim_cluster *c);
 
-/* Each needs a running node and starts it again after `down_ns`. */
+/* cluster_kill kills a running node's process, and cluster_crash cuts its power. The node restarts after
+ * `down_ns`. */
 void cluster_kill(struct sim_node *n, uint64_t down_ns);
 void cluster_crash(struct sim_node *n, uint64_t down_ns);
-void cluster_stop(struct sim_node *n); /* planned: SIGTERM; a moment later it is back */
-/* Power loss of every machine at the same moment. `down_ns`: the longest. Clients are machines too, but are
- * left running. */
+/* Stops the node gracefully, as SIGTERM does. It restarts shortly afterwards. */
+void cluster_stop(struct sim_node *n);
+/* Cuts the power of all nodes simultaneously. Each restarts within `down_ns`. Clients keep running. */
 void cluster_crash_all(struct sim_cluster *c, uint64_t down_ns);
-/* Neither may run. */
+/* Swaps the disks of two nodes. Both must be down. */
 void cluster_swap_disks(struct sim_node *a, struct sim_node *b);
 void cluster_freeze(struct sim_node *n);
 void cluster_thaw(struct sim_node *n);
 
-/* Running, not frozen and not on its way down. */
-bool cluster_node_works(const struct sim_node *n);
-/* Every replica that runs on the node, group 0 first. `partition` is NULL for group 0. */
+/* Returns true if the node is running and is not frozen, stopping or failed. */
+bool cluster_node_is_up(const struct sim_node *n);
+/* Calls `each` for every Raft group on the node, starting with the metadata log, for which `p` is NULL. */
 void cluster_each_group(struct sim_node *n,
                         void (*each)(void *data, struct sim_node *n, struct raft_group *g,
                                      struct partition *p),
                         void *data);
-/* The node that leads group 0 and is ready, or NULL. */
+/* Returns the ready leader of the metadata log, or NULL if there is none. */
 struct sim_node *cluster_controller_node(struct sim_cluster *c);
-/* Adds up the metrics of all running nodes; done by itself for those that end. */
+/* Adds the metrics of all running nodes to the counters. Nodes that stop or die are counted automatically. */
 void cluster_count(struct sim_cluster *c);
-/* The nodes are about to go without a word. */
-void cluster_forget(struct sim_cluster *c);
+/* Unregisters the nodes' loggers from the assertion handler. Call it before abandoning the cluster. */
+void cluster_unregister_loggers(struct sim_cluster *c);
 
 #endif

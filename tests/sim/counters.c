@@ -1,10 +1,11 @@
+/* Implements named counters as a sorted array. */
 #include "tests/sim/counters.h"
 #include "node/base/assert.h"
 #include <inttypes.h>
 #include <stdbool.h>
 #include <string.h>
 
-static unsigned place_of(const struct counters *c, const char *name)
+static unsigned lower_bound(const struct counters *c, const char *name)
 {
     unsigned low = 0, high = c->count;
     while (low < high) {
@@ -24,7 +25,7 @@ static bool is_at(const struct counters *c, unsigned i, const char *name)
 
 static struct counter *find_or_add(struct counters *c, const char *name)
 {
-    unsigned i = place_of(c, name);
+    unsigned i = lower_bound(c, name);
     if (is_at(c, i, name))
         return &c->all[i];
     ASSERT(c->count < COUNTERS_MAX && strlen(name) < COUNTER_NAME_SIZE);
@@ -45,7 +46,7 @@ void counters_add(struct counters *c, const char *name, uint64_t value)
 
 uint64_t counters_get(const struct counters *c, const char *name)
 {
-    unsigned i = place_of(c, name);
+    unsigned i = lower_bound(c, name);
     return is_at(c, i, name) ? c->all[i].value : 0;
 }
 

@@ -1,5 +1,5 @@
-/* How often what happened in a run, or in many: faults, elections, guards. Proof that a run tested anything.
- */
+/* Named counters of the events in one or many runs, such as faults, elections and guard activations. They
+ * show which code paths the runs have exercised. */
 #ifndef SIM_COUNTERS_H
 #define SIM_COUNTERS_H
 
@@ -11,21 +11,22 @@ enum { COUNTER_NAME_SIZE = 56, COUNTERS_MAX = 400, COUNTERS_RECENT = 64 };
 struct counter {
     char name[COUNTER_NAME_SIZE];
     uint64_t value;
-    uint64_t runs; /* in which it was not 0 */
+    uint64_t runs; /* Number of runs in which the counter was nonzero. */
 };
 
-/* Plain memory without pointers: it may be shared with a parent process. */
+/* A table of counters. It contains no pointers, so it can be shared with a parent process. */
 struct counters {
     unsigned count;
-    struct counter all[COUNTERS_MAX]; /* in name order */
-    unsigned recent[COUNTERS_RECENT]; /* where names were found last, by where they stand in memory */
+    struct counter all[COUNTERS_MAX]; /* Sorted by name. */
+    /* Cache of indexes into `all`, keyed by the address of the name. */
+    unsigned recent[COUNTERS_RECENT];
 };
 
 void counters_add(struct counters *c, const char *name, uint64_t value);
 uint64_t counters_get(const struct counters *c, const char *name);
-/* Adds those of one run. */
+/* Adds the counters of a single run to a total. */
 void counters_merge(struct counters *into, const struct counters *run);
-/* Adds those of many. */
+/* Adds one total of several runs to another. */
 void counters_add_all(struct counters *into, const struct counters *runs);
 void counters_print(const struct counters *c, FILE *out);
 

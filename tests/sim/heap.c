@@ -1,3 +1,4 @@
+/* Implements malloc and its related functions for the simulator. */
 #include "tests/sim/heap.h"
 #include <errno.h>
 #include <malloc.h>
@@ -21,8 +22,8 @@ enum { FILL = 0xa5, OTHER_FILL = 0x5a };
 
 void heap_begin(enum heap_kind kind)
 {
-    mallopt(M_PERTURB, kind == HEAP_FILLED_OTHERWISE ? OTHER_FILL : FILL);
-    for (size_t i = 0; kind == HEAP_FILLED_OTHERWISE && i < 1000; i++)
+    mallopt(M_PERTURB, kind == HEAP_FILLED_ALTERNATE ? OTHER_FILL : FILL);
+    for (size_t i = 0; kind == HEAP_FILLED_ALTERNATE && i < 1000; i++)
         if (malloc(16 + i * 37 % 4000) == NULL)
             abort();
 }
@@ -36,15 +37,15 @@ bool heap_is_reusable(void)
 
 enum {
     ALIGNMENT = 16,
-    SIZES = 128, /* more than up to BLOCK_MAX */
-    LARGE_PAGE = 2 << 20,
-    REGION = 64 << 20,   /* with its head */
-    NEVER_REUSED = SIZES /* as a size: what has an alignment of its own */
+    SIZES = 128, /* Number of size classes, enough for BLOCK_MAX. */
+    HUGE_PAGE = 2 << 20,
+    REGION = 64 << 20,   /* Default region size, including the region header. */
+    NEVER_REUSED = SIZES /* The size class of blocks with a special alignment. */
 };
 
-/* Before every block. */
+/* The header that precedes every block. */
 struct head {
-    size_t room; /* that the owner has */
+    size_t capacity; /* Usable size of the block, in bytes. */
     uint32_t size_class;
     uint32_t unused;
 };
@@ -57,27 +58,28 @@ struct free_block {
     struct free_block *next;
 };
 
-/* Large pages in a row; at its own beginning. */
+/* The header at the start of a contiguous range of huge pages. */
 struct region {
     struct region *next;
     unsigned char *end;
-    unsigned char *fresh; /* what was never used begins here, and is zero */
+    unsigned char *fresh; /* Memory from this address on has never been used and is zero. */
     uint64_t unused;
 };
 
 _Static_assert(sizeof(struct region) % ALIGNMENT == 0, "blocks are aligned");
 
-/* malloc has no argument to keep its state in. One thread only. */
+/* The state is global because malloc takes no context argument. It is not thread-safe. */
 static struct {
     struct free_block *free[SIZES];
-    struct region *regions; /* all of them; NULL: none yet */
-    struct region *region;  /* that is cut from; NULL: none yet */
-    unsigned char *at;      /* what this run has not used of it begins here */
-    int fill;               /* 0: none */
-    unsigned runs;          /* begun in this process: up to 2 */
+    struct region *regions; /* List of all regions, or NULL if there is none yet. */
+    struct region *region;  /* The region that new blocks come from, or NULL. */
+    unsigned char *at;      /* First byte of `region` that this run has not used. */
+    int fill;               /* Byte that new blocks are filled with, or 0 for no filling. */
+    unsigned runs;          /* Number of runs started in this process, saturating at 2. */
 } heap;
 
-/* Four sizes to each power of two, from 16 on, so that at most a fifth is wasted. */
+/* Returns the size class for `size`. Above 64 bytes there are four classes per power of two, so at most a
+ * fifth of a block is wasted. */
 static unsigned class_of(size_t size)
 {
     if (size <= 64)
@@ -86,7 +88,7 @@ static unsigned class_of(size_t size)
     return 4 + (shift - 4) * 4 + (unsigned)((size - 1) >> shift) - 4;
 }
 
-static size_t room_of(unsigned size_class)
+static size_t capacity_of(unsigned size_class)
 {
     if (size_class < 4)
         return 16 * ((size_t)size_class + 1);
@@ -101,12 +103,12 @@ static struct head *head_of(void *block)
 static struct region *region_create(size_t at_least)
 {
     size_t size = sizeof(struct region) + at_least;
-    size = size > REGION ? (size + LARGE_PAGE - 1) / LARGE_PAGE * LARGE_PAGE : REGION;
-    unsigned char *pages = mmap(NULL, size + LARGE_PAGE, PROT_READ | PROT_WRITE,
+    size = size > REGION ? (size + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE : REGION;
+    unsigned char *pages = mmap(NULL, size + HUGE_PAGE, PROT_READ | PROT_WRITE,
                                 MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (pages == MAP_FAILED)
         return NULL;
-    pages += -(uintptr_t)pages % LARGE_PAGE;
+    pages += -(uintptr_t)pages % HUGE_PAGE;
     (void)madvise(pages, size, MADV_HUGEPAGE);
     struct region *r = (struct region *)(void *)pages;
     *r = (struct region){.end = pages + size, .fresh = pages + sizeof(*r)};
@@ -119,7 +121,7 @@ static void region_leave(void)
         heap.region->fresh = heap.at;
 }
 
-/* Goes on in the next one. */
+/* Switches to the next region, creating it if necessary. Returns false if there is no memory. */
 static bool region_enter(size_t at_least)
 {
     struct region **next = heap.region == NULL ? &heap.regions : &heap.region->next;
@@ -133,8 +135,8 @@ static bool region_enter(size_t at_least)
     return true;
 }
 
-/* `size` bytes that this run has not used; NULL: there is no memory. */
-static unsigned char *cut(size_t size)
+/* Returns `size` bytes that this run has not used yet, or NULL if there is no memory. */
+static unsigned char *bump_allocate(size_t size)
 {
     while (heap.region == NULL || (size_t)(heap.region->end - heap.at) < size)
         if (!region_enter(size))
@@ -144,8 +146,8 @@ static unsigned char *cut(size_t size)
     return at;
 }
 
-/* `*fresh`: it is all zeros. */
-static void *take(size_t size, bool *fresh)
+/* Returns a block of at least `size` bytes, or NULL. Sets `*fresh` if the block is known to be all zeros. */
+static void *allocate_block(size_t size, bool *fresh)
 {
     *fresh = false;
     if (size > BLOCK_MAX) {
@@ -158,22 +160,22 @@ static void *take(size_t size, bool *fresh)
         heap.free[size_class] = block->next;
         return block;
     }
-    struct head *head = (struct head *)(void *)cut(sizeof(*head) + room_of(size_class));
+    struct head *head = (struct head *)(void *)bump_allocate(sizeof(*head) + capacity_of(size_class));
     if (head == NULL) {
         errno = ENOMEM;
         return NULL;
     }
     *fresh = (unsigned char *)head >= heap.region->fresh;
-    *head = (struct head){.room = room_of(size_class), .size_class = size_class};
+    *head = (struct head){.capacity = capacity_of(size_class), .size_class = size_class};
     return head + 1;
 }
 
 void *malloc(size_t size)
 {
     bool fresh;
-    void *block = take(size, &fresh);
+    void *block = allocate_block(size, &fresh);
     if (heap.fill != 0 && block != NULL)
-        memset(block, heap.fill, head_of(block)->room);
+        memset(block, heap.fill, head_of(block)->capacity);
     return block;
 }
 
@@ -185,7 +187,7 @@ void *calloc(size_t count, size_t size)
         errno = ENOMEM;
         return NULL;
     }
-    void *block = take(all, &fresh);
+    void *block = allocate_block(all, &fresh);
     if (block != NULL && !fresh)
         memset(block, 0, all);
     return block;
@@ -197,7 +199,7 @@ void free(void *block)
         return;
     const struct head *head = head_of(block);
     if (heap.fill != 0)
-        memset(block, ~heap.fill, head->room);
+        memset(block, ~heap.fill, head->capacity);
     if (head->size_class == NEVER_REUSED)
         return;
     struct free_block *freed = block;
@@ -209,13 +211,13 @@ void *realloc(void *block, size_t size)
 {
     if (block == NULL)
         return malloc(size);
-    size_t room = head_of(block)->room;
-    if (size <= room && (size > room / 2 || room <= 64))
+    size_t capacity = head_of(block)->capacity;
+    if (size <= capacity && (size > capacity / 2 || capacity <= 64))
         return block;
     void *moved = malloc(size);
     if (moved == NULL)
         return NULL;
-    memcpy(moved, block, size < room ? size : room);
+    memcpy(moved, block, size < capacity ? size : capacity);
     free(block);
     return moved;
 }
@@ -224,7 +226,7 @@ void *memalign(size_t alignment, size_t size)
 {
     if (alignment <= ALIGNMENT)
         return malloc(size);
-    unsigned char *at = cut(sizeof(struct head) + alignment + size + ALIGNMENT);
+    unsigned char *at = bump_allocate(sizeof(struct head) + alignment + size + ALIGNMENT);
     if (at == NULL) {
         errno = ENOMEM;
         return NULL;
@@ -232,7 +234,7 @@ void *memalign(size_t alignment, size_t size)
     uintptr_t first = (uintptr_t)at + sizeof(struct head);
     at += sizeof(struct head) + (alignment - first % alignment) % alignment;
     heap.at += -(uintptr_t)heap.at % ALIGNMENT;
-    *head_of(at) = (struct head){.room = size, .size_class = NEVER_REUSED};
+    *head_of(at) = (struct head){.capacity = size, .size_class = NEVER_REUSED};
     return at;
 }
 
@@ -249,7 +251,7 @@ int posix_memalign(void **block, size_t alignment, size_t size)
 
 size_t malloc_usable_size(void *block)
 {
-    return block == NULL ? 0 : head_of(block)->room;
+    return block == NULL ? 0 : head_of(block)->capacity;
 }
 
 bool heap_is_reusable(void)
@@ -260,14 +262,15 @@ bool heap_is_reusable(void)
 void heap_begin(enum heap_kind kind)
 {
     region_leave();
-    if (heap.runs < 2) { /* what was before is the parent's, or the first run's */
+    /* The existing regions belong to the parent process or the first run, and must be kept. */
+    if (heap.runs < 2) {
         heap.runs++;
         heap.regions = NULL;
     }
     heap.region = NULL;
     memset(heap.free, 0, sizeof(heap.free));
     heap.fill = kind == HEAP_FAST ? 0 : kind == HEAP_FILLED ? FILL : OTHER_FILL;
-    if (kind == HEAP_FILLED_OTHERWISE && cut(12345 * (size_t)ALIGNMENT) == NULL)
+    if (kind == HEAP_FILLED_ALTERNATE && bump_allocate(12345 * (size_t)ALIGNMENT) == NULL)
         abort();
 }
 

@@ -1,20 +1,20 @@
-/* The proving ground's malloc. A run is one short thread that never has to give anything back: blocks of a
- * few sizes, each with a list of its free ones, cut from large pages. glibc's own would take a sixth of a
- * run's time, half of it in page faults. The next run in the same process begins with the pages of the one
- * before. Sanitized builds keep theirs. */
+/* The simulator's replacement for malloc. A run is short and single-threaded and never returns memory to the
+ * system, so the heap is a bump allocator over huge pages with one free list per size class. glibc's malloc
+ * would take a sixth of a run's time, half of it in page faults. Later runs in the same process reuse the
+ * pages of earlier ones. Sanitizer builds keep the sanitizer's allocator. */
 #ifndef SIM_HEAP_H
 #define SIM_HEAP_H
 
 #include <stdbool.h>
 
-/* What a run begins with. The second run of a seed has other addresses and other bytes in fresh memory, so
- * that whatever depends on them shows; the first has at least no zeros. */
-enum heap_kind { HEAP_FAST, HEAP_FILLED, HEAP_FILLED_OTHERWISE };
+/* Selects how new memory is initialized. In a determinism check, the two runs of a seed use different
+ * addresses and different nonzero fill bytes, which exposes any dependence on either. */
+enum heap_kind { HEAP_FAST, HEAP_FILLED, HEAP_FILLED_ALTERNATE };
 
-/* Before each run: all that was allocated since the call before is gone, but for the first run's: what
- * libraries keep for good they have asked for then. */
+/* Resets the heap before a run. This invalidates all blocks allocated since the previous call, except those
+ * of the first run, during which libraries make their permanent allocations. */
 void heap_begin(enum heap_kind kind);
-/* Whether a process can have more than one run. */
+/* Returns true if one process can execute more than one run. */
 bool heap_is_reusable(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* The proving ground's command: runs seeds, each in a process of its own, and says what went wrong. */
+/* The `sim` command: parses the options and starts the requested set of runs. */
 #include "tests/sim/clients/members.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"
@@ -10,28 +10,42 @@
 
 static const char help[] =
     "usage: sim [--seed N | --seeds A..B | --minutes M] [options]\n"
-    "  --seed N          one run; with --verbose a time line of faults and of all nodes' log lines\n"
-    "  --seeds A..B      these seeds\n"
-    "  --minutes M       fresh seeds for so long, from --seed on or from the clock's\n"
-    "  --jobs J          runs at the same time (1)\n"
-    "  --nodes 3|5|7     instead of what the seed says\n"
-    "  --clients 1..4    client machines\n"
-    "  --members 0..6    of native groups; instead of what the seed says\n"
-    "  --kafka           Kafka clients in every run, not only for even seeds; --no-kafka: in none\n"
-    "  --faults LIST     all, none, or names with commas (--faults help lists them)\n"
-    "  --duration-ms N   of the time with faults\n"
-    "  --counters        the table of what happened\n"
-    "  --list            a line for each seed\n"
-    "  --twice           each seed twice: the same hash over all events?\n"
-    "  --reduce          with --seed: looks for a smaller run that fails as well\n"
-    "  --break LIST      breaks promises on purpose (--break help lists them); --guards-off MASK the core's "
-    "guards\n"
-    "  --profile N       1: calm, 2: slow disks, 3: slow networks; instead of what the seed says\n"
-    "  --plot NAME       a kind of plot instead of what the seed says (--plot help lists them)\n"
-    "  --ci              fixed seeds twice each, fresh ones, and what they must have met with\n"
-    "  --sabotage        each promise broken until that is noticed [--only NAME] [--tries N] [--runs N, at "
-    "most]\n"
-    "  --rates           with --sabotage: how many of --runs seeds notice each\n";
+    "\n"
+    "Seeds:\n"
+    "  --seed N           run one seed\n"
+    "  --seeds A..B       run the seeds from A to B\n"
+    "  --minutes M        run for M minutes, starting at --seed or at a seed derived from the clock\n"
+    "  --jobs J           use J processes in parallel (default 1)\n"
+    "  --twice            run each seed twice and verify that the event hashes are equal\n"
+    "\n"
+    "Overrides for choices that the seed normally makes:\n"
+    "  --nodes 3|5|7      number of nodes\n"
+    "  --clients 1..4     number of client machines\n"
+    "  --members 0..6     number of native consumer group members\n"
+    "  --kafka            add Kafka clients to every run (default: even seeds only)\n"
+    "  --no-kafka         add Kafka clients to no run\n"
+    "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
+    "  --duration-ms N    duration of the fault phase\n"
+    "  --profile N        1: fast disks and network, 2: slow disks, 3: slow network\n"
+    "  --scenario NAME    scripted fault scenario (see --scenario help)\n"
+    "\n"
+    "Output:\n"
+    "  --verbose          print a timeline of the faults and the log messages of all nodes\n"
+    "  --list             print one line per seed\n"
+    "  --counters         print how often each event occurred\n"
+    "\n"
+    "Other modes:\n"
+    "  --reduce           search for a smaller version of the failing run given by --seed\n"
+    "  --ci               run the standard set of seeds and verify that it covers all required events\n"
+    "\n"
+    "Testing the checkers:\n"
+    "  --break LIST       enable sabotages, which are deliberate bugs (see --break help)\n"
+    "  --guards-off MASK  disable guards around libraft\n"
+    "  --sabotage         enable each sabotage in turn and verify that a checker detects it\n"
+    "  --only NAME        with --sabotage: test only this sabotage\n"
+    "  --runs N           with --sabotage: try at most N seeds per sabotage (default 100)\n"
+    "  --tries N          with --sabotage: repeat each test N times with different seeds (default 1)\n"
+    "  --rates            with --sabotage: run all seeds and print how many detect the sabotage\n";
 
 struct command {
     struct suite_options suite;
@@ -85,8 +99,8 @@ static bool parse_value(struct command *c, const char *name, const char *value)
 {
     if (strcmp(name, "--faults") == 0)
         return faults_parse(value, &c->suite.run.faults);
-    if (strcmp(name, "--plot") == 0)
-        return plot_parse(value, &c->suite.run.plot);
+    if (strcmp(name, "--scenario") == 0)
+        return scenario_parse(value, &c->suite.run.scenario);
     if (strcmp(name, "--break") == 0)
         return sabotages_parse(value, &c->suite.run.sabotage);
     if (strcmp(name, "--seeds") == 0)
@@ -121,7 +135,8 @@ static bool parse_switch(struct command *c, const char *name)
     return field != NULL;
 }
 
-/* One seed by default; with a time limit as many as there is time for, from a seed that nobody has seen. */
+/* Sets the default number of runs: one, or with --minutes as many as fit, starting at a seed derived from the
+ * clock. */
 static void choose_runs(struct command *c)
 {
     struct suite_options *o = &c->suite;
@@ -131,7 +146,7 @@ static void choose_runs(struct command *c)
         o->runs = 1;
     if (o->minutes > 0 && !c->seed_given && o->runs == 0) {
         o->run.seed = (uint64_t)time(NULL) * 1000;
-        printf("seeds from %" PRIu64 " on\n", o->run.seed);
+        printf("starting at seed %" PRIu64 "\n", o->run.seed);
     }
     if (o->runs == 1 && !c->ci && !c->sabotage)
         o->list = true;
@@ -148,7 +163,7 @@ int main(int argc, char **argv)
         if (parse_switch(&c, argv[i]))
             continue;
         if (i + 1 == argc || !parse_value(&c, argv[i], argv[i + 1])) {
-            fprintf(stderr, "sim: %s\n%s", argv[i], help);
+            fprintf(stderr, "sim: unknown option, or missing or invalid value: %s\n%s", argv[i], help);
             return 2;
         }
         i++;

@@ -1,10 +1,11 @@
-/* A failed run made smaller, as long as it still fails: fewer nodes, clients, kinds of faults, shorter. */
+/* Shrinks a failing run for as long as it still fails, by reducing its nodes, clients, fault kinds and
+ * duration. */
 #include "tests/sim/suite.h"
 #include <stdio.h>
 
 enum { SHORTEST_MS = 200, LONGEST_MS = 10000 };
 
-/* Keeps a change of the run when it still fails. */
+/* Runs `smaller`. If it still fails, copies it to `o` and returns true. */
 static bool try_smaller(struct run_options *o, const struct run_options *smaller)
 {
     char violation[VIOLATION_SIZE];
@@ -59,7 +60,7 @@ int suite_reduce(const struct run_options *run)
         printf("seed %llu does not fail\n", (unsigned long long)o.seed);
         return 2;
     }
-    printf("looking for a smaller run that fails as well: %s\n", violation);
+    printf("searching for a smaller run that also fails: %s\n", violation);
     while (reduce_nodes(&o) || reduce_clients(&o) || reduce_faults(&o) || reduce_duration(&o))
         ;
     return 1;

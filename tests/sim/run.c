@@ -1,3 +1,5 @@
+/* Executes the phases of one run: startup, faults, healing, convergence and audit. Start reading the
+ * simulator here. */
 #include "tests/sim/run.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -18,7 +20,7 @@ enum {
     MS = 1000000,
     STEP_NS = 2 * MS,
     START_MS = 20000,
-    CALM_MS = 1000,
+    HEAL_MS = 1000,
     CONVERGE_MS = 40000,
     AUDIT_MS = 20000
 };
@@ -32,7 +34,7 @@ struct run {
     struct workload workload;
     struct members members;
     struct nemesis nemesis;
-    enum plot_kind plot;
+    enum scenario_kind scenario;
     struct checks checks;
     struct metadata_checks metadata_checks;
     struct votes votes;
@@ -44,7 +46,7 @@ static uint64_t now_ms(const struct run *r)
     return sim_now_ns(r->sim) / MS;
 }
 
-/* Lets the cluster go on a little; false once something is wrong. */
+/* Advances the simulation by up to 2 ms and runs the checkers. Returns false once there is a violation. */
 static bool step(struct run *r)
 {
     sim_run_for(r->sim, 1 + sim_random(r->sim, STEP_NS));
@@ -69,15 +71,15 @@ static bool step_until(struct run *r, uint64_t limit_ms, bool (*done)(const stru
     return false;
 }
 
-static void note(const struct run *r, const char *what)
+static void note(const struct run *r, const char *event)
 {
     if (r->options->verbose)
-        fprintf(stderr, "[%7" PRIu64 " ms] %s\n", now_ms(r), what);
+        fprintf(stderr, "[%7" PRIu64 " ms] %s\n", now_ms(r), event);
 }
 
 /* ---- the phases ---- */
 
-/* Broken promises are about something else, unless they ask for members. */
+/* Returns the number of native group members. A run with a sabotage has none unless it requests them. */
 static unsigned member_count(const struct run_options *o)
 {
     if (o->members != 0)
@@ -85,7 +87,8 @@ static unsigned member_count(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 ? members_of_seed(o->seed) : 0;
 }
 
-/* Every second seed has Kafka clients. A run with a sabotage has them only if it asks for them. */
+/* Returns true if the run has Kafka clients, which is the default for even seeds. A run with a sabotage has
+ * them only if it requests them. */
 static bool has_kafka_clients(const struct run_options *o)
 {
     if (o->kafka != RUN_KAFKA_OF_SEED)
@@ -93,8 +96,9 @@ static bool has_kafka_clients(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
 }
 
-/* One bound in each second run, all in each eighth; by the seed's number, which leaves its other choices as
- * they are. Broken promises are shown with the usual ones. */
+/* Returns the mask of limits to make small: one in three of every eight runs, and all in one of every eight.
+ * It hashes the seed instead of drawing a random number, so the run's other choices are unaffected. Runs with
+ * a sabotage use the normal limits. */
 static unsigned small_bounds(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
@@ -103,7 +107,7 @@ static unsigned small_bounds(const struct run_options *o)
     return mixed % 8 == 0 ? (1u << BOUNDS) - 1 : mixed % 8 < 4 ? 1u << (mixed >> 3) % BOUNDS : 0;
 }
 
-/* Returns a mask of the nodes that start with a binary of feature level 1: some in every third run. */
+/* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run. */
 static unsigned old_binaries(struct run *r)
 {
     const struct run_options *o = r->options;
@@ -121,16 +125,16 @@ static void set_up(struct run *r, struct run_result *result)
     unsigned count = counts[sim_random(r->sim, sizeof(counts) / sizeof(counts[0]))];
     static const struct {
         uint64_t heartbeat_ms, election_timeout_ms;
-    } paces[] = {{100, 500}, {30, 200}, {20, 100}};
-    uint64_t pace = sim_random(r->sim, 3);
-    r->plot = plot_choose(r->sim, r->options->faults, (enum plot_kind)r->options->plot);
+    } timings[] = {{100, 500}, {30, 200}, {20, 100}};
+    uint64_t timing = sim_random(r->sim, 3);
+    r->scenario = scenario_choose(r->sim, r->options->faults, (enum scenario_kind)r->options->scenario);
     unsigned memory = (unsigned)sim_random(r->sim, 8);
-    if (r->plot == PLOT_AMNESIA)
-        memory = 0; /* it waits for snapshots */
+    if (r->scenario == SCENARIO_LOST_ACKS)
+        memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
     unsigned old_nodes = old_binaries(r);
     const struct sim_cluster_options options = {.count = r->options->nodes != 0 ? r->options->nodes : count,
-                                                .heartbeat_ms = paces[pace].heartbeat_ms,
-                                                .election_timeout_ms = paces[pace].election_timeout_ms,
+                                                .heartbeat_ms = timings[timing].heartbeat_ms,
+                                                .election_timeout_ms = timings[timing].election_timeout_ms,
                                                 .entry_memory_bytes = (16 * 1024u) << memory,
                                                 .cache_bytes =
                                                     sim_random(r->sim, 2) == 0 ? 64 * 1024 : 1024 * 1024,
@@ -181,17 +185,17 @@ static void check_joined(void *data, struct sim_node *n, struct raft_group *g, s
         *(unsigned *)data += raft_group_joined(g);
 }
 
-/* A node that has missed the bootstrap counts as wiped until it is repaired (docs/decisions/0015). With a
- * second such node among a topic's replicas, or a second disk that the nemesis destroys, a majority would be
- * lost. */
+/* Runs until every node has joined the cluster. A node that has missed the bootstrap counts as wiped until it
+ * is repaired (decision 15). A second such node among a topic's replicas, or a disk that the nemesis
+ * destroys, would cost the majority. */
 static void await_all_joined(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);) {
         unsigned joined = 0;
         for (unsigned i = 0; i < r->cluster.count; i++)
-            if (cluster_node_works(&r->cluster.nodes[i]))
+            if (cluster_node_is_up(&r->cluster.nodes[i]))
                 cluster_each_group(&r->cluster.nodes[i], check_joined, &joined);
-        if (joined == r->cluster.count && nemesis_all_whole(&r->cluster))
+        if (joined == r->cluster.count && nemesis_all_replicas_intact(&r->cluster))
             return;
     }
     history_fail(&r->history, "no progress: not all nodes have joined the cluster after %d s",
@@ -200,23 +204,23 @@ static void await_all_joined(struct run *r)
 
 static void start(struct run *r)
 {
-    r->workload.holds_topics = true;
+    r->workload.delays_topics = true;
     crash_bootstrap(r);
     await_all_joined(r);
-    r->workload.holds_topics = false;
+    r->workload.delays_topics = false;
     if (!step_until(r, START_MS, workload_has_topics))
-        history_fail(&r->history, "no progress: the first topics are not there after %d s", START_MS / 1000);
+        history_fail(&r->history, "no progress: the initial topics do not exist after %d s", START_MS / 1000);
 }
 
-/* The worst moment for a voter to lose power: somebody leads by its vote, and it may not be on its disk. A
- * node that keeps what it promises hardly ever gets there. */
-static void betray_the_unsure(struct run *r)
+/* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
+ * reaches this state. */
+static void crash_unsynced_voter(struct run *r)
 {
-    struct sim_node *voter = r->votes.unsure;
-    if (voter == NULL || !cluster_node_works(voter) || r->nemesis.ambush.node != NULL ||
+    struct sim_node *voter = r->votes.unsynced_voter;
+    if (voter == NULL || !cluster_node_is_up(voter) || r->nemesis.targeted.node != NULL ||
         (r->nemesis.faults >> FAULT_CRASH & 1) == 0)
         return;
-    counters_add(r->counters, "voters_unsure", 1);
+    counters_add(r->counters, "unsynced_voters_crashed", 1);
     note(r, "a voter loses power before its vote is on disk");
     cluster_crash(voter, sim_random(r->sim, 10) * MS);
 }
@@ -229,30 +233,31 @@ static void run_faults(struct run *r)
     uint64_t end_ms = now_ms(r) + duration_ms;
     workload_start(&r->workload);
     members_start(&r->members);
-    nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile, r->plot);
+    nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
+                 r->scenario);
     r->nemesis.verbose = r->options->verbose;
     while (now_ms(r) < end_ms && step(r)) {
-        betray_the_unsure(r);
+        crash_unsynced_voter(r);
         nemesis_step(&r->nemesis);
         upgrader_step(&r->upgrader, &r->nemesis);
     }
 }
 
-static void look_for_failed(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+static void find_failed_replica(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n, (void)p;
     if (raft_group_role(g) == RAFT_GROUP_FAILED)
         *(bool *)data = true;
 }
 
-/* What an operator does with a node whose disk had failed, after it was mended. */
+/* Restarts the nodes that have failed replicas, as an operator would after fixing a disk. */
 static void restart_failed(struct run *r)
 {
     for (unsigned i = 0; i < r->cluster.count; i++) {
         struct sim_node *n = &r->cluster.nodes[i];
         bool failed = false;
-        if (cluster_node_works(n))
-            cluster_each_group(n, look_for_failed, &failed);
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, find_failed_replica, &failed);
         if (!failed)
             continue;
         counters_add(r->counters, "node_restarted_after_disk_failure", 1);
@@ -260,12 +265,12 @@ static void restart_failed(struct run *r)
     }
 }
 
-static void calm(struct run *r)
+static void heal(struct run *r)
 {
     note(r, "heal");
     nemesis_heal(&r->nemesis);
     restart_failed(r);
-    uint64_t end_ms = now_ms(r) + CALM_MS;
+    uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
         ;
     workload_end(&r->workload);
@@ -282,7 +287,7 @@ static void converge(struct run *r)
         if (!upgrader_finish(&r->upgrader, why, sizeof(why)))
             continue;
         if (!workload_is_idle(&r->workload))
-            snprintf(why, sizeof(why), "clients still wait for answers");
+            snprintf(why, sizeof(why), "clients are still waiting for responses");
         else if (checks_converged(&r->checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
@@ -292,10 +297,11 @@ static void converge(struct run *r)
             return;
         }
     }
-    history_fail(&r->history, "no progress: %d s after all faults were mended %s", CONVERGE_MS / 1000, why);
+    history_fail(&r->history, "no progress: %d s after all faults were healed, %s", CONVERGE_MS / 1000, why);
 }
 
-/* The auditor may know of records that nobody was told of when the groups had come to rest. */
+/* Runs until the consumer groups reach the end offsets found by the audit. These may include records that
+ * were still unknown when the groups converged. */
 static void await_members(struct run *r)
 {
     uint64_t end_ms = now_ms(r) + AUDIT_MS;
@@ -303,7 +309,7 @@ static void await_members(struct run *r)
     while (!done && now_ms(r) < end_ms && step(r))
         done = members_have_processed(&r->members, r->workload.ends);
     if (!done)
-        history_fail(&r->history, "no progress: a group's members do not reach the ends within %d s",
+        history_fail(&r->history, "no progress: a group's members did not reach the end offsets within %d s",
                      AUDIT_MS / 1000);
 }
 
@@ -312,7 +318,7 @@ static void audit(struct run *r)
     note(r, "audit");
     workload_start_audit(&r->workload);
     if (!step_until(r, AUDIT_MS, workload_audit_is_complete))
-        history_fail(&r->history, "no progress: a new reader does not reach the ends within %d s",
+        history_fail(&r->history, "no progress: a new reader did not reach the end offsets within %d s",
                      AUDIT_MS / 1000);
     workload_check_complete(&r->workload);
     await_members(r);
@@ -320,20 +326,20 @@ static void audit(struct run *r)
 
 static void lose_majority(struct run *r)
 {
-    if (r->plot == PLOT_LOST)
+    if (r->scenario == SCENARIO_LOST_MAJORITY)
         lost_majority_run(&r->nemesis, &r->checks);
 }
 
 void run_seed(const struct run_options *options, struct run_result *result)
 {
-    static void (*const phases[])(struct run * r) = {start, run_faults, calm, converge, audit, lose_majority};
+    static void (*const phases[])(struct run * r) = {start, run_faults, heal, converge, audit, lose_majority};
     struct run *r = memory_zalloc(sizeof(*r));
     r->options = options;
     set_up(r, result);
     for (size_t i = 0; i < sizeof(phases) / sizeof(phases[0]) && r->history.violation[0] == '\0'; i++)
         phases[i](r);
     cluster_count(&r->cluster);
-    cluster_forget(&r->cluster);
+    cluster_unregister_loggers(&r->cluster);
     counters_add(r->counters, "simulated_ms", now_ms(r));
     snprintf(result->violation, sizeof(result->violation), "%s", r->history.violation);
     result->hash = sim_hash(r->sim);

@@ -1,4 +1,5 @@
-/* One run: a cluster, its users and its nemesis, from one seed, with all that is checked. */
+/* A single simulator run: a cluster, its workload, the nemesis and all checkers, determined by one seed and
+ * `struct run_options`. */
 #ifndef SIM_RUN_H
 #define SIM_RUN_H
 
@@ -10,22 +11,22 @@ enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
 
 struct run_options {
     uint64_t seed;
-    unsigned nodes;       /* 0: the seed decides */
-    unsigned faults;      /* a mask of enum fault: those that may occur */
-    unsigned guards_off;  /* sabotage: a mask of enum consensus_guard */
-    uint64_t sabotage;    /* a mask of 1 << enum sabotage */
-    unsigned clients;     /* machines; 0: all */
-    unsigned members;     /* of groups; 0: the seed decides, else one more than their number */
-    enum run_kafka kafka; /* whether Kafka clients take part */
-    unsigned profile;     /* of the nemesis; 0: the seed decides, else one more than its number */
-    unsigned plot;        /* an enum plot_kind */
-    uint64_t duration_ms; /* of the time with faults; 0: the seed decides */
-    bool verbose;         /* a time line of everything on stderr */
+    unsigned nodes;       /* Number of nodes, or 0 to derive it from the seed. */
+    unsigned faults;      /* The allowed faults, as a mask of 1 << enum fault. */
+    unsigned guards_off;  /* The guards to disable, as a mask of enum consensus_guard. */
+    uint64_t sabotage;    /* The deliberate bugs to enable, as a mask of 1 << enum sabotage. */
+    unsigned clients;     /* Number of client machines, or 0 for the maximum. */
+    unsigned members;     /* Number of native group members plus 1, or 0 to derive it from the seed. */
+    enum run_kafka kafka; /* Selects whether Kafka clients take part. */
+    unsigned profile;     /* Index of the nemesis profile plus 1, or 0 to derive it from the seed. */
+    unsigned scenario;    /* A value of enum scenario_kind. */
+    uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
+    bool verbose;         /* If true, a timeline of faults and log messages is written to stderr. */
 };
 
-/* Plain memory without pointers: it may be shared with a parent process. */
+/* The result of a run. It contains no pointers, so it can be shared with a parent process. */
 struct run_result {
-    bool complete; /* false: the process died before the end */
+    bool complete; /* False if the process died before the run ended. */
     char violation[400];
     uint64_t hash;
     uint64_t simulated_ms;
@@ -33,7 +34,8 @@ struct run_result {
     struct counters counters;
 };
 
-/* Leaves all its memory behind, which heap_begin gives back: run it in a process of one's own. */
+/* Executes one run. It frees no memory, so call it in a child process and use heap_begin to reclaim the
+ * memory. */
 void run_seed(const struct run_options *options, struct run_result *result);
 
 #endif

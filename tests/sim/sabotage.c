@@ -1,5 +1,5 @@
-/* Proof that the checkers notice: each promise broken in turn, in runs with the faults that this promise is
- * about. */
+/* Tests the checkers. It enables each sabotage in turn, together with the faults that expose it, and requires
+ * some run to fail. */
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "tests/sim/clients/members.h"
@@ -71,7 +71,7 @@ bool sabotages_parse(const char *text, uint64_t *mask)
     return true;
 }
 
-/* ---- the proof ---- */
+/* ---- running the sabotages ---- */
 
 #define F(name) (1u << FAULT_##name)
 
@@ -80,24 +80,24 @@ enum { CALM = 1, SLOW_DISKS = 2, SLOW_NETWORK = 3, SHORT_MS = 1000, LONG_MS = 80
 static const unsigned power = F(CRASH) | F(CRASH_ALL) | F(CRASH_SOME);
 static const unsigned cuts = F(ISOLATE) | F(CUT) | F(SPLIT);
 
-struct proof {
+struct sabotage_test {
     enum sabotage sabotage;
     unsigned faults;
-    unsigned profile; /* 0: the seed decides */
-    enum plot_kind plot;
-    uint64_t duration_ms; /* 0: the seed decides; for what takes its time */
+    unsigned profile; /* Nemesis profile, or 0 to derive it from the seed. */
+    enum scenario_kind scenario;
+    uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
 };
 
 static unsigned seeds_until_caught(const struct suite_options *o, const struct run_options *run,
                                    char *violation)
 {
     struct suite_result *r = memory_alloc(sizeof(*r));
-    struct suite_options own = *o;
-    own.run = *run;
-    own.quiet = true;
-    own.stop_at_first = !o->rates;
-    own.twice = false;
-    suite_run(&own, r);
+    struct suite_options options = *o;
+    options.run = *run;
+    options.quiet = true;
+    options.stop_at_first = !o->rates;
+    options.twice = false;
+    suite_run(&options, r);
     unsigned seeds = r->failed > 0 ? (unsigned)(r->first_failed - run->seed) + 1 : 0;
     if (o->rates)
         printf("%" PRIu64 " of %" PRIu64 " seeds: ", r->failed, r->done);
@@ -106,13 +106,14 @@ static unsigned seeds_until_caught(const struct suite_options *o, const struct r
     return seeds;
 }
 
-/* Only what is about members needs any. */
+/* Returns the number of native group members. Only the sabotage of partition ownership needs any. */
 static unsigned members_for(enum sabotage sabotage)
 {
     return sabotage == SABOTAGE_OWNER_IGNORED ? MEMBERS_MAX : 0;
 }
 
-/* Only the promises of the Kafka port need Kafka clients. */
+/* Returns RUN_KAFKA_ON for the sabotages of the Kafka frontend, which are the only ones that need Kafka
+ * clients. */
 static enum run_kafka kafka_for(enum sabotage sabotage)
 {
     return sabotage == SABOTAGE_REJECTION_FORGOTTEN || sabotage == SABOTAGE_GENERATION_IGNORED
@@ -120,15 +121,16 @@ static enum run_kafka kafka_for(enum sabotage sabotage)
                : RUN_KAFKA_OFF;
 }
 
-/* On average; 0: once or more it was not. */
-static double prove(const struct suite_options *o, const struct proof *p, unsigned tries, char *violation)
+/* Returns the average number of seeds needed to detect the sabotage, or 0 if any of the `tries` missed it. */
+static double average_seeds_until_caught(const struct suite_options *o, const struct sabotage_test *p,
+                                         unsigned tries, char *violation)
 {
     unsigned sum = 0;
     for (unsigned t = 0; t < tries; t++) {
         struct run_options run = {.seed = o->run.seed + t * 100000,
                                   .faults = p->faults,
                                   .profile = p->profile,
-                                  .plot = p->plot,
+                                  .scenario = p->scenario,
                                   .duration_ms = p->duration_ms,
                                   .members = 1 + members_for(p->sabotage),
                                   .kafka = kafka_for(p->sabotage),
@@ -143,46 +145,46 @@ static double prove(const struct suite_options *o, const struct proof *p, unsign
 
 int suite_sabotage(const struct suite_options *o, unsigned tries, const char *only)
 {
-    const struct proof proofs[] = {
-        {SABOTAGE_ACK_BEFORE_SYNC, power, 0, NO_PLOT, 0},
-        {SABOTAGE_SYNC_ERROR_IGNORED, F(SYNC_ERROR) | F(CRASH), 0, NO_PLOT, LONG_MS},
-        {SABOTAGE_DIRECTORY_NOT_SYNCED, power | F(CHURN) | F(GROW), 0, NO_PLOT, 0},
-        {SABOTAGE_TORN_TAIL_ACCEPTED, F(CRASH_ALL) | F(CRASH_SOME), SLOW_DISKS, NO_PLOT, 0},
-        {SABOTAGE_DAMAGE_CUT_AWAY, F(ROT) | F(LOST_WRITE) | F(MISDIRECTED), 0, NO_PLOT, 0},
-        {SABOTAGE_SHORT_LOG_SERVED, F(SHORTEN), 0, NO_PLOT, LONG_MS},
-        {SABOTAGE_ACK_BEFORE_QUORUM, power | cuts, 0, NO_PLOT, 0},
-        {SABOTAGE_VOTE_FORGOTTEN, F(CRASH) | F(SPLIT), SLOW_DISKS, PLOT_BETRAYED, 0},
-        {SABOTAGE_DAMAGED_VOTES, F(SHORTEN), 0, NO_PLOT, LONG_MS},
-        {SABOTAGE_NEWCOMER_VOTES, F(WIPE), 0, NO_PLOT, 0},
-        {SABOTAGE_NEWCOMER_FORGETS, F(WIPE), 0, NO_PLOT, 0},
-        {SABOTAGE_MAJORITY_BOOTSTRAPS, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
-        {SABOTAGE_CONTRADICTION_IGNORED, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
-        {SABOTAGE_COMMIT_INDEX_FORGOTTEN, F(WIPE), CALM, PLOT_LOST, SHORT_MS},
-        {SABOTAGE_STALE_LEADER_READS, F(ISOLATE), CALM, PLOT_DEPOSED, 0},
-        {SABOTAGE_PRODUCERS_FORGOTTEN, F(CUT) | F(KILL), CALM, PLOT_AMNESIA, 0},
-        {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_PLOT, 0},
-        {SABOTAGE_RETRY_ACCEPTED, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
-        {SABOTAGE_PRODUCERS_EXPIRE_EARLY, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_PLOT, 0},
-        {SABOTAGE_REJECTION_FORGOTTEN, F(KILL) | F(CRASH_ALL) | F(DISK) | F(SPACE) | F(ISOLATE), 0, NO_PLOT,
-         LONG_MS},
-        {SABOTAGE_COMMIT_IN_MEMORY, F(ISOLATE) | F(CLIENT), CALM, PLOT_DEPOSED, 0},
-        {SABOTAGE_OWNER_IGNORED, F(KILL), 0, NO_PLOT, 0},
-        {SABOTAGE_GENERATION_IGNORED, F(KILL), CALM, NO_PLOT, LONG_MS},
-        {SABOTAGE_IDENTITY_IGNORED, F(SWAP), 0, NO_PLOT, 0},
-        {SABOTAGE_NO_BACK_PRESSURE, F(DISK) | F(ISOLATE), SLOW_DISKS, NO_PLOT, 0},
-        {SABOTAGE_RETENTION_TOO_EARLY, F(CLIENT), 0, NO_PLOT, 0},
-        {SABOTAGE_OWN_CLOCK_TRUSTED, F(CLOCK), 0, NO_PLOT, 0},
-        {SABOTAGE_UPGRADE_UNPREPARED, F(CLIENT), CALM, NO_PLOT, LONG_MS},
-        {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_PLOT, SHORT_MS},
-        {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_PLOT, 0},
+    const struct sabotage_test tests[] = {
+        {SABOTAGE_ACK_BEFORE_SYNC, power, 0, NO_SCENARIO, 0},
+        {SABOTAGE_SYNC_ERROR_IGNORED, F(SYNC_ERROR) | F(CRASH), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_DIRECTORY_NOT_SYNCED, power | F(CHURN) | F(GROW), 0, NO_SCENARIO, 0},
+        {SABOTAGE_TORN_TAIL_ACCEPTED, F(CRASH_ALL) | F(CRASH_SOME), SLOW_DISKS, NO_SCENARIO, 0},
+        {SABOTAGE_DAMAGE_CUT_AWAY, F(BIT_FLIP) | F(LOST_WRITE) | F(MISDIRECTED), 0, NO_SCENARIO, 0},
+        {SABOTAGE_SHORT_LOG_SERVED, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_ACK_BEFORE_QUORUM, power | cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_VOTE_FORGOTTEN, F(CRASH) | F(SPLIT), SLOW_DISKS, SCENARIO_VOTER_CRASH, 0},
+        {SABOTAGE_DAMAGED_VOTES, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_NEWCOMER_VOTES, F(WIPE), 0, NO_SCENARIO, 0},
+        {SABOTAGE_NEWCOMER_FORGETS, F(WIPE), 0, NO_SCENARIO, 0},
+        {SABOTAGE_MAJORITY_BOOTSTRAPS, F(WIPE), CALM, SCENARIO_LOST_MAJORITY, SHORT_MS},
+        {SABOTAGE_CONTRADICTION_IGNORED, F(WIPE), CALM, SCENARIO_LOST_MAJORITY, SHORT_MS},
+        {SABOTAGE_COMMIT_INDEX_FORGOTTEN, F(WIPE), CALM, SCENARIO_LOST_MAJORITY, SHORT_MS},
+        {SABOTAGE_STALE_LEADER_READS, F(ISOLATE), CALM, SCENARIO_DEPOSED_LEADER, 0},
+        {SABOTAGE_PRODUCERS_FORGOTTEN, F(CUT) | F(KILL), CALM, SCENARIO_LOST_ACKS, 0},
+        {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_RETRY_ACCEPTED, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_SCENARIO, 0},
+        {SABOTAGE_PRODUCERS_EXPIRE_EARLY, F(RESET) | F(ISOLATE) | F(CUT), 0, NO_SCENARIO, 0},
+        {SABOTAGE_REJECTION_FORGOTTEN, F(KILL) | F(CRASH_ALL) | F(SLOW_DISK) | F(DISK_FULL) | F(ISOLATE), 0,
+         NO_SCENARIO, LONG_MS},
+        {SABOTAGE_COMMIT_IN_MEMORY, F(ISOLATE) | F(KILL_CLIENT), CALM, SCENARIO_DEPOSED_LEADER, 0},
+        {SABOTAGE_OWNER_IGNORED, F(KILL), 0, NO_SCENARIO, 0},
+        {SABOTAGE_GENERATION_IGNORED, F(KILL), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_IDENTITY_IGNORED, F(SWAP), 0, NO_SCENARIO, 0},
+        {SABOTAGE_NO_BACK_PRESSURE, F(SLOW_DISK) | F(ISOLATE), SLOW_DISKS, NO_SCENARIO, 0},
+        {SABOTAGE_RETENTION_TOO_EARLY, F(KILL_CLIENT), 0, NO_SCENARIO, 0},
+        {SABOTAGE_OWN_CLOCK_TRUSTED, F(CLOCK), 0, NO_SCENARIO, 0},
+        {SABOTAGE_UPGRADE_UNPREPARED, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_SCENARIO, 0},
     };
     unsigned missed = 0;
-    for (size_t i = 0; i < sizeof(proofs) / sizeof(proofs[0]); i++) {
+    for (size_t i = 0; i < sizeof(tests) / sizeof(tests[0]); i++) {
         char violation[VIOLATION_SIZE];
-        const char *name = table[proofs[i].sabotage].name;
+        const char *name = table[tests[i].sabotage].name;
         if (only != NULL && !name_is(name, only, strlen(only)))
             continue;
-        double seeds = prove(o, &proofs[i], tries, violation);
+        double seeds = average_seeds_until_caught(o, &tests[i], tries, violation);
         if (seeds > 0)
             printf("%-22s caught in %.1f seeds: %s\n", name, seeds, violation);
         else

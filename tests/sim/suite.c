@@ -1,3 +1,4 @@
+/* Distributes runs over child processes, and collects and prints their results. */
 #include "tests/sim/suite.h"
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
@@ -17,33 +18,34 @@
 
 enum { TAIL_BYTES = 6000, MAX_RUN_S = 240, PROGRESS_S = 10, BATCH_MAX = 128 };
 
-/* What is known of a run; shared with the child that has it. */
+/* The outcome of a run, in memory shared with the child process that executes it. */
 struct outcome {
     struct run_result result;
-    long log_end; /* where what it has written to stderr ends */
+    long log_end; /* End position of the run's output in the job's log file. */
 };
 
-/* Runs one after the other in a child, up to the first one that fails. */
+/* A batch of runs that one child process executes in order. The child exits after the first failure. */
 struct job {
-    pid_t pid;      /* 0: none */
-    uint64_t first; /* the number of the first run that has no outcome yet */
-    unsigned count; /* of those */
+    pid_t pid;      /* 0 if no child is running. */
+    uint64_t first; /* Number of the first run that has no outcome yet. */
+    unsigned count; /* Number of runs that have no outcome yet. */
     struct outcome *outcomes;
-    FILE *log; /* what the child writes to stderr */
+    FILE *log; /* Temporary file that receives the child's stderr. */
 };
 
 struct suite {
     const struct suite_options *options;
     struct suite_result *result;
     struct job jobs[SUITE_JOBS_MAX];
-    uint64_t next; /* counts the runs begun */
+    uint64_t next; /* Number of the next run to assign to a job. */
     unsigned running;
     double begin_s;
-    double progress_s; /* when it was said last */
+    double progress_s; /* Time of the last progress message. */
+    /* Hashes of first runs, for comparison with the second. Indexed by seed modulo the array size. */
     struct first_run {
         uint64_t seed;
         uint64_t hash;
-    } first[2 * SUITE_JOBS_MAX]; /* for the second time; by seed, which pass by in order */
+    } first[2 * SUITE_JOBS_MAX];
 };
 
 static double clock_s(void)
@@ -66,7 +68,7 @@ static enum heap_kind heap_of(const struct suite *s, uint64_t number)
 {
     if (!s->options->twice)
         return HEAP_FAST;
-    return number % 2 == 0 ? HEAP_FILLED : HEAP_FILLED_OTHERWISE;
+    return number % 2 == 0 ? HEAP_FILLED : HEAP_FILLED_ALTERNATE;
 }
 
 _Noreturn static void run_child(const struct suite *s, const struct job *job)
@@ -83,7 +85,7 @@ _Noreturn static void run_child(const struct suite *s, const struct job *job)
         outcome->log_end = lseek(fileno(job->log), 0, SEEK_CUR);
         failed = outcome->result.violation[0] != '\0';
     }
-    _exit(0); /* without a look for leaks: killed nodes leave their memory behind */
+    _exit(0); /* _exit skips the leak check, because killed nodes do not free their memory. */
 }
 
 static void job_start(struct suite *s, struct job *job)
@@ -113,8 +115,8 @@ static void print_log(FILE *log)
     printf("%s\n", tail);
 }
 
-/* Rare events leave no other trace than a log line: msg="catch-up done" becomes the counter "log catch-up
- * done". */
+/* Counts log messages, which are the only trace of some rare events. A line with msg="TEXT" increments the
+ * counter "log TEXT". */
 static void count_log_lines(FILE *log, long from, long end, struct counters *counters)
 {
     char line[1024], name[COUNTER_NAME_SIZE];
@@ -132,22 +134,23 @@ static void count_log_lines(FILE *log, long from, long end, struct counters *cou
 static void describe_death(char *out, size_t size, int status)
 {
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
-        snprintf(out, size, "it took longer than %d s", MAX_RUN_S);
+        snprintf(out, size, "the run took longer than %d s", MAX_RUN_S);
     else if (WIFSIGNALED(status))
-        snprintf(out, size, "the process died of signal %d", WTERMSIG(status));
+        snprintf(out, size, "the process was killed by signal %d", WTERMSIG(status));
     else
-        snprintf(out, size, "the process ended with status %d", WEXITSTATUS(status));
+        snprintf(out, size, "the process exited with status %d", WEXITSTATUS(status));
 }
 
-/* The two runs of a seed begin one after the other, so that not many are waiting for their second. */
+/* Compares the hashes of the two runs of a seed, and writes to `violation` if they differ. The two runs are
+ * started consecutively, so a small table suffices. */
 static void compare_hash(struct suite *s, uint64_t seed, uint64_t hash, char *violation, size_t size)
 {
     struct first_run *first = &s->first[seed % (2 * SUITE_JOBS_MAX)];
     bool known = first->seed == seed && first->hash != 0;
     if (known && first->hash != hash && violation[0] == '\0')
         snprintf(violation, size,
-                 "not deterministic: hash %016" PRIx64 " the one time, %016" PRIx64 " the other", first->hash,
-                 hash);
+                 "not deterministic: hash %016" PRIx64 " in one run, %016" PRIx64 " in the other",
+                 first->hash, hash);
     *first = (struct first_run){seed, hash};
 }
 
@@ -177,8 +180,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->kafka == RUN_KAFKA_ON ? " --kafka" : " --no-kafka");
     if (o->profile != 0)
         printf(" --profile %u", o->profile);
-    if (o->plot != PLOT_OF_SEED)
-        printf(" --plot %s", plot_name((enum plot_kind)o->plot));
+    if (o->scenario != SCENARIO_OF_SEED)
+        printf(" --scenario %s", scenario_name((enum scenario_kind)o->scenario));
     if (o->duration_ms != 0)
         printf(" --duration-ms %" PRIu64, o->duration_ms);
     if (o->guards_off != 0)
@@ -189,7 +192,7 @@ void suite_print_replay(const struct run_options *o)
     printf("\n");
 }
 
-/* `log`: of a run that died; else NULL. */
+/* Prints the result of a run. `log` is the stderr of a run whose process died, and NULL otherwise. */
 static void report(const struct suite *s, const struct run_options *o, const struct run_result *r,
                    const char *violation, FILE *log)
 {
@@ -215,7 +218,7 @@ static void note_failure(struct suite_result *r, uint64_t seed, const char *viol
     snprintf(r->violation, sizeof(r->violation), "%s", violation);
 }
 
-static void say_progress(struct suite *s)
+static void print_progress(struct suite *s)
 {
     const struct suite_result *r = s->result;
     double now_s = clock_s(), took_s = now_s - s->begin_s;
@@ -229,7 +232,8 @@ static void say_progress(struct suite *s)
             (double)r->simulated_ms / 1000 / took_s, r->failed);
 }
 
-/* `status`: of the child, if that died in this run. */
+/* Adds a finished run to the totals and reports it. `status` is the child's wait status, used only if the
+ * child died in this run. */
 static void run_end(struct suite *s, const struct run_options *options, struct run_result *run, FILE *log,
                     int status)
 {
@@ -250,7 +254,8 @@ static void run_end(struct suite *s, const struct run_options *options, struct r
         report(s, options, run, violation, died ? log : NULL);
 }
 
-/* What comes after a run that failed is for the next child. */
+/* Collects the outcomes of a child that has exited. Any runs after a failed one are left for the job's next
+ * child. */
 static void job_end(struct suite *s, struct job *job, int status)
 {
     long log_at = 0;
@@ -270,7 +275,7 @@ static void job_end(struct suite *s, struct job *job, int status)
     job->pid = 0;
     s->running--;
     fclose(job->log);
-    say_progress(s);
+    print_progress(s);
 }
 
 static double seconds(struct timeval t)
@@ -297,7 +302,8 @@ static bool is_over(const struct suite *s)
     return o->stop_at_first && s->result->failed > 0;
 }
 
-/* Gives the job its next runs, if there are any. Small shares: all children are to end at the same time. */
+/* Assigns the next runs to a job, and returns false if there are none. Batches are small, so all children
+ * finish at about the same time. */
 static bool job_fill(struct suite *s, struct job *job)
 {
     const struct suite_options *o = s->options;
@@ -357,11 +363,10 @@ int suite_sweep(const struct suite_options *o)
     suite_run(o, r);
     if (o->counters)
         counters_print(&r->counters, stdout);
-    printf(
-        "%" PRIu64 " of %" PRIu64
-        " runs failed; %.0f simulated seconds in %.1f s: %.1f per second of a core, %.2f runs per second\n",
-        r->failed, r->done, (double)r->simulated_ms / 1000, r->took_s,
-        (double)r->simulated_ms / 1000 / r->cpu_s, (double)r->done / r->took_s);
+    printf("%" PRIu64 " of %" PRIu64
+           " runs failed; %.0f simulated seconds in %.1f s: %.1f per CPU second, %.2f runs per second\n",
+           r->failed, r->done, (double)r->simulated_ms / 1000, r->took_s,
+           (double)r->simulated_ms / 1000 / r->cpu_s, (double)r->done / r->took_s);
     bool failed = r->failed > 0;
     struct run_options first = o->run;
     first.seed = r->first_failed;

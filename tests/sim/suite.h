@@ -1,10 +1,9 @@
-/* Many runs in other processes, so that one that dies is a finding and not the end: some after each other in
- * the same, up to one that fails.
- *
- *   suite.c      runs seeds, and sums up
- *   ci.c         the fixed set, and what it must have met with
- *   reduce.c     a smaller run that fails as well
- *   sabotage.c   promises broken on purpose, and in how many seeds that is noticed */
+/* Executes many runs in child processes, so a crash is reported as a failure of one seed and does not end the
+ * suite. Each child executes a batch of runs and exits after the first failure.
+ * - suite.c runs the seeds and sums up the results.
+ * - ci.c defines the standard set of runs and the events that they must cover.
+ * - reduce.c shrinks a failing run.
+ * - sabotage.c verifies that the checkers detect deliberate bugs. */
 #ifndef SIM_SUITE_H
 #define SIM_SUITE_H
 
@@ -14,39 +13,40 @@
 enum { SUITE_JOBS_MAX = 64, VIOLATION_SIZE = 400 };
 
 struct suite_options {
-    struct run_options run; /* of the first; the others have the seeds that follow */
-    uint64_t runs;          /* seeds; 0: as many as there is time for */
-    uint64_t minutes;       /* 0: no limit */
+    struct run_options run; /* Options of the first run. The other runs use the following seeds. */
+    uint64_t runs;          /* Number of seeds, or 0 to run until the time limit. */
+    uint64_t minutes;       /* Time limit, or 0 for none. */
     unsigned jobs;
-    bool twice;         /* each seed a second time: the same hash */
-    bool counters;      /* print the table */
-    bool list;          /* a line for each seed, also for those that are fine */
-    bool quiet;         /* say nothing */
-    bool rates;         /* of sabotages: all seeds, also after the first that notices */
-    bool stop_at_first; /* no new runs once one has failed */
+    bool twice;         /* If true, each seed runs twice and must produce the same hash. */
+    bool counters;      /* If true, the counters are printed at the end. */
+    bool list;          /* If true, passing seeds are printed too. */
+    bool quiet;         /* If true, nothing is printed. */
+    bool rates;         /* If true, a sabotage runs all seeds, even after it is detected. */
+    bool stop_at_first; /* If true, no new run starts after a failure. */
 };
 
 struct suite_result {
     struct counters counters;
     uint64_t simulated_ms;
-    uint64_t done, failed; /* runs */
+    uint64_t done, failed; /* Numbers of finished and failed runs. */
     double took_s, cpu_s;
-    uint64_t first_failed; /* the lowest seed that failed; of any use when failed > 0 */
+    uint64_t first_failed; /* Lowest seed that failed. Valid only if `failed` is nonzero. */
     char violation[VIOLATION_SIZE];
 };
 
 void suite_run(const struct suite_options *o, struct suite_result *result);
-/* The command that has the run again. */
+/* Prints the command that replays a run. */
 void suite_print_replay(const struct run_options *o);
-/* One seed on its own; true when it fails. */
+/* Runs a single seed. If it fails, returns true and describes the failure in `violation`. */
 bool suite_seed_fails(const struct run_options *o, char violation[VIOLATION_SIZE]);
 
-/* These give the program's exit status. */
+/* The following functions implement the command's modes and return its exit status. */
 int suite_sweep(const struct suite_options *o);
 int suite_ci(const struct suite_options *o);
 int suite_reduce(const struct run_options *o);
-/* Each sabotage until it is noticed, in at most o->runs seeds, `tries` times with other seeds. `only`: the
- * name of one, or NULL. */
+/* Runs each sabotage on up to o->runs seeds until it is detected, and repeats that `tries` times with
+ * different seeds. `only` selects one sabotage by name, or all if it is NULL. Returns 0 if all were detected,
+ * 1 if one was missed, and 2 if `only` matches none. */
 int suite_sabotage(const struct suite_options *o, unsigned tries, const char *only);
 
 #endif

@@ -1,3 +1,4 @@
+/* Checks the invariants of each Raft group during a run, and compares the replicas at its end. */
 #include "tests/sim/checkers/checks.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
@@ -16,23 +17,25 @@
 struct checked_group {
     uint64_t id;
     char name[TOPIC_NAME_MAX + 16];
-    bool is_coordinator; /* of consumer groups */
-    int topic;           /* of the history; -1: none of them */
-    uint32_t *leaders;   /* by term; 0: none seen */
+    bool is_coordinator; /* True for a partition of the consumer offsets topic. */
+    int topic;           /* Index of the topic in the history, or -1 for any other topic. */
+    uint32_t *leaders;   /* Leader's node id for each term, or 0 if no leader was seen. */
     uint64_t terms;
-    uint64_t ready_term;    /* of the newest ready leader seen */
-    int64_t high_watermark; /* the highest on a ready leader, in offsets; group 0: an index */
-    int64_t start_offset;   /* likewise */
+    uint64_t ready_term; /* Term of the newest ready leader seen so far. */
+    /* Highest high watermark seen on a ready leader. For the metadata log, this is the commit index. */
+    int64_t high_watermark;
+    int64_t start_offset; /* Highest log start offset seen on a ready leader. */
     struct applied {
-        uint64_t term; /* 0: nobody was seen to apply it */
+        uint64_t term; /* 0 until some replica is seen to apply the entry. */
         uint32_t crc;
-    } * applied; /* by index */
+    } * applied; /* Applied entries, by log index. */
     uint64_t applied_size;
-    unsigned disks; /* of the node that has its only replica, when it was looked at */
+    /* For a Raft group with one replica: the wipe count of its node at the last check. */
+    unsigned wipe_count;
     struct {
-        unsigned life; /* of the node, when it was looked at */
+        unsigned incarnation; /* The node's incarnation at the last check. */
         uint64_t last_index;
-        uint64_t applied; /* looked at up to here */
+        uint64_t applied; /* Highest applied index that has been checked. */
     } logs[CLUSTER_MAX_NODES];
     UT_hash_handle hh;
 };
@@ -47,7 +50,7 @@ static struct checked_group *checked_add(struct checks *c, uint64_t id, const st
     struct checked_group *k = memory_zalloc(sizeof(*k));
     k->id = id;
     if (p == NULL)
-        snprintf(k->name, sizeof(k->name), "group 0");
+        snprintf(k->name, sizeof(k->name), "metadata log");
     else
         snprintf(k->name, sizeof(k->name), "%s/%u", partition_topic(p), partition_index(p));
     k->topic = p != NULL ? history_topic_index(partition_topic(p)) : -1;
@@ -56,7 +59,8 @@ static struct checked_group *checked_add(struct checks *c, uint64_t id, const st
     return k;
 }
 
-/* Each group at every step: few, and always the same. */
+/* Returns the record of a Raft group, creating it if necessary. A cache avoids the hash lookup, because every
+ * step visits the same few groups. */
 static struct checked_group *checked_get(struct checks *c, uint64_t id, const struct partition *p)
 {
     struct checked_group **recent = &c->recent[id % CHECKS_RECENT];
@@ -79,7 +83,7 @@ static void check_leader(struct checks *c, struct checked_group *k, uint64_t ter
     }
     if (k->leaders[term] == 0) {
         counters_add(c->history->counters, "elections", 1);
-        counters_add(c->history->counters, "elections_of_coordinators", k->is_coordinator);
+        counters_add(c->history->counters, "coordinator_elections", k->is_coordinator);
     } else if (k->leaders[term] != node)
         history_fail(c->history, "%s has two leaders in term %" PRIu64 ": nodes %u and %u", k->name, term,
                      k->leaders[term], node);
@@ -90,17 +94,18 @@ static void check_high_watermark(struct checks *c, struct checked_group *k, uint
                                  int64_t high_watermark)
 {
     if (term < k->ready_term)
-        return; /* an old leader that does not know it yet */
+        return; /* This leader is deposed but has not learned it yet. */
     if (high_watermark < k->high_watermark)
         history_fail(c->history,
-                     "the high watermark of %s goes back from %" PRId64 " to %" PRId64
+                     "the high watermark of %s decreased from %" PRId64 " to %" PRId64
                      " on node %u, ready leader of term %" PRIu64,
                      k->name, k->high_watermark, high_watermark, node, term);
     k->ready_term = term;
     k->high_watermark = high_watermark;
 }
 
-/* Readers are told this or more: a leader whose disk is full may go ahead of what is committed. */
+/* Verifies that the committed log start offset never decreases. Readers may get a higher one, because a
+ * leader with a full disk may advance its start offset before the change is committed. */
 static void check_start_offset(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node,
                                const struct partition *p)
 {
@@ -108,30 +113,30 @@ static void check_start_offset(struct checks *c, struct checked_group *k, uint64
         return;
     if (p->start_offset < k->start_offset)
         history_fail(c->history,
-                     "the start of %s goes back from %" PRId64 " to %" PRId64
+                     "the log start offset of %s decreased from %" PRId64 " to %" PRId64
                      " on node %u, ready leader of term %" PRIu64,
                      k->name, k->start_offset, p->start_offset, node, term);
     if (p->start_offset > k->start_offset)
-        counters_add(c->history->counters, "starts_moved", 1);
+        counters_add(c->history->counters, "log_start_advances", 1);
     if (partition_start_offset(p) > p->start_offset)
-        counters_add(c->history->counters, "starts_ahead_of_the_log", 1);
+        counters_add(c->history->counters, "log_start_ahead_of_commit", 1);
     k->start_offset = p->start_offset;
 }
 
-/* A log that has become shorter within one life of its node had a suffix that was never committed. */
+/* Counts truncations of uncommitted suffixes, which are visible as a log that shrinks without a restart. */
 static void count_truncation(struct checks *c, struct checked_group *k, const struct sim_node *n,
                              const struct raft_group *g)
 {
     uint64_t last_index = log_last_index(raft_group_log(g));
-    if (k->logs[n->id - 1].life == n->life && last_index < k->logs[n->id - 1].last_index)
+    if (k->logs[n->id - 1].incarnation == n->incarnation && last_index < k->logs[n->id - 1].last_index)
         counters_add(c->history->counters, "truncations", 1);
-    if (k->logs[n->id - 1].life != n->life)
+    if (k->logs[n->id - 1].incarnation != n->incarnation)
         k->logs[n->id - 1].applied = 0;
-    k->logs[n->id - 1].life = n->life;
+    k->logs[n->id - 1].incarnation = n->incarnation;
     k->logs[n->id - 1].last_index = last_index;
 }
 
-/* ---- applied prefixes ---- */
+/* ---- applied entries ---- */
 
 static struct applied *applied_at(struct checked_group *k, uint64_t index)
 {
@@ -150,15 +155,15 @@ static void check_applied_entry(struct checks *c, struct checked_group *k, uint3
     struct applied *before = applied_at(k, index);
     if (before->term != 0 && (before->term != now->term || before->crc != now->crc))
         history_fail(c->history,
-                     "node %u applies another entry at index %" PRIu64 " of %s: terms %" PRIu64
+                     "node %u applied a different entry at index %" PRIu64 " of %s: terms %" PRIu64
                      " and %" PRIu64,
                      node, index, k->name, now->term, before->term);
     *before = *now;
     counters_add(c->history->counters, "applied_entries_compared", 1);
 }
 
-/* Byte for byte, while they are in memory; those that have left it were seen before, or come with a snapshot.
- */
+/* Compares newly applied entries with those of the other replicas. It skips entries that are no longer in
+ * memory: they were checked earlier or arrived as part of a snapshot. */
 static void check_applied(struct checks *c, struct checked_group *k, const struct sim_node *n,
                           const struct raft_group *g)
 {
@@ -172,7 +177,8 @@ static void check_applied(struct checks *c, struct checked_group *k, const struc
 
 /* ---- disks ---- */
 
-/* Whoever loses power now must not find a state without the entries that have led to it. */
+/* Verifies that the snapshot covers only durable entries. Otherwise a power loss could leave a snapshot that
+ * is ahead of the log. */
 static void check_snapshot(struct checks *c, const struct checked_group *k, const struct sim_node *n,
                            const struct raft_group *g)
 {
@@ -184,13 +190,13 @@ static void check_snapshot(struct checks *c, const struct checked_group *k, cons
                      k->name, n->id, index, durable);
 }
 
-/* ---- bounds ---- */
+/* ---- limits ---- */
 
-/* One batch is let in however large it is. */
+/* A node admits one batch of any size, so it may exceed a limit by this many bytes. */
 enum { LARGEST_BATCH = 64 * 1024 };
 
-static void check_bounds(struct checks *c, const struct checked_group *k, const struct sim_node *n,
-                         const struct raft_group *g)
+static void check_group_limits(struct checks *c, const struct checked_group *k, const struct sim_node *n,
+                               const struct raft_group *g)
 {
     size_t in_flight = raft_group_inflight_bytes(g);
     if (in_flight > n->config.inflight_bytes && in_flight > LARGEST_BATCH)
@@ -198,7 +204,7 @@ static void check_bounds(struct checks *c, const struct checked_group *k, const 
                      in_flight, n->id, n->config.inflight_bytes);
 }
 
-static void check_node_bounds(struct checks *c, const struct sim_node *n)
+static void check_node_limits(struct checks *c, const struct sim_node *n)
 {
     const struct broker *b = n->node->broker;
     size_t limit, queued = rpc_queued_bytes_max(n->node->rpc, &limit);
@@ -210,7 +216,8 @@ static void check_node_bounds(struct checks *c, const struct sim_node *n)
                      limit);
 }
 
-/* Retention leaves at least what the topic's limit says, but for a suffix that was cut away since. */
+/* Verifies that retention has not deleted too much. The log must keep only a quarter of retention.bytes here,
+ * because a suffix may have been truncated since retention ran. */
 static void check_retention(struct checks *c, const struct checked_group *k, const struct raft_group *g)
 {
     if (k->topic != HISTORY_RETAINED || !raft_group_is_ready_leader(g) ||
@@ -218,11 +225,12 @@ static void check_retention(struct checks *c, const struct checked_group *k, con
         return;
     counters_add(c->history->counters, "retained_partitions_checked", 1);
     if (log_size_bytes(raft_group_log(g)) < HISTORY_RETENTION_BYTES / 4)
-        history_fail(c->history, "%s begins at offset %" PRId64 ", but has only %" PRIu64 " bytes left",
+        history_fail(c->history, "%s starts at offset %" PRId64 ", but has only %" PRIu64 " bytes left",
                      k->name, log_start_offset(raft_group_log(g)), log_size_bytes(raft_group_log(g)));
 }
 
-/* No record reaches the default retention within a run, whatever a minority of the clocks shows. */
+/* Verifies that no record is deleted by age. A run is far shorter than the default retention time, and a
+ * minority of wrong clocks must not trigger deletion. */
 static void check_nothing_expires(struct checks *c, const struct checked_group *k, const struct sim_node *n,
                                   const struct partition *p)
 {
@@ -231,14 +239,15 @@ static void check_nothing_expires(struct checks *c, const struct checked_group *
                      n->id, k->name, p->start_offset);
 }
 
-/* Nothing is promised of a partition whose only replica was on a disk that is empty now: it begins anew. */
-static void forget_lost(struct checked_group *k, const struct sim_node *n, const struct raft_group *g)
+/* Resets the expectations for a Raft group whose only replica was on a wiped disk. Such a group restarts from
+ * an empty log. */
+static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, const struct raft_group *g)
 {
     unsigned replicas;
     raft_group_replicas(g, &replicas);
-    if (replicas != 1 || k->disks == n->disks)
+    if (replicas != 1 || k->wipe_count == n->wipe_count)
         return;
-    k->disks = n->disks;
+    k->wipe_count = n->wipe_count;
     if (k->applied_size > 0)
         memset(k->applied, 0, k->applied_size * sizeof(*k->applied));
     k->ready_term = 0;
@@ -251,11 +260,11 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     struct checked_group *k = checked_get(c, raft_group_id(g), p);
     if (raft_group_log(g) == NULL)
         return;
-    forget_lost(k, n, g);
+    reset_if_wiped(k, n, g);
     count_truncation(c, k, n, g);
     check_applied(c, k, n, g);
     check_snapshot(c, k, n, g);
-    check_bounds(c, k, n, g);
+    check_group_limits(c, k, n, g);
     check_retention(c, k, g);
     if (p != NULL)
         check_nothing_expires(c, k, n, p);
@@ -263,7 +272,7 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
         return;
     check_leader(c, k, raft_group_term(g), n->id);
     if (probe_is_damaged(g))
-        history_fail(c->history, "%s: node %u leads in term %" PRIu64 ", but its replica is damaged", k->name,
+        history_fail(c->history, "%s: node %u leads in term %" PRIu64 ", but its replica is corrupt", k->name,
                      n->id, raft_group_term(g));
     if (!raft_group_is_ready_leader(g))
         return;
@@ -280,8 +289,8 @@ void checks_step(struct checks *c)
         if (n->node != NULL && n->disk_of != n->id)
             history_fail(c->history, "node %u runs on the disk of node %u", n->id, n->disk_of);
         if (n->node == NULL || n->stopping || !n->has_run)
-            continue; /* what has not run is as it was found in the step before */
-        check_node_bounds(c, n);
+            continue; /* A node that has not run is unchanged since the previous step. */
+        check_node_limits(c, n);
         cluster_each_group(n, check_group, c);
     }
 }
@@ -290,14 +299,14 @@ void checks_step(struct checks *c)
 
 struct replicas {
     struct checks *checks;
-    const struct sim_node *rotten;
+    const struct sim_node *corrupt_node;
     uint64_t raft_group_id;
     const char *name;
     unsigned index;
     unsigned count;
     struct sim_node *nodes[CLUSTER_MAX_NODES];
     struct raft_group *groups[CLUSTER_MAX_NODES];
-    struct partition *partitions[CLUSTER_MAX_NODES]; /* all NULL for group 0 */
+    struct partition *partitions[CLUSTER_MAX_NODES]; /* All NULL for the metadata log. */
 };
 
 typedef bool (*replicas_cb)(struct replicas *r, void *data);
@@ -316,7 +325,7 @@ static bool add_replica(struct replicas *r, struct sim_node *n)
     return g != NULL;
 }
 
-struct every_group {
+struct group_visitor {
     struct checks *checks;
     replicas_cb each;
     void *data;
@@ -325,13 +334,13 @@ struct every_group {
     bool all;
 };
 
-static void visit(struct every_group *e, struct replicas *r, const uint32_t *nodes, unsigned count)
+static void visit(struct group_visitor *e, struct replicas *r, const uint32_t *nodes, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         if (add_replica(r, &e->checks->cluster->nodes[nodes[i] - 1]))
             continue;
         if (e->why != NULL)
-            snprintf(e->why, e->why_size, "node %u does not run %s/%u", nodes[i], r->name, r->index);
+            snprintf(e->why, e->why_size, "node %u is not running %s/%u", nodes[i], r->name, r->index);
         e->all = false;
         return;
     }
@@ -340,7 +349,7 @@ static void visit(struct every_group *e, struct replicas *r, const uint32_t *nod
 
 static void visit_topic(void *data, const struct topic_meta *t)
 {
-    struct every_group *e = data;
+    struct group_visitor *e = data;
     for (uint32_t i = 0; i < t->partition_count && e->all; i++) {
         const struct partition_meta *p = &t->partitions[i];
         struct replicas r = {
@@ -349,11 +358,11 @@ static void visit_topic(void *data, const struct topic_meta *t)
     }
 }
 
-/* Until one of them answers false. */
-static bool visit_all(struct every_group *e, struct sim_node *controller)
+/* Calls `e->each` for every Raft group until a call returns false. Returns true if all calls succeeded. */
+static bool visit_all(struct group_visitor *e, struct sim_node *controller)
 {
     static const uint32_t ids[CLUSTER_MAX_NODES] = {1, 2, 3, 4, 5, 6, 7};
-    struct replicas r = {.checks = e->checks, .raft_group_id = METADATA_GROUP_ID, .name = "group 0"};
+    struct replicas r = {.checks = e->checks, .raft_group_id = METADATA_GROUP_ID, .name = "metadata log"};
     e->all = true;
     visit(e, &r, ids, e->checks->cluster->count);
     if (e->all)
@@ -366,7 +375,7 @@ struct why {
     size_t size;
 };
 
-static bool stand_alike(struct replicas *r, void *data)
+static bool replicas_are_in_sync(struct replicas *r, void *data)
 {
     struct why *why = data;
     unsigned leaders = 0;
@@ -394,9 +403,9 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
 {
     for (unsigned i = 0; i < c->cluster->count; i++) {
         struct sim_node *n = &c->cluster->nodes[i];
-        if (cluster_node_works(n) && n->node->cluster != NULL && !n->node->cluster->is_opening)
+        if (cluster_node_is_up(n) && n->node->cluster != NULL && !n->node->cluster->is_opening)
             continue;
-        snprintf(why, why_size, "node %u does not run", n->id);
+        snprintf(why, why_size, "node %u is not running", n->id);
         return false;
     }
     struct sim_node *controller = cluster_controller_node(c->cluster);
@@ -405,11 +414,12 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
         return false;
     }
     struct why w = {why, why_size};
-    struct every_group e = {.checks = c, .each = stand_alike, .data = &w, .why = why, .why_size = why_size};
+    struct group_visitor e = {
+        .checks = c, .each = replicas_are_in_sync, .data = &w, .why = why, .why_size = why_size};
     return visit_all(&e, controller);
 }
 
-/* ---- contents ---- */
+/* ---- comparing logs ---- */
 
 struct digest {
     uint64_t index;
@@ -440,12 +450,12 @@ static int add_digest(void *data, const struct log_entry *entry)
 static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, uint64_t to, struct digests *d)
 {
     int rv = from > to ? 0 : log_load(raft_group_log(r->groups[i]), from, to, add_digest, d);
-    if (rv == ERR_CORRUPT && r->nodes[i] == r->rotten) {
-        counters_add(r->checks->history->counters, "rot_found_at_the_end", 1);
-        return true; /* what stands before it is compared */
+    if (rv == ERR_CORRUPT && r->nodes[i] == r->corrupt_node) {
+        counters_add(r->checks->history->counters, "corruption_found_by_final_check", 1);
+        return true; /* The entries before the corruption are still compared. */
     }
     if (rv != 0)
-        history_fail(r->checks->history, "%s/%u: the log of node %u can't be read: %s", r->name, r->index,
+        history_fail(r->checks->history, "%s/%u: the log of node %u cannot be read: %s", r->name, r->index,
                      r->nodes[i]->id, error_text(rv));
     return rv == 0;
 }
@@ -466,7 +476,7 @@ static void compare(const struct replicas *r, unsigned i, const struct digests *
 
 static bool compare_replicas(struct replicas *r, void *data)
 {
-    r->rotten = data;
+    r->corrupt_node = data;
     uint64_t from = 1, to = log_last_index(raft_group_log(r->groups[0]));
     for (unsigned i = 0; i < r->count; i++) {
         uint64_t first = log_first_index(raft_group_log(r->groups[i]));
@@ -485,9 +495,9 @@ static bool compare_replicas(struct replicas *r, void *data)
     return ok;
 }
 
-void checks_compare_replicas(struct checks *c, const struct sim_node *rotten)
+void checks_compare_replicas(struct checks *c, const struct sim_node *corrupt_node)
 {
     struct sim_node *controller = cluster_controller_node(c->cluster);
-    struct every_group e = {.checks = c, .each = compare_replicas, .data = (void *)(uintptr_t)rotten};
+    struct group_visitor e = {.checks = c, .each = compare_replicas, .data = (void *)(uintptr_t)corrupt_node};
     visit_all(&e, controller);
 }

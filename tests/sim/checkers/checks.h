@@ -1,5 +1,12 @@
-/* What is checked of the nodes themselves, from outside and between events: one leader per term, what a
- * leader calls committed never goes back, and in the end identical replicas. */
+/* Checks the internal state of the nodes between simulator events.
+ *
+ * `struct checks` holds one record per Raft group with everything observed so far. It verifies these
+ * invariants and reports a violation to the history:
+ * - Each term has at most one leader, and a corrupt replica never leads.
+ * - The high watermark and the log start offset of a ready leader never decrease.
+ * - All replicas apply the same entry at each index, and their logs are identical at the end of the run.
+ * - A snapshot never covers entries that are not durable.
+ * - Nodes respect their memory limits, and retention deletes no record too early. */
 #ifndef SIM_CHECKERS_CHECKS_H
 #define SIM_CHECKERS_CHECKS_H
 
@@ -14,17 +21,18 @@ struct checks {
     struct sim_cluster *cluster;
     struct history *history;
     struct checked_group *groups;
-    struct checked_group *recent[CHECKS_RECENT]; /* found last, by id */
+    /* Lookup cache for `groups`, indexed by Raft group id. */
+    struct checked_group *recent[CHECKS_RECENT];
 };
 
 void checks_init(struct checks *c, struct sim_cluster *cluster, struct history *history);
-/* Looks at all nodes; often. */
+/* Checks every node that has run since the last call. Call it after each cluster_step. */
 void checks_step(struct checks *c);
-/* All nodes run, every partition has one ready leader, and its replicas stand at the same place. `why` says
- * what is missing. */
+/* Returns true if all nodes are running, every Raft group has one ready leader, and all its replicas have
+ * stored and applied the same last index. Otherwise `why` describes the unmet condition. */
 bool checks_converged(struct checks *c, char *why, size_t why_size);
-/* When that holds: their entries are the same, byte for byte. `rotten`: a node whose disk may hold damage
- * that nobody has met with yet; or NULL. */
-void checks_compare_replicas(struct checks *c, const struct sim_node *rotten);
+/* Verifies that the replicas of each Raft group have identical entries. Call it once checks_converged has
+ * returned true. `corrupt_node` is the node whose disk may have undetected corruption, or NULL. */
+void checks_compare_replicas(struct checks *c, const struct sim_node *corrupt_node);
 
 #endif

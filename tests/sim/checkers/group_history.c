@@ -1,3 +1,4 @@
+/* Checks the start offsets and commits of a consumer group's members. */
 #include "tests/sim/checkers/group_history.h"
 #include "node/base/memory.h"
 #include <inttypes.h>
@@ -30,14 +31,15 @@ void group_history_first(struct group_history *g, const char *member, unsigned t
     counters_add(g->history->counters, "member_resumed", offset > 0);
     if (offset > p->prefix)
         history_fail(g->history,
-                     "member %s of group %s begins at offset %" PRId64 " of topic%u/%u, but the group has "
+                     "member %s of group %s starts at offset %" PRId64 " of topic%u/%u, but the group has "
                      "not processed offset %" PRId64,
                      member, g->name, offset, topic, partition, p->prefix);
-    bool slept = p->committed_at > known_commits;
-    counters_add(g->history->counters, "member_begins_late", slept && offset < p->committed);
-    if (offset < p->committed && !slept)
+    bool commit_is_newer = p->committed_at > known_commits;
+    counters_add(g->history->counters, "member_starts_before_newer_commit",
+                 commit_is_newer && offset < p->committed);
+    if (offset < p->committed && !commit_is_newer)
         history_fail(g->history,
-                     "member %s of group %s begins at offset %" PRId64 " of topic%u/%u, but the group had "
+                     "member %s of group %s starts at offset %" PRId64 " of topic%u/%u, but the group had "
                      "committed %" PRId64,
                      member, g->name, offset, topic, partition, p->committed);
 }
@@ -79,12 +81,12 @@ void group_history_committed(struct group_history *g, const char *member, unsign
                      g->name, topic, partition, member);
     if (offset > p->prefix)
         history_fail(g->history,
-                     "group %s: member %s committed offset %" PRId64 " of topic%u/%u, but nobody has "
-                     "processed offset %" PRId64,
+                     "group %s: member %s committed offset %" PRId64
+                     " of topic%u/%u, but no member has processed offset %" PRId64,
                      g->name, member, offset, topic, partition, p->prefix);
     if (tenure >= p->committed_by && offset < p->committed)
         history_fail(g->history,
-                     "group %s: the commit of topic%u/%u goes back from %" PRId64 " to %" PRId64
+                     "group %s: the commit of topic%u/%u decreased from %" PRId64 " to %" PRId64
                      " with member %s",
                      g->name, topic, partition, p->committed, offset, member);
     if (tenure > p->committed_by)

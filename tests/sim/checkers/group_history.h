@@ -1,32 +1,33 @@
-/* What the members of one group did, and the judgement over it:
- *   - a member begins a partition where nobody of its group has a record left to process, and not before what
- *     a commit was acknowledged of;
- *   - what a commit stands for has been processed by the group, and commits never go back;
- *   - once a later owner's commit was acknowledged, no commit of an earlier owner is;
- *   - at the end, the group has processed every record.
+/* Records the actions of the members of one consumer group and verifies these invariants:
+ * - A member starts a partition no later than the first unprocessed record, and no earlier than the last
+ *   acknowledged commit.
+ * - A commit covers only records that the group has processed, and committed offsets never decrease.
+ * - Once a commit of a later owner is acknowledged, no new commit of an earlier owner succeeds.
+ * - At the end of the run, the group has processed every record.
  *
- * An owner's time with a partition is a tenure: numbered, in the order in which the owners heard of theirs. A
- * tenure that was heard of later and has committed proves that those before it are over. */
+ * A tenure is the period in which one member owns one partition. Tenures are numbered in the order in which
+ * the members learn of their assignments. An acknowledged commit in one tenure proves that all earlier
+ * tenures of that partition have ended. */
 #ifndef SIM_CHECKERS_GROUP_HISTORY_H
 #define SIM_CHECKERS_GROUP_HISTORY_H
 
 #include "tests/sim/checkers/history.h"
 
-/* Those that keep all their records. */
+/* Consumer groups read only the topics from which retention deletes nothing. */
 enum { GROUP_TOPICS = HISTORY_RETAINED };
 
 struct group_history {
     char name[16];
-    struct history *history; /* where violations and counters go */
-    unsigned tenures;        /* so far */
-    unsigned commits;        /* acknowledged so far */
+    struct history *history; /* Receives the violations and counters. */
+    unsigned tenures;        /* Number of tenures started so far. */
+    unsigned commits;        /* Number of commits acknowledged so far. */
     struct group_history_partition {
-        unsigned committed_by;    /* the latest tenure of which a commit was acknowledged; 0: none */
-        int64_t committed;        /* the highest that was acknowledged */
-        unsigned committed_at;    /* `commits` then */
-        unsigned char *processed; /* by offset */
+        unsigned committed_by;    /* Latest tenure with an acknowledged commit, or 0. */
+        int64_t committed;        /* Highest acknowledged committed offset. */
+        unsigned committed_at;    /* Value of `commits` when `committed` last advanced. */
+        unsigned char *processed; /* One flag per offset, set once the record is processed. */
         int64_t capacity;
-        int64_t prefix; /* everything below it has been processed */
+        int64_t prefix; /* First offset that has not been processed. */
     } partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
 };
 
@@ -34,18 +35,20 @@ void group_history_init(struct group_history *g, const char *name, struct histor
 void group_history_close(struct group_history *g);
 
 unsigned group_history_begin_tenure(struct group_history *g);
-/* The first record that an owner gets. `known_commits`: `commits` when it last looked for news before these.
- * One that was frozen with a record before it looks at that first, and hears of its successor afterwards. */
+/* Checks the first offset that a new owner receives. `known_commits` is the value of `commits` at the
+ * member's previous poll. Later commits are not held against it: a member that was frozen may process a
+ * prefetched record before it learns that it was replaced. */
 void group_history_first(struct group_history *g, const char *member, unsigned topic, unsigned partition,
                          int64_t offset, unsigned known_commits);
 void group_history_processed(struct group_history *g, unsigned topic, unsigned partition, int64_t offset);
-/* A later owner has committed. */
+/* Returns true if a tenure later than `tenure` has an acknowledged commit for the partition. */
 bool group_history_is_superseded(const struct group_history *g, unsigned topic, unsigned partition,
                                  unsigned tenure);
-/* A commit was acknowledged. `was_superseded`: already when it was sent. */
+/* Records and checks an acknowledged commit. `was_superseded` is the result of group_history_is_superseded at
+ * the time the commit was sent. */
 void group_history_committed(struct group_history *g, const char *member, unsigned topic, unsigned partition,
                              unsigned tenure, int64_t offset, bool was_superseded);
-/* Everything before this has been processed by the group. */
+/* Returns the first offset that the group has not processed. */
 int64_t group_history_prefix(const struct group_history *g, unsigned topic, unsigned partition);
 
 #endif

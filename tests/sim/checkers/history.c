@@ -1,3 +1,4 @@
+/* Checks acknowledgements and reads against the records that were sent. */
 #include "tests/sim/checkers/history.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -7,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum outcome { OUTCOME_OPEN, OUTCOME_WRITTEN, OUTCOME_UNKNOWN, OUTCOME_NOT_WRITTEN };
+enum outcome { OUTCOME_PENDING, OUTCOME_WRITTEN, OUTCOME_UNKNOWN, OUTCOME_NOT_WRITTEN };
 
 struct history_record {
     uint8_t topic, partition;
     uint8_t outcome;
     int64_t timestamp_ms;
-    int64_t acked_offset; /* -1: none, likewise below */
+    int64_t acked_offset; /* This and `read_offset` are -1 while unknown. */
     int64_t read_offset;
 };
 
@@ -24,18 +25,19 @@ struct history_producer {
     uint32_t count, capacity;
 };
 
-struct history_place {
-    uint32_t producer, sequence; /* producer + 1; 0: nothing known */
+struct history_slot {
+    /* `producer` is the producer's number plus 1, or 0 if the record is unknown. */
+    uint32_t producer, sequence;
     bool read;
 };
 
 struct history_partition {
-    struct history_place *places; /* by offset */
+    struct history_slot *slots; /* Indexed by offset. */
     int64_t end, capacity;
 };
 
-/* The head of a record's value; padding follows that depends on it. */
-struct value_head {
+/* The first bytes of a record's value. The padding that follows is derived from `check`. */
+struct value_header {
     uint32_t producer, sequence;
     uint64_t check;
 };
@@ -53,7 +55,7 @@ void history_close(struct history *h)
 {
     for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
-            free(h->partitions[t][p]->places);
+            free(h->partitions[t][p]->slots);
             free(h->partitions[t][p]);
         }
     }
@@ -63,7 +65,7 @@ void history_close(struct history *h)
     }
 }
 
-_Static_assert(HISTORY_TOPICS <= 10, "a name ends in one digit");
+_Static_assert(HISTORY_TOPICS <= 10, "a topic name ends in one digit");
 
 void history_topic_name(unsigned topic, char out[16])
 {
@@ -97,14 +99,14 @@ static uint64_t mix(uint64_t x)
     return x ^ (x >> 33);
 }
 
-static uint64_t check_of(uint32_t producer, uint32_t sequence, size_t size)
+static uint64_t checksum_of(uint32_t producer, uint32_t sequence, size_t size)
 {
     return mix(mix(((uint64_t)producer << 32) + sequence) + size);
 }
 
 static void fill(unsigned char *out, size_t size, uint64_t check)
 {
-    size_t at = sizeof(struct value_head);
+    size_t at = sizeof(struct value_header);
     for (; at + sizeof(check) <= size; at += sizeof(check))
         memcpy(out + at, &check, sizeof(check));
     memcpy(out + at, &check, size - at);
@@ -113,19 +115,19 @@ static void fill(unsigned char *out, size_t size, uint64_t check)
 size_t history_next_value(struct history *h, unsigned producer, size_t padding,
                           unsigned char out[HISTORY_VALUE_MAX])
 {
-    struct value_head head = {producer, h->producers[producer]->count, 0};
+    struct value_header head = {producer, h->producers[producer]->count, 0};
     size_t size = sizeof(head) + padding;
     ASSERT(size <= HISTORY_VALUE_MAX);
-    head.check = check_of(head.producer, head.sequence, size);
+    head.check = checksum_of(head.producer, head.sequence, size);
     memcpy(out, &head, sizeof(head));
     fill(out, size, head.check);
     return size;
 }
 
-static bool value_is_intact(const struct value_head *head, const unsigned char *value, size_t size)
+static bool value_is_intact(const struct value_header *head, const unsigned char *value, size_t size)
 {
     unsigned char expected[HISTORY_VALUE_MAX];
-    if (size > sizeof(expected) || head->check != check_of(head->producer, head->sequence, size))
+    if (size > sizeof(expected) || head->check != checksum_of(head->producer, head->sequence, size))
         return false;
     memcpy(expected, head, sizeof(*head));
     fill(expected, size, head->check);
@@ -163,37 +165,40 @@ uint32_t history_sent(struct history *h, unsigned producer, unsigned topic, unsi
 
 /* ---- offsets ---- */
 
-static struct history_place *place_at(struct history_partition *p, int64_t offset)
+static struct history_slot *slot_at(struct history_partition *p, int64_t offset)
 {
     if (offset >= p->capacity) {
         int64_t capacity = p->capacity == 0 ? 1024 : p->capacity;
         while (offset >= capacity)
             capacity *= 2;
-        p->places = memory_realloc(p->places, (size_t)capacity * sizeof(*p->places));
-        memset(p->places + p->capacity, 0, (size_t)(capacity - p->capacity) * sizeof(*p->places));
+        p->slots = memory_realloc(p->slots, (size_t)capacity * sizeof(*p->slots));
+        memset(p->slots + p->capacity, 0, (size_t)(capacity - p->capacity) * sizeof(*p->slots));
         p->capacity = capacity;
     }
-    return &p->places[offset];
+    return &p->slots[offset];
 }
 
-/* Somebody knows for certain that the record is committed at this offset. */
-static struct history_place *claim(struct history *h, const char *who, unsigned topic, unsigned partition,
-                                   int64_t offset, uint32_t producer, uint32_t sequence)
+/* Records that a record is committed at `offset`, and fails the run if the offset held a different record
+ * before. Returns the offset's slot. */
+static struct history_slot *record_committed(struct history *h, const char *source, unsigned topic,
+                                             unsigned partition, int64_t offset, uint32_t producer,
+                                             uint32_t sequence)
 {
     struct history_partition *p = h->partitions[topic][partition];
-    struct history_place *place = place_at(p, offset);
-    if (place->producer == 0) {
-        place->producer = producer + 1;
-        place->sequence = sequence;
-    } else if (place->producer != producer + 1 || place->sequence != sequence) {
+    struct history_slot *slot = slot_at(p, offset);
+    if (slot->producer == 0) {
+        slot->producer = producer + 1;
+        slot->sequence = sequence;
+    } else if (slot->producer != producer + 1 || slot->sequence != sequence) {
         history_fail(h,
                      "%s: offset %" PRId64 " of topic%u/%u holds record %u of producer %u, but was record %u "
                      "of producer %u before",
-                     who, offset, topic, partition, sequence, producer, place->sequence, place->producer - 1);
+                     source, offset, topic, partition, sequence, producer, slot->sequence,
+                     slot->producer - 1);
     }
     if (offset >= p->end)
         p->end = offset + 1;
-    return place;
+    return slot;
 }
 
 static void check_one_offset(struct history *h, const struct history_record *r, uint32_t producer,
@@ -205,11 +210,11 @@ static void check_one_offset(struct history *h, const struct history_record *r, 
                      " of topic%u/%u, but read at %" PRId64,
                      sequence, producer, r->acked_offset, r->topic, r->partition, r->read_offset);
     if (r->outcome == OUTCOME_NOT_WRITTEN && r->read_offset >= 0)
-        history_fail(h,
-                     "record %u of producer %u (acks %d) was reported as certainly not written, but was read "
-                     "at offset %" PRId64 " of topic%u/%u",
-                     sequence, producer, h->producers[producer]->acks, r->read_offset, r->topic,
-                     r->partition);
+        history_fail(
+            h,
+            "record %u of producer %u (acks %d) was reported as definitely not written, but was read "
+            "at offset %" PRId64 " of topic%u/%u",
+            sequence, producer, h->producers[producer]->acks, r->read_offset, r->topic, r->partition);
 }
 
 static enum outcome outcome_of(int status)
@@ -225,19 +230,19 @@ static void count_delivery(struct history *h, const struct history_producer *p, 
     if (outcome == OUTCOME_WRITTEN)
         counters_add(h->counters, acked[p->acks + 1], 1);
     else
-        counters_add(h->counters, outcome == OUTCOME_UNKNOWN ? "records_unknown" : "records_refused", 1);
+        counters_add(h->counters, outcome == OUTCOME_UNKNOWN ? "records_unknown" : "records_rejected", 1);
 }
 
 void history_delivered(struct history *h, unsigned producer, uint32_t sequence, int status, int64_t offset)
 {
     struct history_producer *p = h->producers[producer];
     struct history_record *r = &p->records[sequence];
-    if (r->outcome != OUTCOME_OPEN) {
+    if (r->outcome != OUTCOME_PENDING) {
         history_fail(h, "record %u of producer %u was reported twice", sequence, producer);
         return;
     }
     if (status == ERR_UNKNOWN_TOPIC || status == ERR_UNKNOWN_PARTITION)
-        history_fail(h, "producer %u was told that topic%u/%u does not exist", producer, r->topic,
+        history_fail(h, "producer %u got the error that topic%u/%u does not exist", producer, r->topic,
                      r->partition);
     r->outcome = (uint8_t)outcome_of(status);
     count_delivery(h, p, (enum outcome)r->outcome);
@@ -245,7 +250,7 @@ void history_delivered(struct history *h, unsigned producer, uint32_t sequence, 
         r->acked_offset = offset;
         h->acked += p->acks < 0;
         if (p->acks < 0 && offset >= 0)
-            claim(h, "an acknowledgement", r->topic, r->partition, offset, producer, sequence);
+            record_committed(h, "an acknowledgement", r->topic, r->partition, offset, producer, sequence);
     }
     check_one_offset(h, r, producer, sequence);
 }
@@ -253,7 +258,7 @@ void history_delivered(struct history *h, unsigned producer, uint32_t sequence, 
 /* ---- readers ---- */
 
 static void read_record(struct history *h, const char *reader, unsigned topic, unsigned partition,
-                        int64_t offset, const struct value_head *head)
+                        int64_t offset, const struct value_header *head)
 {
     struct history_producer *p = h->producers[head->producer];
     struct history_record *r = &p->records[head->sequence];
@@ -262,10 +267,10 @@ static void read_record(struct history *h, const char *reader, unsigned topic, u
                      reader, head->sequence, head->producer, r->topic, r->partition, topic, partition);
         return;
     }
-    claim(h, reader, topic, partition, offset, head->producer, head->sequence)->read = true;
+    record_committed(h, reader, topic, partition, offset, head->producer, head->sequence)->read = true;
     if (r->read_offset >= 0 && r->read_offset != offset)
         history_fail(h,
-                     "%s: record %u of producer %u (acks %d, %s) stands twice in topic%u/%u: at %" PRId64
+                     "%s: record %u of producer %u (acks %d, %s) is stored twice in topic%u/%u: at %" PRId64
                      " and %" PRId64,
                      reader, head->sequence, head->producer, p->acks, p->idempotent ? "idempotent" : "plain",
                      topic, partition, r->read_offset, offset);
@@ -276,13 +281,13 @@ static void read_record(struct history *h, const char *reader, unsigned topic, u
 void history_read(struct history *h, const char *reader, unsigned topic, unsigned partition, int64_t offset,
                   const unsigned char *value, size_t size)
 {
-    struct value_head head = {0};
+    struct value_header head = {0};
     counters_add(h->counters, "records_read", 1);
     if (size >= sizeof(head))
         memcpy(&head, value, sizeof(head));
     if (size < sizeof(head) || head.producer >= h->producer_count ||
         head.sequence >= h->producers[head.producer]->count || !value_is_intact(&head, value, size)) {
-        history_fail(h, "%s: offset %" PRId64 " of topic%u/%u holds a record that nobody sent", reader,
+        history_fail(h, "%s: offset %" PRId64 " of topic%u/%u holds a record that was never sent", reader,
                      offset, topic, partition);
         return;
     }
@@ -294,13 +299,13 @@ void history_first_from_time(struct history *h, const char *reader, unsigned top
 {
     const struct history_partition *p = h->partitions[topic][partition];
     for (int64_t at = 0; at < offset && at < p->capacity; at++) {
-        const struct history_place *place = &p->places[at];
-        if (place->producer == 0 ||
-            h->producers[place->producer - 1]->records[place->sequence].timestamp_ms < time_ms)
+        const struct history_slot *slot = &p->slots[at];
+        if (slot->producer == 0 ||
+            h->producers[slot->producer - 1]->records[slot->sequence].timestamp_ms < time_ms)
             continue;
         history_fail(h,
-                     "%s reads topic%u/%u from time %" PRId64 " on and begins at offset %" PRId64
-                     ", but offset %" PRId64 " is as young",
+                     "%s reads topic%u/%u from time %" PRId64 " and starts at offset %" PRId64
+                     ", but offset %" PRId64 " is not older than that time",
                      reader, topic, partition, time_ms, offset, at);
         return;
     }
@@ -311,33 +316,34 @@ int64_t history_end(const struct history *h, unsigned topic, unsigned partition)
     return h->partitions[topic][partition]->end;
 }
 
-void history_end_told(struct history *h, unsigned topic, unsigned partition, int64_t asked_at, int64_t told)
+void history_end_reported(struct history *h, unsigned topic, unsigned partition, int64_t known_end,
+                          int64_t reported_end)
 {
-    counters_add(h->counters, "ends_asked", 1);
-    if (told < asked_at)
+    counters_add(h->counters, "end_offsets_checked", 1);
+    if (reported_end < known_end)
         history_fail(h,
-                     "the end of topic%u/%u was said to be %" PRId64 ", but it was %" PRId64
-                     " already when that was asked",
-                     topic, partition, told, asked_at);
+                     "the end of topic%u/%u was reported as %" PRId64 ", but it was %" PRId64
+                     " before the request was sent",
+                     topic, partition, reported_end, known_end);
 }
 
-/* ---- the end ---- */
+/* ---- final check ---- */
 
 static void check_order(struct history *h, unsigned topic, unsigned partition, uint32_t *last,
-                        const struct history_place *place, int64_t offset)
+                        const struct history_slot *slot, int64_t offset)
 {
-    uint32_t producer = place->producer - 1;
+    uint32_t producer = slot->producer - 1;
     if (!h->producers[producer]->idempotent)
         return;
-    if (place->sequence + 1 <= last[producer])
+    if (slot->sequence + 1 <= last[producer])
         history_fail(h,
-                     "idempotent producer %u made record %u after %u, but at offset %" PRId64
-                     " of topic%u/%u it stands behind it",
-                     producer, last[producer] - 1, place->sequence, offset, topic, partition);
-    last[producer] = place->sequence + 1;
+                     "idempotent producer %u sent record %u after %u, but at offset %" PRId64
+                     " of topic%u/%u it is stored after the newer one",
+                     producer, last[producer] - 1, slot->sequence, offset, topic, partition);
+    last[producer] = slot->sequence + 1;
 }
 
-/* A record that was acknowledged without an offset has claimed none, so the check by offset misses it. */
+/* Verifies that records acknowledged without an offset were read. The check by offset does not cover them. */
 static void check_acked_without_offset(struct history *h, unsigned topic, unsigned partition)
 {
     for (unsigned producer = 0; producer < h->producer_count; producer++) {
@@ -362,18 +368,16 @@ void history_check_complete(struct history *h, unsigned topic, unsigned partitio
     if (topic != HISTORY_RETAINED)
         check_acked_without_offset(h, topic, partition);
     int64_t first = 0;
-    while (topic == HISTORY_RETAINED && first < p->end && !p->places[first].read)
+    while (topic == HISTORY_RETAINED && first < p->end && !p->slots[first].read)
         first++;
     for (int64_t offset = first; offset < p->end; offset++) {
-        const struct history_place *place = &p->places[offset];
-        if (topic == HISTORY_RETAINED && !place->read)
+        const struct history_slot *slot = &p->slots[offset];
+        if (topic == HISTORY_RETAINED && !slot->read)
             continue;
-        if (!place->read)
-            history_fail(h,
-                         "lost: offset %" PRId64 " of topic%u/%u (record %u of producer %d) is not there any "
-                         "more",
-                         offset, topic, partition, place->sequence, (int)place->producer - 1);
+        if (!slot->read)
+            history_fail(h, "lost: offset %" PRId64 " of topic%u/%u (record %u of producer %d) is missing",
+                         offset, topic, partition, slot->sequence, (int)slot->producer - 1);
         else
-            check_order(h, topic, partition, last, place, offset);
+            check_order(h, topic, partition, last, slot, offset);
     }
 }

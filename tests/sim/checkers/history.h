@@ -1,18 +1,20 @@
-/* What the clients did and saw, and the judgement over it: the checkers that stand outside the nodes.
+/* Records the requests and results of all clients, and verifies them without access to the nodes.
  *
- * Every record carries who made it (a producer's number and that producer's sequence), so a record that is
- * read can be recognised:
- *   - a record that nobody sent, or whose bytes are not those that were sent, is never read;
- *   - an offset holds one record: all acknowledgements with acks=all and all readers agree for ever;
- *   - a record stands at one offset at most, which is the acknowledged one, also for weaker acks;
- *   - one whose failure was certain is never read;
- *   - an idempotent producer's records stand in the order in which they were made;
- *   - at the end, each record acknowledged with acks=all has been read by whoever reads from the beginning;
- *   - who reads from a time on misses nothing that is as young;
- *   - what readers are told to be the end never lies before what was acknowledged or read earlier;
- *   - committed offsets of a group never go back;
- *   - nobody is told that a topic is not there that is.
- * The first thing that is wrong is kept in words. */
+ * `struct history` holds the outcome of every record by producer, and the record at every offset by
+ * partition. Each record's value contains its producer's number and sequence, which identifies it when it is
+ * read. The invariants are:
+ * - Every record that is read was sent, with exactly those bytes.
+ * - An offset holds one record. All acks=all acknowledgements and all readers agree on it permanently.
+ * - A record is stored at one offset at most. That is the acknowledged offset, even with acks=1.
+ * - A record whose write definitely failed is never read.
+ * - The records of an idempotent producer are stored in the order in which they were sent.
+ * - At the end of the run, a reader that starts at the beginning gets every record acknowledged with
+ *   acks=all.
+ * - A reader that starts at a timestamp skips no record with that timestamp or a later one.
+ * - A reported end offset is beyond all records that were acknowledged or read before the request.
+ * - An existing topic is never reported as unknown.
+ *
+ * The history keeps a description of the first violation only. All other checkers report to it too. */
 #ifndef SIM_CHECKERS_HISTORY_H
 #define SIM_CHECKERS_HISTORY_H
 
@@ -21,7 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The last topic has little retention: what was acknowledged there may go, from the beginning on. */
+/* The last topic has a small retention limit, so its oldest acknowledged records may be deleted. */
 enum { HISTORY_TOPICS = 3, HISTORY_RETAINED = HISTORY_TOPICS - 1, HISTORY_RETENTION_BYTES = 64 * 1024 };
 enum { HISTORY_PARTITIONS = 8, HISTORY_PRODUCERS = 256, HISTORY_VALUE_MAX = 20 * 1024 };
 
@@ -29,50 +31,56 @@ struct history_partition;
 struct history_producer;
 
 struct history {
-    char violation[400]; /* "": none */
+    char violation[400]; /* Description of the first violation, or "". */
     struct counters *counters;
     struct history_partition *partitions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     struct history_producer *producers[HISTORY_PRODUCERS];
     unsigned producer_count;
-    uint64_t acked; /* with acks=all */
+    uint64_t acked; /* Number of records acknowledged with acks=all. */
 };
 
 void history_init(struct history *h, struct counters *counters);
 void history_close(struct history *h);
 void history_topic_name(unsigned topic, char out[16]);
-int history_topic_index(const char *name); /* -1: none of ours */
+int history_topic_index(const char *name); /* Returns -1 for a topic that the history does not track. */
 
 void history_fail(struct history *h, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* ---- producers ---- */
 
-/* Of a new producer. */
+/* Registers a producer and returns its number. */
 unsigned history_add_producer(struct history *h, int acks, bool idempotent);
-/* The bytes of a producer's next record; returns their size. It counts only after history_sent. */
+/* Writes the value of the producer's next record to `out` and returns its size. The record does not count as
+ * sent until history_sent is called. */
 size_t history_next_value(struct history *h, unsigned producer, size_t padding,
                           unsigned char out[HISTORY_VALUE_MAX]);
-/* It was accepted by the library; returns its sequence. */
+/* Records that the producer has passed its next record to the client library. Returns the record's
+ * sequence. */
 uint32_t history_sent(struct history *h, unsigned producer, unsigned topic, unsigned partition,
                       int64_t timestamp_ms);
-/* Its delivery report. `offset` -1: not told. */
+/* Records and checks a delivery report. `offset` is -1 if the report has none. */
 void history_delivered(struct history *h, unsigned producer, uint32_t sequence, int status, int64_t offset);
 
 /* ---- readers ---- */
 
-/* `reader` names who, in words. */
+/* Checks a record that a consumer has received. `reader` is the consumer's name in violation messages. */
 void history_read(struct history *h, const char *reader, unsigned topic, unsigned partition, int64_t offset,
                   const unsigned char *value, size_t size);
-/* Who asked to read from a time on has got this record first. */
+/* Checks the offset of the first record received by a reader that started at `time_ms`. */
 void history_first_from_time(struct history *h, const char *reader, unsigned topic, unsigned partition,
                              int64_t offset, int64_t time_ms);
-/* The end that is certain by now: behind everything that was acknowledged with acks=all or read. */
+/* Returns the known end offset: the offset after the last record that was read or acknowledged with
+ * acks=all. */
 int64_t history_end(const struct history *h, unsigned topic, unsigned partition);
-/* An answer to "where is the end?", asked when history_end was `asked_at`. */
-void history_end_told(struct history *h, unsigned topic, unsigned partition, int64_t asked_at, int64_t told);
+/* Checks an end offset that a node has reported. `known_end` is the result of history_end at the time the
+ * request was sent. */
+void history_end_reported(struct history *h, unsigned topic, unsigned partition, int64_t known_end,
+                          int64_t reported_end);
 
-/* ---- the end ---- */
+/* ---- final check ---- */
 
-/* After a reader has read everything from the beginning to `end` (exclusive). */
+/* Verifies that no record is lost or out of order. Call it after a reader has read the partition from its
+ * beginning up to `end` (exclusive). */
 void history_check_complete(struct history *h, unsigned topic, unsigned partition, int64_t end);
 
 #endif

@@ -1,3 +1,4 @@
+/* Compares the cluster metadata of all nodes and checks the feature level. */
 #include "tests/sim/checkers/metadata_checks.h"
 #include "node/cluster/internal.h"
 #include "node/service/addresses.h"

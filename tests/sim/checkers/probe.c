@@ -1,3 +1,4 @@
+/* Reads the private state of a Raft group and of libraft for the checkers. */
 #include "tests/sim/checkers/probe.h"
 #include "node/consensus/libraft/instance.h"
 #include "proto/crc32c.h"
@@ -44,8 +45,9 @@ uint64_t probe_term(const struct raft_group *g, uint64_t index)
     return libraft_term_at(g->libraft, index);
 }
 
-/* What a catch-up has fetched is not the core's yet. */
-static void look_for_unstored(const struct raft_group *g, struct probed_core *core)
+/* Finds the first entry that is not durable. It reports none during a catch-up, because libraft does not know
+ * the fetched entries yet. */
+static void find_unstored_entry(const struct raft_group *g, struct probed_core *core)
 {
     uint64_t next = log_durable_index(g->log) + 1;
     if (next > log_last_index(g->log) || g->fetched.from_index != 0)
@@ -66,7 +68,7 @@ bool probe_core(const struct raft_group *g, struct probed_core *core)
         .campaigns = libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft),
         .damaged = g->repair.is_corrupt,
     };
-    look_for_unstored(g, core);
+    find_unstored_entry(g, core);
     return true;
 }
 

@@ -1,42 +1,44 @@
-/* What the checkers look at inside of the consensus room, whose own headers do not go together with other
- * rooms'. */
+/* Gives the checkers access to the private state of a Raft group. The internal headers of the consensus
+ * module cannot be included together with those of other modules, so only probe.c includes them. */
 #ifndef SIM_CHECKERS_PROBE_H
 #define SIM_CHECKERS_PROBE_H
 
 #include "node/consensus/raft_group.h"
 
-/* False when the core does not have the entry in memory. */
+/* Gets the term and checksum of the entry at `index`. Returns false if libraft does not have it in memory. */
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc);
-/* Its recovery found that it has lost entries, and it was not repaired yet. Of two replicas the other one may
- * say that this does no harm: then false. */
+/* Returns true if recovery found that the replica has lost entries and it is not repaired yet. Always returns
+ * false with fewer than three replicas, where the other replica may confirm that the loss is harmless. */
 bool probe_is_damaged(const struct raft_group *g);
-/* Whom it has voted for, in memory. False when the core does not run. */
+/* A replica's in-memory term and vote. probe_vote returns false if libraft is not running. */
 struct probed_vote {
     uint64_t term;
-    uint32_t vote;   /* 0: none */
-    uint32_t voters; /* of its configuration, a mask of 1 << (id - 1) */
+    uint32_t vote;   /* Node id of the chosen candidate, or 0. */
+    uint32_t voters; /* On a leader, the voters of its configuration as a mask of 1 << (id - 1). */
     bool leads;
     bool damaged;
-    bool pending; /* what the group has put into its node's journal is not all on disk */
+    bool pending; /* True if some of the group's journal records are not durable yet. */
 };
 bool probe_vote(const struct raft_group *g, struct probed_vote *v);
-/* What a group's core says of itself, and what it has on its disk. False when it does not run. */
+/* libraft's in-memory state for one Raft group, and the extent to which its log is durable. The function that
+ * fills it returns false if libraft is not running. */
 struct probed_core {
     uint64_t term;
-    uint32_t vote; /* 0: none */
+    uint32_t vote; /* Node id of the chosen candidate, or 0. */
     uint64_t commit;
-    uint64_t unstored_index; /* the first entry that is not on the disk; 0: all are */
+    uint64_t unstored_index; /* Index of the first entry that is not durable, or 0 if all are. */
     uint64_t unstored_term;
-    bool leads, campaigns; /* a candidate, not only asking who would vote for it */
+    bool leads, campaigns; /* `campaigns` is true for a candidate that has passed the pre-vote. */
     bool damaged;
 };
 bool probe_core(const struct raft_group *g, struct probed_core *core);
-/* Up to where the snapshot goes that its journal has, or is about to get. */
+/* Returns the last index covered by the snapshot that is in the journal or is being written to it. */
 uint64_t probe_snapshot_index(const struct raft_group *g);
-/* Of the entry at `index`, 0: not in memory any more. */
+/* Returns the term of the entry at `index`, or 0 if the entry is no longer in memory. */
 uint64_t probe_term(const struct raft_group *g, uint64_t index);
-/* Not a look, but a hand: nothing in a node changes who is in a group, as the core could. The leader appends
- * a configuration with one more server, who gets nothing and has no vote. False when it can't. */
+/* Makes the leader append a configuration with an additional spare server, which receives no entries and does
+ * not vote. libraft supports such changes, but a node never makes them. Unlike the other probes, this one
+ * modifies the group. Returns false if libraft rejects the change. */
 bool probe_change_configuration(struct raft_group *g, uint64_t server_id);
 
 #endif

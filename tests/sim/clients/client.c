@@ -1,3 +1,4 @@
+/* Connects the client core to simulated streams and timers. */
 #include "tests/sim/clients/client.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -127,7 +128,8 @@ static void on_written(struct env_write *write, int status)
     client_wake(c->client);
 }
 
-/* What is written counts as sent, as when a kernel has taken it. */
+/* Writes the core's pending output to the stream. The bytes count as sent immediately, as they do once a
+ * kernel has accepted them. */
 static void flush(struct client_connection *c)
 {
     struct core_slice slices[MAX_SLICES];
@@ -179,9 +181,9 @@ static void on_timer(struct env_timer *timer)
     client_wake(c);
 }
 
-static void on_turn(struct env_task *task)
+static void on_iteration_end(struct env_task *task)
 {
-    struct sim_client *c = container_of(task, struct sim_client, turn);
+    struct sim_client *c = container_of(task, struct sim_client, iteration_task);
     client_advance(c);
     for (unsigned i = 0; i < c->user_count; i++)
         c->users[i].run(c->users[i].data);
@@ -195,7 +197,7 @@ static void on_turn(struct env_task *task)
 
 void client_wake(struct sim_client *c)
 {
-    env_defer(c->env, &c->turn, on_turn);
+    env_defer(c->env, &c->iteration_task, on_iteration_end);
 }
 
 void client_advance(struct sim_client *c)
@@ -203,7 +205,7 @@ void client_advance(struct sim_client *c)
     core_advance(c->core, env_now_ns(c->env));
 }
 
-/* ---- life ---- */
+/* ---- creation ---- */
 
 static void read_options(struct sim_client *c, const char *const *options)
 {
@@ -242,21 +244,21 @@ void client_add_user(struct sim_client *c, void (*run)(void *data), void *data)
     c->users[c->user_count++] = (struct client_user){run, data};
 }
 
-uint64_t client_random(struct sim_client *c, uint64_t bound)
+uint64_t client_random(struct sim_client *c, uint64_t limit)
 {
-    return sim_random(c->sim, bound);
+    return sim_random(c->sim, limit);
 }
 
 /* ---- calls ---- */
 
 struct pending_call {
     struct client_call call;
-    uint8_t *packed; /* without the topic's id, when that is still to come */
+    uint8_t *packed; /* The serialized request, without the topic id if that is added later. */
     size_t size;
 };
 
-/* The id is field 1 of every request that has one; protobuf takes fields in any order, so it may follow the
- * rest. */
+/* Appends the request to `out`. The topic id is field 1 of every request that has one, and it can come last
+ * because protobuf accepts fields in any order. */
 static void pack(void *data, const uint8_t *topic_id, struct bytes *out)
 {
     const struct pending_call *p = data;

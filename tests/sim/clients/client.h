@@ -1,7 +1,8 @@
-/* A client machine: libflotilla's core, driven over the simulated network as client/driver/uv.c drives it
- * over the real one. Producers and consumers of a client are in producer.h and consumer.h.
+/* A simulated native client. `struct sim_client` drives the client core over the simulated network in the
+ * same way as client/driver/uv.c drives it over real sockets. Producers (producer.h), consumers (consumer.h)
+ * and group members (member.h) register with it as users.
  *
- * A killed client's memory stays behind, like a killed node's. */
+ * The memory of a killed client is never freed, like that of a killed node. */
 #ifndef SIM_CLIENTS_CLIENT_H
 #define SIM_CLIENTS_CLIENT_H
 
@@ -21,10 +22,10 @@ struct sim_client {
     struct core *core;
     struct client_settings settings;
     struct client_connection *connections[CORE_MAX_CONNECTIONS];
-    uint64_t outputs[CORE_MAX_CONNECTIONS / 64]; /* a bit per connection that has something to send */
+    uint64_t outputs[CORE_MAX_CONNECTIONS / 64]; /* One bit for each connection that has data to send. */
     struct env_timer timer;
-    struct env_task turn;
-    /* Called at the end of every loop turn in which something happened. */
+    struct env_task iteration_task;
+    /* Callbacks that run at the end of every loop iteration in which the client was woken. */
     struct client_user {
         void (*run)(void *data);
         void *data;
@@ -32,27 +33,29 @@ struct sim_client {
     unsigned user_count;
 };
 
-/* On a host whose process runs. `options`: name, value, ..., NULL (see flotilla.h). It knows the nodes "n1"
- * to "n<nodes>". */
+/* Creates a client on `host`, which must have a running process. `options` is a NULL-terminated list of names
+ * and values (see flotilla.h). The bootstrap servers are "n1" to "n<nodes>". */
 struct sim_client *client_create(struct sim *sim, struct sim_host *host, unsigned nodes,
                                  const char *const *options);
 void client_add_user(struct sim_client *c, void (*run)(void *data), void *data);
-/* Before core functions other than those that a callback of the core may call. */
+/* Updates the client core's clock. Call it before calling into the core, except from the core's callbacks. */
 void client_advance(struct sim_client *c);
-/* After them, and when a user has something to do: sends, and sets the alarm, at the end of the turn. */
+/* Schedules the users' callbacks, the sending of output and the core's next timeout for the end of this loop
+ * iteration. Call it after calling into the core, and whenever a user has work to do. */
 void client_wake(struct sim_client *c);
-uint64_t client_random(struct sim_client *c, uint64_t bound);
+uint64_t client_random(struct sim_client *c, uint64_t limit);
 
-/* One request with retries. `message` is packed here. `cb` is called once. */
+/* A request that the client core retries until it times out. client_call serializes `message` before it
+ * returns, and `cb` is called exactly once. */
 struct client_call {
     enum core_target target;
     uint16_t type;
-    const char *topic; /* or NULL */
+    const char *topic; /* May be NULL. */
     uint32_t partition;
-    const char *group; /* of a COORDINATOR */
+    const char *group; /* Consumer group, if `target` is CORE_COORDINATOR. */
     uint64_t timeout_ns;
     const ProtobufCMessage *message;
-    bool needs_topic_id; /* `topic`'s, which is then added to the message as field 1 */
+    bool needs_topic_id; /* If true, the id of `topic` is added to the message as field 1. */
     void (*cb)(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied);
     void *data;
 };

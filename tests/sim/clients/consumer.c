@@ -1,3 +1,4 @@
+/* The simulated consumer application and its checks of start offsets. */
 #include "tests/sim/clients/consumer.h"
 #include "client/core/consumer/inbox.h"
 #include "node/base/memory.h"
@@ -22,8 +23,9 @@ struct sim_consumer {
     int64_t expected[HISTORY_PARTITIONS];
     enum flotilla_start start;
     int64_t start_value;
-    unsigned partitions;               /* of which start_value was chosen */
-    int64_t floor[HISTORY_PARTITIONS]; /* acknowledged commits when it began, or the ends */
+    unsigned partitions; /* Number of partitions for which `start_value` was chosen. */
+    /* The acknowledged commits (with a group) or the known end offsets (without one) at subscription time. */
+    int64_t initial_offsets[HISTORY_PARTITIONS];
 };
 
 static void wake(void *data)
@@ -39,7 +41,8 @@ static void subscribe(struct sim_consumer *c)
     history_topic_name(c->topic, topic);
     for (unsigned i = 0; i < HISTORY_PARTITIONS; i++) {
         c->expected[i] = -1;
-        c->floor[i] = c->group != NULL ? c->group->partitions[i].acked : history_end(c->history, c->topic, i);
+        c->initial_offsets[i] =
+            c->group != NULL ? c->group->partitions[i].acked : history_end(c->history, c->topic, i);
     }
     core_consumer_subscribe(c->core, topic, -1, c->start, c->start_value);
 }
@@ -49,13 +52,13 @@ static void subscribe(struct sim_consumer *c)
 static void check_group_start(struct sim_consumer *c, unsigned partition, int64_t offset)
 {
     counters_add(c->history->counters, "group_resumed", offset > 0);
-    if (offset < c->floor[partition])
+    if (offset < c->initial_offsets[partition])
         history_fail(c->history,
-                     "group %s goes on at offset %" PRId64 " of topic%u/%u, but had committed %" PRId64,
-                     c->group->name, offset, c->topic, partition, c->floor[partition]);
+                     "group %s resumes at offset %" PRId64 " of topic%u/%u, but had committed %" PRId64,
+                     c->group->name, offset, c->topic, partition, c->initial_offsets[partition]);
     if (offset > c->group->partitions[partition].read && c->topic != HISTORY_RETAINED)
         history_fail(c->history,
-                     "group %s goes on at offset %" PRId64 " of topic%u/%u, but had read to %" PRId64,
+                     "group %s resumes at offset %" PRId64 " of topic%u/%u, but had read to %" PRId64,
                      c->group->name, offset, c->topic, partition, c->group->partitions[partition].read);
 }
 
@@ -70,20 +73,22 @@ static void check_first(struct sim_consumer *c, unsigned partition, const struct
     case FLOTILLA_START_OFFSET:
         exact = exact && (c->start == FLOTILLA_START_BEGINNING || partition < c->partitions);
         if (exact && r->offset != c->start_value)
-            history_fail(c->history, "%s reads topic%u/%u from offset %" PRId64 " on, but begins at %" PRId64,
+            history_fail(c->history, "%s reads topic%u/%u from offset %" PRId64 ", but starts at %" PRId64,
                          c->name, c->topic, partition, c->start_value, r->offset);
         break;
     case FLOTILLA_START_END:
-        if (r->offset < c->floor[partition])
+        if (r->offset < c->initial_offsets[partition])
             history_fail(c->history,
-                         "%s reads topic%u/%u from the end on, which was %" PRId64
-                         " at least, but begins at %" PRId64,
-                         c->name, c->topic, partition, c->floor[partition], r->offset);
+                         "%s reads topic%u/%u from the end, which was at least %" PRId64
+                         ", but starts at %" PRId64,
+                         c->name, c->topic, partition, c->initial_offsets[partition], r->offset);
         break;
     case FLOTILLA_START_TIME:
-        /* Where nothing was that young, it begins at the end, and older ones may still come there. */
-        if (r->timestamp_ms < c->start_value && r->offset < c->floor[partition])
-            history_fail(c->history, "%s reads topic%u/%u from time %" PRId64 " on, but begins with %" PRId64,
+        /* If no record was recent enough, the consumer starts at the end, where records with older timestamps
+         * may still be appended. */
+        if (r->timestamp_ms < c->start_value && r->offset < c->initial_offsets[partition])
+            history_fail(c->history,
+                         "%s reads topic%u/%u from time %" PRId64 ", but starts with timestamp %" PRId64,
                          c->name, c->topic, partition, c->start_value, r->timestamp_ms);
         if (exact)
             history_first_from_time(c->history, c->name, c->topic, partition, r->offset, c->start_value);
@@ -101,7 +106,8 @@ static void take_record(struct sim_consumer *c, const struct flotilla_record *r)
     if (*expected < 0)
         check_first(c, partition, r);
     else if (r->offset != *expected && !may_skip)
-        history_fail(c->history, "%s: offset %" PRId64 " of topic%u/%u comes where %" PRId64 " should",
+        history_fail(c->history,
+                     "%s: offset %" PRId64 " of topic%u/%u arrived, but offset %" PRId64 " was expected",
                      c->name, r->offset, c->topic, partition, *expected);
     *expected = r->offset + 1;
     history_read(c->history, c->name, c->topic, partition, r->offset, r->value, r->value_size);
@@ -117,7 +123,7 @@ static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
         snprintf(name, sizeof(name), "consumer_error %s", error_name(flotilla_batch_status(batch)));
         counters_add(c->history->counters, name, 1);
         if (flotilla_batch_status(batch) == ERR_UNKNOWN_TOPIC)
-            history_fail(c->history, "%s was told that topic%u does not exist", c->name, c->topic);
+            history_fail(c->history, "%s got the error that topic%u does not exist", c->name, c->topic);
         flotilla_batch_release(batch);
         subscribe(c);
         return;
@@ -125,17 +131,17 @@ static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
     while ((r = flotilla_batch_next(batch)) != NULL)
         take_record(c, r);
     if (flotilla_batch_status(batch) != 0)
-        history_fail(c->history, "%s got a damaged batch: %s", c->name, flotilla_batch_message(batch));
+        history_fail(c->history, "%s received a corrupt batch: %s", c->name, flotilla_batch_message(batch));
     flotilla_batch_release(batch);
 }
 
-static void on_turn(void *data)
+static void on_iteration_end(void *data)
 {
     struct sim_consumer *c = data;
     struct flotilla_batch *batch = NULL;
     for (int i = 0; i < BATCHES_AT_A_TIME && (batch = inbox_poll(c->inbox, 0)) != NULL; i++)
         take_batch(c, batch);
-    if (batch != NULL) /* more another time */
+    if (batch != NULL) /* The remaining batches are handled in the next loop iteration. */
         client_wake(c->client);
     if (c->woken) {
         c->woken = false;
@@ -182,7 +188,7 @@ static void on_commit_timer(struct env_timer *timer)
                     on_commit_timer);
 }
 
-/* ---- life ---- */
+/* ---- creation ---- */
 
 struct sim_consumer *consumer_create(struct sim_client *client, struct history *history,
                                      const struct sim_consumer_options *options)
@@ -205,7 +211,7 @@ struct sim_consumer *consumer_create(struct sim_client *client, struct history *
     client_advance(client);
     c->core = core_consumer_create(client->core, &c->settings, c->inbox);
     subscribe(c);
-    client_add_user(client, on_turn, c);
+    client_add_user(client, on_iteration_end, c);
     if (c->group != NULL)
         env_timer_start(client->env, &c->commit_timer, c->commit_ns, on_commit_timer);
     client_wake(client);

@@ -1,6 +1,6 @@
-/* A consuming application on a simulated client: reads a topic of the history, from the beginning or where
- * its group was, and reports what it gets. It checks by itself that offsets follow one another, and that a
- * group goes on where it was. */
+/* A consumer application on a simulated client. It reads one topic from a given start position or from its
+ * group's committed offsets, and reports every record to the history. It also verifies that offsets are
+ * consecutive and that it starts at the correct offset. */
 #ifndef SIM_CLIENTS_CONSUMER_H
 #define SIM_CLIENTS_CONSUMER_H
 
@@ -9,28 +9,29 @@
 
 struct sim_consumer;
 
-/* What is known of the committed offsets of one group; outlives its consumers. One consumer at a time. */
+/* The known progress of a consumer group that has one consumer at a time. It outlives its consumers. */
 struct consumer_group {
     char name[32];
     struct consumer_group_partition {
-        int64_t acked; /* a commit of this was acknowledged */
-        int64_t read;  /* behind the last record that was ever given to the group */
+        int64_t acked; /* Highest offset whose commit was acknowledged. */
+        int64_t read;  /* Offset after the last record delivered to the group. */
     } partitions[HISTORY_PARTITIONS];
 };
 
 struct sim_consumer_options {
-    const char *name; /* in words, for violations; copied */
+    const char *name; /* Name used in violation messages. It is copied. */
     unsigned topic;
-    struct consumer_group *group; /* NULL: reads from `start` on */
-    enum flotilla_start start;    /* without a group */
+    struct consumer_group *group; /* If NULL, the consumer reads from `start`. */
+    enum flotilla_start start;    /* Used only without a group. */
     int64_t start_value;
-    unsigned partitions; /* of which start_value was chosen; those added later have less perhaps */
-    uint64_t commit_ns;  /* between two commits */
+    /* Number of partitions for which `start_value` was chosen. Partitions added later may be shorter. */
+    unsigned partitions;
+    uint64_t commit_ns; /* Average interval between commits. */
 };
 
 struct sim_consumer *consumer_create(struct sim_client *client, struct history *history,
                                      const struct sim_consumer_options *options);
-/* Behind the last record that it got; -1: none yet. */
+/* Returns the offset after the last record received, or -1 if there is none yet. */
 int64_t consumer_position(const struct sim_consumer *c, unsigned partition);
 
 #endif

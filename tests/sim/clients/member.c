@@ -1,3 +1,4 @@
+/* The poll loop of a simulated consumer group member that uses the native protocol. */
 #include "tests/sim/clients/member.h"
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
@@ -8,13 +9,13 @@
 enum { MS = 1000000, COMMIT_TIMEOUT_MS = 5000, LEAVE_TIMEOUT_MS = 3000, HELD_MAX = 4 };
 enum { LOOP_MS = 8, COMMIT_EVERY_MS = 60, WORK_MS = 60 };
 
-/* A partition as the application knows it. */
+/* The application's view of one partition. */
 struct member_partition {
-    unsigned tenure;  /* 0: not its own */
-    int64_t expected; /* the next offset; -1: none seen yet */
-    /* When the commit under way was sent: */
+    unsigned tenure;  /* 0 if the member does not own the partition. */
+    int64_t expected; /* Next expected offset, or -1 before the first batch. */
+    /* The remaining fields record the state at the time the pending commit was sent. */
     unsigned commit_tenure;
-    uint64_t commit_asked; /* the core's last question for the committed offset */
+    uint64_t commit_offset_request; /* Identifies the client core's last request for the committed offset. */
     int64_t committed;
     bool was_superseded;
 };
@@ -29,10 +30,10 @@ struct sim_member {
     struct env_timer loop;
     struct member_partition partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
     struct held {
-        struct flotilla_batch *batch; /* NULL: free */
+        struct flotilla_batch *batch; /* NULL if the slot is free. */
         uint64_t finish_ns;
     } held[HELD_MAX];
-    unsigned known_commits; /* of the group, when it last looked for news */
+    unsigned known_commits; /* The group's commit count at the member's last poll. */
     uint64_t hangs_until_ns;
     uint64_t commit_ns;
     bool woken, committing, leaving, left, broken;
@@ -43,7 +44,7 @@ static struct counters *counters_of(struct sim_member *m)
     return m->group->history->counters;
 }
 
-/* NULL: none that the history knows. */
+/* Returns the member's state for a partition, or NULL if the history does not track the partition. */
 static struct member_partition *partition_of(struct sim_member *m, const char *topic, int32_t index)
 {
     int t = history_topic_index(topic);
@@ -56,7 +57,7 @@ static struct member_partition *partition_of(struct sim_member *m, const char *t
 static void take_event(struct sim_member *m, enum flotilla_rebalance event, struct member_partition *p)
 {
     if (event == FLOTILLA_REVOKED)
-        return; /* its own until the batches are released */
+        return; /* The member owns the partition until it has released its batches. */
     *p = (struct member_partition){.expected = -1};
     if (event == FLOTILLA_ASSIGNED)
         p->tenure = group_history_begin_tenure(m->group);
@@ -98,7 +99,7 @@ static void finish(struct sim_member *m, struct flotilla_batch *batch)
     while ((r = flotilla_batch_next(batch)) != NULL)
         process(m, r);
     if (flotilla_batch_status(batch) != 0)
-        history_fail(m->group->history, "member %s got a damaged batch: %s", m->name,
+        history_fail(m->group->history, "member %s received a corrupt batch: %s", m->name,
                      flotilla_batch_message(batch));
     flotilla_batch_release(batch);
 }
@@ -114,7 +115,7 @@ static void finish_due(struct sim_member *m, uint64_t now)
     }
 }
 
-/* Offsets of a tenure follow one another from where the group stood. */
+/* Verifies that the offsets of a tenure are consecutive and start at the group's position. */
 static void check_sequence(struct sim_member *m, const struct flotilla_batch *batch)
 {
     int topic = history_topic_index(flotilla_batch_topic(batch));
@@ -131,8 +132,9 @@ static void check_sequence(struct sim_member *m, const struct flotilla_batch *ba
                             m->known_commits);
     else if (p->expected != batch->first_offset)
         history_fail(m->group->history,
-                     "member %s: offset %" PRId64 " of topic%d/%u comes where %" PRId64 " should", m->name,
-                     batch->first_offset, topic, partition, p->expected);
+                     "member %s: offset %" PRId64 " of topic%d/%u arrived, but offset %" PRId64
+                     " was expected",
+                     m->name, batch->first_offset, topic, partition, p->expected);
     p->expected = batch->next_offset;
 }
 
@@ -145,7 +147,7 @@ static void take_error(struct sim_member *m, struct flotilla_batch *batch)
     flotilla_batch_release(batch);
 }
 
-static struct held *free_place(struct sim_member *m)
+static struct held *free_slot(struct sim_member *m)
 {
     for (unsigned i = 0; i < HELD_MAX; i++)
         if (m->held[i].batch == NULL)
@@ -155,8 +157,8 @@ static struct held *free_place(struct sim_member *m)
 
 static void take_batches(struct sim_member *m, uint64_t now)
 {
-    struct held *place;
-    while ((place = free_place(m)) != NULL) {
+    struct held *slot;
+    while ((slot = free_slot(m)) != NULL) {
         struct flotilla_batch *batch = inbox_poll(m->inbox, 0);
         if (batch == NULL)
             return;
@@ -168,7 +170,7 @@ static void take_batches(struct sim_member *m, uint64_t now)
         if (client_random(m->client, 4) != 0)
             finish(m, batch);
         else
-            *place = (struct held){batch, now + client_random(m->client, WORK_MS) * MS};
+            *slot = (struct held){batch, now + client_random(m->client, WORK_MS) * MS};
     }
 }
 
@@ -208,17 +210,18 @@ static void commit_begins(struct sim_member *m, unsigned topic, unsigned index, 
                           struct core_consumer_partition *core)
 {
     p->commit_tenure = p->tenure;
-    p->commit_asked = core->fetch_number;
+    p->commit_offset_request = core->fetch_number;
     p->committed = committed_of(m, topic, index);
     p->was_superseded = group_history_is_superseded(m->group, topic, index, p->tenure);
 }
 
-/* What is committed has changed, and not because the core has asked: then it was this commit. */
+/* Reports the commit of one partition to the history. If the committed offset has changed and the client core
+ * has not fetched it in the meantime, this commit changed it. */
 static void commit_ends(struct sim_member *m, unsigned topic, unsigned index, struct member_partition *p,
                         struct core_consumer_partition *core)
 {
     int64_t committed = committed_of(m, topic, index);
-    if (p->commit_tenure == 0 || p->commit_asked != core->fetch_number || committed == p->committed)
+    if (p->commit_tenure == 0 || p->commit_offset_request != core->fetch_number || committed == p->committed)
         return;
     group_history_committed(m->group, m->name, topic, index, p->commit_tenure, committed, p->was_superseded);
 }
@@ -237,7 +240,8 @@ static void on_committed(void *data, int status, const char *message)
     counters_add(counters_of(m), name, 1);
 }
 
-/* Only when the core has no other commit before it: then it takes at once what is finished now. */
+/* Starts a commit if one is due. It waits until the client core has no other commit queued, because only then
+ * does the commit cover exactly the records processed so far. */
 static void commit_when_due(struct sim_member *m, uint64_t now)
 {
     if (m->committing || m->leaving || now < m->commit_ns || !inbox_has_finished(m->inbox) ||
@@ -276,7 +280,7 @@ static void wake(void *data)
     client_wake(m->client);
 }
 
-static void on_turn(void *data)
+static void on_iteration_end(void *data)
 {
     struct sim_member *m = data;
     if (!m->woken)
@@ -285,9 +289,9 @@ static void on_turn(void *data)
     core_consumer_wake(m->core);
 }
 
-/* ---- life ---- */
+/* ---- joining and leaving ---- */
 
-/* By pattern: every topic, also those that come and go. */
+/* Joins the group. A pattern subscription covers every topic, including the temporary ones. */
 static void join(struct sim_member *m, bool by_pattern)
 {
     static const char *const topics[GROUP_TOPICS] = {"topic0", "topic1"};
@@ -312,7 +316,7 @@ struct sim_member *member_create(struct sim_client *client, struct group_history
     client_advance(client);
     m->core = core_consumer_create(client->core, &m->settings, m->inbox);
     join(m, by_pattern);
-    client_add_user(client, on_turn, m);
+    client_add_user(client, on_iteration_end, m);
     env_timer_start(client->env, &m->loop, MS, on_loop);
     client_wake(client);
     return m;
@@ -361,19 +365,19 @@ bool member_owns(const struct sim_member *m, unsigned topic, unsigned partition)
     return p != NULL && p->hold == HOLD_OWNED;
 }
 
-bool member_ghost(struct sim_member *m, struct member_ghost *out)
+bool member_zombie(struct sim_member *m, struct member_zombie *out)
 {
-    take_rebalances(m); /* or a tenure that is over would be taken for the one that the coordinator knows */
+    take_rebalances(m); /* Without this, an ended tenure could be mistaken for the current one. */
     for (unsigned t = 0; t < GROUP_TOPICS; t++) {
         for (unsigned i = 0; i < HISTORY_PARTITIONS; i++) {
             const struct member_partition *p = &m->partitions[t][i];
             if (p->tenure == 0 || p->expected < 0 || !member_owns(m, t, i))
                 continue;
-            *out = (struct member_ghost){.epoch = core_member_epoch(m->core->member),
-                                         .topic = t,
-                                         .partition = i,
-                                         .tenure = p->tenure,
-                                         .offset = p->expected};
+            *out = (struct member_zombie){.epoch = core_member_epoch(m->core->member),
+                                          .topic = t,
+                                          .partition = i,
+                                          .tenure = p->tenure,
+                                          .offset = p->expected};
             snprintf(out->group, sizeof(out->group), "%s", m->group->name);
             snprintf(out->member_id, sizeof(out->member_id), "%s", core_member_id(m->core->member));
             memcpy(out->topic_id, core_partition(m, t, i)->topic->id, sizeof(out->topic_id));

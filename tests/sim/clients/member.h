@@ -1,5 +1,5 @@
-/* An application on a simulated client that is a member of a group: takes what it is given, works on it for a
- * while, commits, and sometimes forgets to poll. What it sees goes into the group's history. */
+/* A consumer group member on a simulated client. It polls for batches, holds some of them for a while,
+ * commits its progress, and can be made to stop polling. It reports its actions to the group's history. */
 #ifndef SIM_CLIENTS_MEMBER_H
 #define SIM_CLIENTS_MEMBER_H
 
@@ -8,22 +8,24 @@
 
 struct sim_member;
 
-/* Joins. `name` is copied. Of a static member the client's options say so. */
+/* Creates a member and joins the group. `name` is copied. The member is static if the client's options set
+ * group.instance.id. */
 struct sim_member *member_create(struct sim_client *client, struct group_history *group, const char *name,
                                  bool by_pattern);
-/* Neither polls nor finishes anything for so long. */
+/* Stops polling and processing for `duration_ns`. */
 void member_hang(struct sim_member *m, uint64_t duration_ns);
-/* Lets go of everything in order, and leaves, unless it keeps its place. */
+/* Releases all partitions gracefully and stops. A static member may keep its membership instead of leaving
+ * the group. */
 void member_leave(struct sim_member *m, bool keeps_place);
 bool member_has_left(const struct sim_member *m);
-/* It was told that it is refused for good, or that something can't be read. */
+/* Returns true if the member has received a permanent error and must be restarted. */
 bool member_is_broken(const struct sim_member *m);
-/* In the group, which moves nothing any more as far as this member knows. */
+/* Returns true if the member has joined the group and knows of no rebalance in progress. */
 bool member_is_stable(const struct sim_member *m);
 bool member_owns(const struct sim_member *m, unsigned topic, unsigned partition);
 
-/* All that it takes to commit as this member after its death. */
-struct member_ghost {
+/* The information needed to send a commit on behalf of a member after it has been killed. */
+struct member_zombie {
     char group[16];
     char member_id[CORE_MEMBER_ID_SIZE];
     int64_t epoch;
@@ -31,7 +33,8 @@ struct member_ghost {
     unsigned topic, partition, tenure;
     int64_t offset;
 };
-/* False: it owns nothing that it has read. */
-bool member_ghost(struct sim_member *m, struct member_ghost *out);
+/* Fills in `out` for one of the member's partitions. Returns false if the member has read from none of the
+ * partitions that it owns. */
+bool member_zombie(struct sim_member *m, struct member_zombie *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Starts consumer group members, injects faults into them, and checks that their groups converge. */
 #include "tests/sim/clients/members.h"
 #include "client/core/internal.h"
 #include "node/base/memory.h"
@@ -5,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The members of the second group want every topic there is. */
+/* The members of the second group subscribe to all topics by pattern. */
 enum { GROUP_BY_PATTERN = 1 };
-enum { MS = 1000000, SESSION_MS = 1500, POLL_INTERVAL_MS = 2000, GHOST_CALL_MS = 3000 };
+enum { MS = 1000000, SESSION_MS = 1500, POLL_INTERVAL_MS = 2000, ZOMBIE_CALL_MS = 3000 };
 
 static const char *const member_options[] = {"metadata.refresh.ms",
                                              "1000",
@@ -70,7 +71,7 @@ static bool slot_owns(const struct member_slot *slot, unsigned topic, unsigned p
                                : member_owns(slot->member, topic, partition);
 }
 
-/* ---- coming ---- */
+/* ---- starting members ---- */
 
 static void start_kafka_member(struct members *m, struct member_slot *slot)
 {
@@ -84,7 +85,7 @@ static void start_native_member(struct members *m, struct member_slot *slot)
 {
     const char *options[sizeof(member_options) / sizeof(member_options[0])];
     memcpy(options, member_options, sizeof(options));
-    if (slot->is_static) /* its machine's name is its instance's */
+    if (slot->is_static) /* The host name serves as the instance id. */
         options[sizeof(options) / sizeof(options[0]) - 2] = sim_host_name(slot->host);
     slot->client = client_create(m->sim, slot->host, m->nodes, options);
     bool by_pattern = slot->group == GROUP_BY_PATTERN;
@@ -102,7 +103,7 @@ static void slot_start(struct members *m, struct member_slot *slot)
         start_kafka_member(m, slot);
     else
         start_native_member(m, slot);
-    slot->state = SLOT_RUNS;
+    slot->state = SLOT_RUNNING;
 }
 
 void members_start(struct members *m)
@@ -110,18 +111,18 @@ void members_start(struct members *m)
     if (m->count == 0)
         return;
     m->started = true;
-    m->ghost_client = client_create(m->sim, sim_host_create(m->sim, "ghost"), m->nodes, member_options);
-    for (unsigned i = 0; i < m->count; i++) /* not all at once */
+    m->zombie_client = client_create(m->sim, sim_host_create(m->sim, "zombie"), m->nodes, member_options);
+    for (unsigned i = 0; i < m->count; i++) /* The members start at different times. */
         m->slots[i].until_ns = now_ns(m) + sim_random(m->sim, 1500) * MS;
 }
 
-/* ---- dead members' commits ---- */
+/* ---- late commits of dead members ---- */
 
-static void on_ghost_answered(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+static void on_zombie_response(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
     struct late_commit *late = data;
     struct members *m = late->members;
-    const struct member_ghost *g = &late->ghost;
+    const struct member_zombie *g = &late->zombie;
     (void)header, (void)size, (void)maybe_applied;
     late->members = NULL;
     if (status == 0)
@@ -130,12 +131,12 @@ static void on_ghost_answered(void *data, int status, const uint8_t *header, siz
                      "a later owner had committed already",
                      g->group, g->topic, g->partition, g->member_id, (long long)g->epoch);
     bool is_fenced = status == ERR_FENCED_MEMBER || status == ERR_UNKNOWN_MEMBER;
-    count(m, is_fenced ? "member_commits_fenced" : "member_commits_late_unanswered");
+    count(m, is_fenced ? "member_commits_fenced" : "member_commits_late_other_result");
 }
 
-static void ghost_commit(struct members *m, struct late_commit *late)
+static void zombie_commit(struct members *m, struct late_commit *late)
 {
-    struct member_ghost *g = &late->ghost;
+    struct member_zombie *g = &late->zombie;
     Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
     Flotilla__CommitOffset offset = FLOTILLA__COMMIT_OFFSET__INIT;
     Flotilla__CommitOffset *offsets[] = {&offset};
@@ -152,31 +153,31 @@ static void ghost_commit(struct members *m, struct late_commit *late)
     const struct client_call call = {.target = CORE_COORDINATOR,
                                      .group = g->group,
                                      .type = FRAME_COMMIT_OFFSETS,
-                                     .timeout_ns = GHOST_CALL_MS * (uint64_t)MS,
+                                     .timeout_ns = ZOMBIE_CALL_MS * (uint64_t)MS,
                                      .message = &request.base,
-                                     .cb = on_ghost_answered,
+                                     .cb = on_zombie_response,
                                      .data = late};
     late->is_waiting = false;
-    client_call(m->ghost_client, &call);
+    client_call(m->zombie_client, &call);
 }
 
-static void ghosts_step(struct members *m)
+static void zombies_step(struct members *m)
 {
-    for (unsigned i = 0; i < MEMBERS_GHOSTS; i++) {
-        struct late_commit *late = &m->ghosts[i];
-        const struct member_ghost *g = &late->ghost;
+    for (unsigned i = 0; i < MEMBERS_ZOMBIES; i++) {
+        struct late_commit *late = &m->zombies[i];
+        const struct member_zombie *g = &late->zombie;
         for (unsigned k = 0; k < MEMBERS_GROUPS && late->is_waiting; k++)
             if (strcmp(m->groups[k].name, g->group) == 0 &&
                 group_history_is_superseded(&m->groups[k], g->topic, g->partition, g->tenure))
-                ghost_commit(m, late);
+                zombie_commit(m, late);
     }
 }
 
-static void ghost_keep(struct members *m, struct sim_member *member)
+static void zombie_add(struct members *m, struct sim_member *member)
 {
-    for (unsigned i = 0; i < MEMBERS_GHOSTS; i++) {
-        struct late_commit *late = &m->ghosts[i];
-        if (late->members != NULL || !member_ghost(member, &late->ghost))
+    for (unsigned i = 0; i < MEMBERS_ZOMBIES; i++) {
+        struct late_commit *late = &m->zombies[i];
+        if (late->members != NULL || !member_zombie(member, &late->zombie))
             continue;
         late->members = m;
         late->is_waiting = true;
@@ -184,7 +185,7 @@ static void ghost_keep(struct members *m, struct sim_member *member)
     }
 }
 
-/* ---- going ---- */
+/* ---- member faults ---- */
 
 static void slot_end(struct members *m, struct member_slot *slot, uint64_t down_ms)
 {
@@ -196,9 +197,9 @@ static void slot_end(struct members *m, struct member_slot *slot, uint64_t down_
 static void slot_kill(struct members *m, struct member_slot *slot)
 {
     if (slot->kafka != NULL)
-        model_member_start_zombie(slot->kafka, m->ghost_client->host);
+        model_member_start_zombie(slot->kafka, m->zombie_client->host);
     else
-        ghost_keep(m, slot->member);
+        zombie_add(m, slot->member);
     slot_end(m, slot, sim_random(m->sim, 1500));
     count(m, "member_kills");
 }
@@ -206,7 +207,7 @@ static void slot_kill(struct members *m, struct member_slot *slot)
 static void slot_leave(struct members *m, struct member_slot *slot)
 {
     bool keeps_place = slot->is_static && sim_random(m->sim, 2) == 0;
-    slot->state = SLOT_LEAVES;
+    slot->state = SLOT_LEAVING;
     if (slot->kafka != NULL)
         model_member_leave(slot->kafka, keeps_place);
     else
@@ -214,7 +215,7 @@ static void slot_leave(struct members *m, struct member_slot *slot)
     count(m, keeps_place ? "member_pauses" : "member_leaves");
 }
 
-/* Half of the time for longer than its session. */
+/* Freezes the member. In about half of the cases the freeze outlasts its session timeout. */
 static void slot_freeze(struct members *m, struct member_slot *slot)
 {
     slot->state = SLOT_FROZEN;
@@ -229,14 +230,14 @@ static void slot_hang(struct members *m, struct member_slot *slot)
     count(m, "member_hangs");
 }
 
-static void make_trouble(struct members *m)
+static void inject_member_fault(struct members *m)
 {
-    static void (*const troubles[])(struct members * m, struct member_slot * slot) = {
+    static void (*const faults[])(struct members * m, struct member_slot * slot) = {
         slot_kill, slot_kill, slot_leave, slot_leave, slot_freeze, slot_hang};
     struct member_slot *slot = &m->slots[sim_random(m->sim, m->count)];
-    uint64_t trouble = sim_random(m->sim, sizeof(troubles) / sizeof(troubles[0]));
-    if (slot->state == SLOT_RUNS)
-        troubles[trouble](m, slot);
+    uint64_t fault = sim_random(m->sim, sizeof(faults) / sizeof(faults[0]));
+    if (slot->state == SLOT_RUNNING)
+        faults[fault](m, slot);
     m->next_ns = now_ns(m) + sim_random(m->sim, 2 * m->gap_ms) * MS;
 }
 
@@ -247,10 +248,10 @@ static void slot_step(struct members *m, struct member_slot *slot)
         slot_start(m, slot);
     } else if (slot->state == SLOT_FROZEN && is_due) {
         sim_host_thaw(slot->host);
-        slot->state = SLOT_RUNS;
-    } else if (slot->state == SLOT_LEAVES && slot_has_left(slot)) {
+        slot->state = SLOT_RUNNING;
+    } else if (slot->state == SLOT_LEAVING && slot_has_left(slot)) {
         slot_end(m, slot, sim_random(m->sim, 1000));
-    } else if (slot->state == SLOT_RUNS && slot_is_broken(slot)) {
+    } else if (slot->state == SLOT_RUNNING && slot_is_broken(slot)) {
         slot_end(m, slot, sim_random(m->sim, 100));
         count(m, "member_restarts");
     }
@@ -262,20 +263,20 @@ void members_step(struct members *m)
         return;
     for (unsigned i = 0; i < m->count; i++)
         slot_step(m, &m->slots[i]);
-    ghosts_step(m);
+    zombies_step(m);
     if (!m->ended && now_ns(m) >= m->next_ns)
-        make_trouble(m);
+        inject_member_fault(m);
 }
 
 void members_end(struct members *m)
 {
     m->ended = true;
     for (unsigned i = 0; i < m->count; i++)
-        if (m->slots[i].state == SLOT_RUNS)
+        if (m->slots[i].state == SLOT_RUNNING)
             slot_hang_for(&m->slots[i], 0);
 }
 
-/* ---- rest ---- */
+/* ---- convergence ---- */
 
 static const struct member_slot *owner_of(const struct members *m, unsigned group, unsigned topic,
                                           unsigned partition, unsigned *owners)
@@ -339,7 +340,7 @@ bool members_are_settled(const struct members *m, char *why, size_t why_size)
 {
     for (unsigned i = 0; i < m->count; i++) {
         const struct member_slot *slot = &m->slots[i];
-        if (slot->state == SLOT_RUNS && slot_is_stable(slot))
+        if (slot->state == SLOT_RUNNING && slot_is_stable(slot))
             continue;
         snprintf(why, why_size, "member %s of group %s is not stable", sim_host_name(slot->host),
                  m->groups[slot->group].name);
@@ -362,7 +363,7 @@ bool members_have_processed(const struct members *m, int64_t ends[HISTORY_TOPICS
     return true;
 }
 
-/* ---- the beginning ---- */
+/* ---- initialization ---- */
 
 unsigned members_of_seed(uint64_t seed)
 {
@@ -379,7 +380,7 @@ void members_init(struct members *m, struct workload *workload, unsigned count)
     m->count = count;
     for (unsigned g = 0; g < MEMBERS_GROUPS; g++) {
         char name[16];
-        snprintf(name, sizeof(name), "crew%u", g + 1);
+        snprintf(name, sizeof(name), "group%u", g + 1);
         group_history_init(&m->groups[g], name, m->history);
     }
     if (workload->kafka)

@@ -1,5 +1,6 @@
-/* Groups whose members join, leave, hang, stand still and die, in the runs that have them; and dead members
- * whose commits come late. Draws nothing from the seed in the runs without. */
+/* The consumer group workload. `struct members` has one slot per member. It makes the members join, leave,
+ * hang, freeze and die, and it sends late commits on behalf of dead members ("zombies"), which the
+ * coordinator must reject. In runs without members it draws no random numbers. */
 #ifndef SIM_CLIENTS_MEMBERS_H
 #define SIM_CLIENTS_MEMBERS_H
 
@@ -9,19 +10,19 @@
 
 /* Native members form up to two groups. Kafka members form the last one. */
 enum { MEMBERS_MAX = 6, MEMBERS_KAFKA_MAX = 3, MEMBERS_SLOTS = MEMBERS_MAX + MEMBERS_KAFKA_MAX };
-enum { MEMBERS_NATIVE_GROUPS = 2, MEMBERS_KAFKA_GROUP = 2, MEMBERS_GROUPS = 3, MEMBERS_GHOSTS = 4 };
+enum { MEMBERS_NATIVE_GROUPS = 2, MEMBERS_KAFKA_GROUP = 2, MEMBERS_GROUPS = 3, MEMBERS_ZOMBIES = 4 };
 
-enum slot_state { SLOT_DOWN, SLOT_RUNS, SLOT_FROZEN, SLOT_LEAVES };
+enum slot_state { SLOT_DOWN, SLOT_RUNNING, SLOT_FROZEN, SLOT_LEAVING };
 
 struct member_slot {
-    struct sim_host *host; /* NULL: not in this run */
+    struct sim_host *host; /* NULL if this run does not use the slot. */
     struct sim_client *client;
-    struct sim_member *member;  /* of a native group */
-    struct model_member *kafka; /* of MEMBERS_KAFKA_GROUP */
+    struct sim_member *member;  /* Set if the slot belongs to a native group. */
+    struct model_member *kafka; /* Set if the slot belongs to MEMBERS_KAFKA_GROUP. */
     unsigned group;
     bool is_static;
     enum slot_state state;
-    uint64_t until_ns; /* of DOWN and FROZEN */
+    uint64_t until_ns; /* Time at which SLOT_DOWN or SLOT_FROZEN ends. */
 };
 
 struct members {
@@ -29,34 +30,34 @@ struct members {
     struct history *history;
     struct workload *workload;
     unsigned nodes;
-    unsigned count; /* 0: none in this run */
+    unsigned count; /* Number of slots that this run uses. */
     struct group_history groups[MEMBERS_GROUPS];
     struct member_slot slots[MEMBERS_SLOTS];
-    unsigned gap_ms; /* between two troubles, on average */
+    unsigned gap_ms; /* Average interval between member faults. */
     uint64_t next_ns;
-    struct sim_client *ghost_client;
+    struct sim_client *zombie_client;
     struct late_commit {
         struct members *members;
-        struct member_ghost ghost;
-        bool is_waiting; /* for a later owner to commit */
-    } ghosts[MEMBERS_GHOSTS];
+        struct member_zombie zombie;
+        bool is_waiting; /* True while the commit waits for a later owner to commit first. */
+    } zombies[MEMBERS_ZOMBIES];
     bool started;
     bool ended;
 };
 
-/* `count` native members. If the workload has Kafka clients, a group of Kafka members is added. */
+/* Initializes `count` native members. If the workload has Kafka clients, it adds a group of Kafka members. */
 void members_init(struct members *m, struct workload *workload, unsigned count);
-/* How many members a seed has of its own accord. */
+/* Returns the default number of native members for a seed. */
 unsigned members_of_seed(uint64_t seed);
 void members_start(struct members *m);
-/* Between events. */
+/* Restarts members and injects member faults that are due. Call it between events. */
 void members_step(struct members *m);
-/* No more trouble; everybody comes back. */
+/* Stops injecting member faults. The next step resumes or restarts all members. */
 void members_end(struct members *m);
-/* Each group is stable and balanced, has each partition at one member, and has processed everything up to the
- * known ends. Otherwise `why` says what is missing. */
+/* Returns true if every group is stable and balanced, each partition has exactly one owner, and all records
+ * up to the known end offsets are processed. Otherwise `why` describes the unmet condition. */
 bool members_are_settled(const struct members *m, char *why, size_t why_size);
-/* Each group has processed all that stands before these ends. */
+/* Returns true if every group has processed all records before `ends`. */
 bool members_have_processed(const struct members *m, int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS]);
 
 #endif

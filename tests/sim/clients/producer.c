@@ -1,3 +1,4 @@
+/* The simulated producer application, which sends bursts of random records. */
 #include "tests/sim/clients/producer.h"
 #include "client/core/producer/accumulator.h"
 #include "node/base/memory.h"
@@ -30,7 +31,7 @@ static uint64_t now_ns(void *data)
     return env_now_ns(((struct sim_producer *)data)->client->env);
 }
 
-static void on_turn(void *data)
+static void on_iteration_end(void *data)
 {
     struct sim_producer *p = data;
     if (p->woken) {
@@ -99,13 +100,13 @@ struct sim_producer *producer_create(struct sim_client *client, struct history *
                                             : ACKS_OPTION_LEADER;
     p->settings.idempotence = options->idempotent;
     p->settings.compression = client_random(client, 4) == 0 ? BATCH_LZ4 : BATCH_NONE;
-    p->settings.block_ms = 0; /* nobody else runs while an application waits */
+    p->settings.block_ms = 0; /* Blocking would hang the single-threaded simulator. */
     p->number = history_add_producer(history, options->acks, options->idempotent);
     p->accumulator =
         accumulator_create(&p->settings, &hooks, on_delivery, p, client_random(client, UINT64_MAX));
     client_advance(client);
     p->core = core_producer_create(client->core, &p->settings, p->accumulator);
-    client_add_user(client, on_turn, p);
+    client_add_user(client, on_iteration_end, p);
     env_timer_start(client->env, &p->timer, client_random(client, 10 * MS), on_timer);
     client_wake(client);
     return p;

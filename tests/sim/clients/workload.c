@@ -1,3 +1,4 @@
+/* Runs the admin client, the client machines and the final audit. */
 #include "tests/sim/clients/workload.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
@@ -19,7 +20,7 @@ static const char *const client_options[] = {"batch.bytes",
                                              "300",
                                              NULL};
 
-/* ---- the administrator ---- */
+/* ---- the admin client ---- */
 
 struct admin_call {
     struct workload *workload;
@@ -27,7 +28,7 @@ struct admin_call {
     unsigned partition;
     unsigned partitions;
     unsigned slot;
-    int64_t asked_at;
+    int64_t known_end;
 };
 
 static struct admin_call *admin_call(struct workload *w)
@@ -37,18 +38,18 @@ static struct admin_call *admin_call(struct workload *w)
     return a;
 }
 
-static void on_topic_made(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+static void on_topic_created(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
     struct admin_call *a = data;
     struct workload *w = a->workload;
     (void)header, (void)size, (void)maybe_applied;
     free(a);
-    w->making_topic = false;
+    w->creating_topic = false;
     if (status == 0 || status == ERR_TOPIC_EXISTS)
-        w->topics_made++;
+        w->topics_created++;
 }
 
-static void make_topic(struct workload *w)
+static void create_topic(struct workload *w)
 {
     Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     Flotilla__ConfigEntry segment = FLOTILLA__CONFIG_ENTRY__INIT;
@@ -57,10 +58,10 @@ static void make_topic(struct workload *w)
     Flotilla__ConfigEntry *config[] = {&segment, &compression, &retention};
     char retention_bytes[16];
     char name[16];
-    w->making_topic = true;
-    history_topic_name(w->topics_made, name);
+    w->creating_topic = true;
+    history_topic_name(w->topics_created, name);
     segment.name = (char *)(uintptr_t) "segment.bytes";
-    bool small = w->topics_made == HISTORY_RETAINED || sim_random(w->sim, 2) == 0;
+    bool small = w->topics_created == HISTORY_RETAINED || sim_random(w->sim, 2) == 0;
     segment.value = (char *)(uintptr_t)(small ? "65536" : "1048576");
     compression.name = (char *)(uintptr_t) "compression.type";
     compression.value =
@@ -69,21 +70,21 @@ static void make_topic(struct workload *w)
     retention.name = (char *)(uintptr_t) "retention.bytes";
     retention.value = retention_bytes;
     m.name = name;
-    m.partitions = w->partitions[w->topics_made];
+    m.partitions = w->partitions[w->topics_created];
     m.replicas = w->replicas;
     m.config = config;
-    m.n_config = w->topics_made == HISTORY_RETAINED ? 3 : 2;
+    m.n_config = w->topics_created == HISTORY_RETAINED ? 3 : 2;
     m.timeout_ms = CALL_MS;
     const struct client_call call = {.target = CORE_ANY,
                                      .type = FRAME_CREATE_TOPIC,
                                      .timeout_ns = CALL_MS * (uint64_t)MS,
                                      .message = &m.base,
-                                     .cb = on_topic_made,
+                                     .cb = on_topic_created,
                                      .data = admin_call(w)};
     client_call(w->admin, &call);
 }
 
-static void on_end_told(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+static void on_end_offset(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
     struct admin_call *a = data;
     struct workload *w = a->workload;
@@ -91,7 +92,7 @@ static void on_end_told(void *data, int status, const uint8_t *header, size_t si
     Flotilla__ListOffsetResponse *m =
         status == 0 ? flotilla__list_offset_response__unpack(NULL, size, header) : NULL;
     if (m != NULL) {
-        history_end_told(w->history, a->topic, a->partition, a->asked_at, m->offset);
+        history_end_reported(w->history, a->topic, a->partition, a->known_end, m->offset);
         if (w->audit_client != NULL)
             w->ends[a->topic][a->partition] = m->offset;
         flotilla__list_offset_response__free_unpacked(m, NULL);
@@ -99,7 +100,8 @@ static void on_end_told(void *data, int status, const uint8_t *header, size_t si
     free(a);
 }
 
-static void ask_end(struct workload *w, struct sim_client *client, unsigned topic, unsigned partition)
+static void query_end_offset(struct workload *w, struct sim_client *client, unsigned topic,
+                             unsigned partition)
 {
     Flotilla__ListOffsetRequest m = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
     char name[16];
@@ -109,7 +111,7 @@ static void ask_end(struct workload *w, struct sim_client *client, unsigned topi
     struct admin_call *a = admin_call(w);
     a->topic = topic;
     a->partition = partition;
-    a->asked_at = history_end(w->history, topic, partition);
+    a->known_end = history_end(w->history, topic, partition);
     const struct client_call call = {.target = CORE_LEADER,
                                      .type = FRAME_LIST_OFFSET,
                                      .topic = name,
@@ -117,36 +119,36 @@ static void ask_end(struct workload *w, struct sim_client *client, unsigned topi
                                      .timeout_ns = CALL_MS * (uint64_t)MS,
                                      .message = &m.base,
                                      .needs_topic_id = true,
-                                     .cb = on_end_told,
+                                     .cb = on_end_offset,
                                      .data = a};
     client_call(client, &call);
 }
 
-void workload_ask_end(struct workload *w, unsigned topic, unsigned partition)
+void workload_query_end_offset(struct workload *w, unsigned topic, unsigned partition)
 {
-    ask_end(w, w->admin, topic, partition);
+    query_end_offset(w, w->admin, topic, partition);
 }
 
-static void on_ask_timer(struct env_timer *timer)
+static void on_admin_timer(struct env_timer *timer)
 {
-    struct workload *w = container_of(timer, struct workload, ask_timer);
+    struct workload *w = container_of(timer, struct workload, admin_timer);
     if (w->ended)
         return;
     if (workload_has_topics(w)) {
         unsigned topic = (unsigned)sim_random(w->sim, w->topics);
-        ask_end(w, w->admin, topic, (unsigned)sim_random(w->sim, w->partitions[topic]));
-    } else if (!w->making_topic && !w->holds_topics) {
-        make_topic(w);
+        query_end_offset(w, w->admin, topic, (unsigned)sim_random(w->sim, w->partitions[topic]));
+    } else if (!w->creating_topic && !w->delays_topics) {
+        create_topic(w);
     }
-    env_timer_start(w->admin->env, timer, (1 + sim_random(w->sim, 100)) * MS, on_ask_timer);
+    env_timer_start(w->admin->env, timer, (1 + sim_random(w->sim, 100)) * MS, on_admin_timer);
 }
 
 bool workload_has_topics(const struct workload *w)
 {
-    return w->topics_made == w->topics;
+    return w->topics_created == w->topics;
 }
 
-/* ---- what the nemesis asks for ---- */
+/* ---- operations for the nemesis ---- */
 
 static void on_grown(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
@@ -191,7 +193,7 @@ static void on_churned(void *data, int status, const uint8_t *header, size_t siz
     struct workload *w = a->workload;
     (void)header, (void)size, (void)maybe_applied;
     w->churning[a->slot] = false;
-    if (a->partitions == 0) { /* a deletion */
+    if (a->partitions == 0) { /* The request was a deletion. */
         if (status == 0 || status == ERR_UNKNOWN_TOPIC)
             w->churn[a->slot][0] = '\0';
         counters_add(w->history->counters, "topics_deleted", status == 0);
@@ -208,7 +210,7 @@ static void churn_create(struct workload *w, unsigned slot, struct admin_call *a
     m.name = w->churn[slot];
     m.partitions = a->partitions = 1 + (uint32_t)sim_random(w->sim, 3);
     m.replicas = 1 + (uint32_t)sim_random(w->sim, w->replicas);
-    if (w->no_pairs && m.replicas == 2)
+    if (w->avoids_two_replicas && m.replicas == 2)
         m.replicas = w->replicas;
     m.timeout_ms = CALL_MS;
     const struct client_call call = {.target = CORE_ANY,
@@ -275,7 +277,8 @@ void workload_drain(struct workload *w, uint32_t node, bool drain)
 static struct sim_producer *add_producer(struct workload *w, unsigned machine)
 {
     struct workload_machine *m = &w->machines[machine];
-    /* The first machine's kind is what most users have; the others vary. */
+    /* The first machine uses the most common settings, acks=all with idempotence. The others choose at
+     * random. */
     static const struct {
         int acks;
         bool idempotent;
@@ -293,7 +296,7 @@ static struct sim_producer *add_producer(struct workload *w, unsigned machine)
     return producer_create(m->client, w->history, &options);
 }
 
-/* Most read everything; others from an offset, a time or the end on. */
+/* Chooses a reader's start position: usually the beginning, otherwise an offset, a timestamp or the end. */
 static void choose_start(struct workload *w, struct sim_consumer_options *o)
 {
     static const char *const names[] = {"reads_from_beginning", "reads_from_offset", "reads_from_time",
@@ -336,7 +339,8 @@ struct model_options workload_kafka_options(const struct workload *w, struct sim
         .sim = w->sim, .host = host, .history = w->history, .nodes = w->nodes, .verbose = w->verbose};
 }
 
-/* One producer of each profile, and a reader on the remaining machine. */
+/* Adds the machine's Kafka client. There is one producer per profile, and the remaining machine runs a
+ * reader. */
 static void add_kafka_client(struct workload *w, unsigned machine)
 {
     struct workload_machine *m = &w->machines[machine];
@@ -395,7 +399,7 @@ static struct workload_machine *any_client(struct workload *w)
     return m->client != NULL && !m->stopped && !m->slow ? m : NULL;
 }
 
-void workload_stop_client(struct workload *w)
+void workload_freeze_client(struct workload *w)
 {
     struct workload_machine *m = any_client(w);
     if (m == NULL)
@@ -414,8 +418,8 @@ void workload_slow_client(struct workload *w)
     m->thaw_ns = sim_now_ns(w->sim) + (500 + sim_random(w->sim, 3000)) * MS;
 }
 
-/* A slow one runs a tenth of the time. */
-static void pace_machine(struct workload *w, struct workload_machine *m)
+/* Freezes or thaws a machine that has a client fault. A slow machine runs for a tenth of the time. */
+static void apply_client_fault(struct workload *w, struct workload_machine *m)
 {
     if (!m->stopped && !m->slow)
         return;
@@ -428,11 +432,11 @@ static void pace_machine(struct workload *w, struct workload_machine *m)
         m->stopped = m->slow = false;
 }
 
-void workload_calm_clients(struct workload *w)
+void workload_heal_clients(struct workload *w)
 {
     for (unsigned i = 0; i < w->machine_count; i++) {
         w->machines[i].thaw_ns = 0;
-        pace_machine(w, &w->machines[i]);
+        apply_client_fault(w, &w->machines[i]);
     }
 }
 
@@ -440,7 +444,7 @@ void workload_step(struct workload *w)
 {
     for (unsigned i = 0; i < w->machine_count && w->started; i++) {
         struct workload_machine *m = &w->machines[i];
-        pace_machine(w, m);
+        apply_client_fault(w, m);
         if (m->client == NULL && sim_now_ns(w->sim) >= m->restart_ns)
             machine_start(w, i);
         if (m->producer == NULL || !producer_is_broken(m->producer) || w->ended)
@@ -500,7 +504,7 @@ void workload_start_audit(struct workload *w)
         w->auditors[t] = consumer_create(w->audit_client, w->history, &options);
         for (unsigned p = 0; p < w->partitions[t]; p++) {
             w->ends[t][p] = -1;
-            ask_end(w, w->audit_client, t, p);
+            query_end_offset(w, w->audit_client, t, p);
         }
     }
 }
@@ -524,7 +528,7 @@ void workload_check_complete(struct workload *w)
             history_check_complete(w->history, t, p, w->ends[t][p]);
 }
 
-/* ---- the beginning ---- */
+/* ---- initialization ---- */
 
 void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes)
 {
@@ -548,5 +552,5 @@ void workload_init(struct workload *w, struct sim *sim, struct history *history,
     }
     w->admin_host = sim_host_create(sim, "admin");
     w->admin = client_create(sim, w->admin_host, nodes, client_options);
-    env_timer_start(w->admin->env, &w->ask_timer, MS, on_ask_timer);
+    env_timer_start(w->admin->env, &w->admin_timer, MS, on_admin_timer);
 }

@@ -1,5 +1,6 @@
-/* Who uses the cluster in a run: client machines that come and go, with producers and consumers, and an
- * administrator who makes the topics, asks for ends and (as the nemesis wants) changes things. */
+/* The client workload of a run. `struct workload` holds the client machines, each with a producer and a
+ * consumer, and an admin client. The admin client creates the topics, queries end offsets, and makes the
+ * changes that the nemesis requests. At the end, an audit reads every topic from its beginning. */
 #ifndef SIM_CLIENTS_WORKLOAD_H
 #define SIM_CLIENTS_WORKLOAD_H
 
@@ -13,13 +14,13 @@ enum { WORKLOAD_MACHINES = 4, WORKLOAD_CHURN = 4 };
 
 struct workload_machine {
     struct sim_host *host;
-    struct sim_client *client; /* NULL: it is down */
+    struct sim_client *client; /* NULL while the machine is down. */
     struct sim_producer *producer;
     struct sim_consumer *consumer;
-    struct model_producer *kafka_producer; /* NULL: none */
-    struct model_reader *kafka_reader;     /* NULL: none */
+    struct model_producer *kafka_producer; /* NULL if the machine runs no Kafka producer. */
+    struct model_reader *kafka_reader;     /* NULL if the machine runs no Kafka reader. */
     uint64_t restart_ns;
-    bool stopped, slow; /* until `thaw_ns` */
+    bool stopped, slow; /* Both faults last until `thaw_ns`. */
     uint64_t thaw_ns;
 };
 
@@ -28,67 +29,71 @@ struct workload {
     struct history *history;
     unsigned nodes;
     unsigned replicas;
-    /* A topic of two replicas that nobody has led yet does not outlive an emptied disk: decision 15. */
-    bool no_pairs;
-    bool holds_topics;  /* the first topics are not created yet */
-    bool recompresses;  /* some topics get a compression.type */
-    bool kafka;         /* the machines also run Kafka clients */
-    bool verbose;       /* those trace what they do */
-    size_t value_bytes; /* of most records, at most */
+    /* If true, no topic is created with two replicas. Such a topic does not survive a wiped disk if it has
+     * never had a leader (decision 15). */
+    bool avoids_two_replicas;
+    bool delays_topics; /* While true, the initial topics are not created. */
+    bool recompresses;  /* If true, some topics get a compression.type. */
+    bool kafka;         /* If true, the machines also run Kafka clients. */
+    bool verbose;       /* If true, the Kafka clients trace their actions. */
+    size_t value_bytes; /* Maximum padding of a value. A rare record is larger. */
     unsigned machine_count;
     unsigned topics;
-    unsigned partitions[HISTORY_TOPICS];     /* that exist for certain */
-    unsigned partitions_max[HISTORY_TOPICS]; /* that may exist: asked for, without an answer perhaps */
+    unsigned partitions[HISTORY_TOPICS]; /* Number of partitions that are known to exist. */
+    /* Number of partitions that may exist, including those requested without a response. */
+    unsigned partitions_max[HISTORY_TOPICS];
     struct consumer_group groups[WORKLOAD_MACHINES];
     struct workload_machine machines[WORKLOAD_MACHINES];
     struct sim_host *admin_host;
     struct sim_client *admin;
-    struct env_timer ask_timer;
-    unsigned topics_made;
-    bool making_topic;
+    struct env_timer admin_timer;
+    unsigned topics_created;
+    bool creating_topic;
     bool growing[HISTORY_TOPICS];
     unsigned next_churn;
-    char churn[WORKLOAD_CHURN][16]; /* topics of no further use; "": none */
+    char churn[WORKLOAD_CHURN][16]; /* Names of the temporary topics, or "" for a free slot. */
     bool churning[WORKLOAD_CHURN];
     bool started;
     bool ended;
     struct sim_client *audit_client;
     struct sim_consumer *auditors[HISTORY_TOPICS];
-    int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS]; /* told to the auditors; -1: not yet */
+    /* End offsets reported during the audit, or -1 while pending. */
+    int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
 };
 
-/* Starts the administrator, who makes the topics. */
+/* Initializes the workload and starts the admin client, which creates the topics. */
 void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes);
 bool workload_has_topics(const struct workload *w);
 /* Starts all client machines. */
 void workload_start(struct workload *w);
-/* Between events: machines that are down come back, broken producers are replaced. */
+/* Restarts machines that are down and replaces failed producers. Call it between events. */
 void workload_step(struct workload *w);
-/* No more new records, and no more questions. */
+/* Stops producing records and querying end offsets. */
 void workload_end(struct workload *w);
-/* Everything accepted has been reported. */
+/* Returns true if every accepted record has a delivery report and no temporary topic is being created or
+ * deleted. */
 bool workload_is_idle(const struct workload *w);
 /* Returns true if the Kafka clients have finished their work. Otherwise `why` describes one that has not. */
 bool workload_kafka_is_idle(const struct workload *w, char *why, size_t why_size);
 /* Returns the options of a Kafka client on `host`. */
 struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host);
 
-/* ---- for the nemesis ---- */
+/* ---- operations for the nemesis ---- */
 
 void workload_kill_client(struct workload *w);
 void workload_kill_machine(struct workload *w, unsigned machine);
-/* A question of the administrator. */
-void workload_ask_end(struct workload *w, unsigned topic, unsigned partition);
-void workload_stop_client(struct workload *w);
+/* Makes the admin client query the end offset of a partition. */
+void workload_query_end_offset(struct workload *w, unsigned topic, unsigned partition);
+void workload_freeze_client(struct workload *w);
 void workload_slow_client(struct workload *w);
-void workload_calm_clients(struct workload *w);
+void workload_heal_clients(struct workload *w);
 void workload_grow_topic(struct workload *w);
 void workload_churn_topic(struct workload *w);
 void workload_drain(struct workload *w, uint32_t node, bool drain);
 
-/* ---- the end ---- */
+/* ---- the audit ---- */
 
-/* Somebody new reads everything from the beginning to the end. */
+/* Starts a new client that reads every topic from its beginning to its end. */
 void workload_start_audit(struct workload *w);
 bool workload_audit_is_complete(const struct workload *w);
 void workload_check_complete(struct workload *w);

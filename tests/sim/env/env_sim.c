@@ -1,4 +1,4 @@
-/* The simulated environment's heart: virtual time, hosts and their processes. */
+/* The event loop of the simulated environment: virtual time, hosts and their processes. */
 #include "tests/sim/env/env_sim.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -6,10 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Every turn of a loop takes some time, so that a timer without delay that restarts itself cannot stop the
- * clock. */
-static const uint64_t TURN_NS = 200;
-/* A job of many syncs on a slow disk is not slow for longer: the disk may have been mended since it began. */
+/* Every loop iteration takes some virtual time. Otherwise a zero-delay timer that restarts itself would stop
+ * the clock. */
+static const uint64_t ITERATION_NS = 200;
+/* Limits the duration of a job with many syncs on a slow disk, because the disk may be healed while the job
+ * runs. */
 static const uint64_t JOB_MAX_NS = UINT64_C(10000000000);
 static const uint64_t WALL_START_MS = UINT64_C(1767225600000); /* 2026-01-01 */
 
@@ -17,7 +18,7 @@ static const struct env_ops process_ops;
 
 /* ---- hash and randomness ---- */
 
-void sim_note(struct sim *sim, uint64_t value)
+void sim_hash_add(struct sim *sim, uint64_t value)
 {
     uint64_t h = (sim->hash ^ value) * 0x9fb21c651e98df25u;
     sim->hash = h ^ (h >> 29);
@@ -30,15 +31,16 @@ static uint64_t word_at(const unsigned char *data)
     return word;
 }
 
-/* Each step can be undone, so that no byte is lost. */
+/* Mixes a word into a hash state. Each operation is invertible, so every input byte affects the result. */
 static uint64_t fold(uint64_t state, uint64_t word)
 {
     uint64_t h = (state ^ word) * UINT64_C(0x9fb21c651e98df25);
     return h << 32 | h >> 32;
 }
 
-/* Most are short: a CRC that is unrolled for long ones would push a run's own code out of the cache. */
-void sim_note_bytes(struct sim *sim, const void *data, size_t size)
+/* Most inputs are short, so this uses a small hash. An unrolled CRC would evict the code under test from the
+ * instruction cache. */
+void sim_hash_add_bytes(struct sim *sim, const void *data, size_t size)
 {
     const unsigned char *at = data;
     unsigned char rest[16] = {0};
@@ -48,8 +50,8 @@ void sim_note_bytes(struct sim *sim, const void *data, size_t size)
         odd = fold(odd, word_at(at + 8));
     }
     memcpy(rest, at, size);
-    sim_note(sim, fold(even, word_at(rest)));
-    sim_note(sim, fold(odd, word_at(rest + 8)));
+    sim_hash_add(sim, fold(even, word_at(rest)));
+    sim_hash_add(sim, fold(odd, word_at(rest + 8)));
 }
 
 uint64_t sim_hash(const struct sim *sim)
@@ -57,9 +59,9 @@ uint64_t sim_hash(const struct sim *sim)
     return sim->hash;
 }
 
-uint64_t sim_random(struct sim *sim, uint64_t bound)
+uint64_t sim_random(struct sim *sim, uint64_t limit)
 {
-    return prng_below(&sim->prng, bound);
+    return prng_below(&sim->prng, limit);
 }
 
 uint64_t sim_random_between(struct sim *sim, uint64_t min, uint64_t max)
@@ -74,21 +76,21 @@ uint64_t sim_now_ns(const struct sim *sim)
     return sim->now_ns;
 }
 
-static void turn_end(struct sim_process *p)
+static void iteration_end(struct sim_process *p)
 {
-    p->host->sim->now_ns += TURN_NS;
-    p->host->turns++;
+    p->host->sim->now_ns += ITERATION_NS;
+    p->host->iterations++;
     if (!p->dead)
         env_run_deferred(&p->env);
 }
 
-/* Tasks that the test itself has caused, or that were too many for one turn. */
+/* Runs the deferred tasks that the test itself has scheduled or that did not fit into one loop iteration. */
 static void run_deferred(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->host_count; i++) {
         struct sim_process *p = sim->hosts[i]->process;
         if (p != NULL && !p->frozen && env_has_deferred(&p->env))
-            turn_end(p);
+            iteration_end(p);
     }
 }
 
@@ -102,14 +104,14 @@ static uint64_t local_ns(const struct sim_process *p)
     return p->clock.local_ns + passed_ns;
 }
 
-/* When the process's clock will show `deadline_ns`. */
-static uint64_t true_ns(const struct sim_process *p, uint64_t deadline_ns)
+/* Returns the virtual time at which the process's clock reaches `deadline_ns`. */
+static uint64_t virtual_ns(const struct sim_process *p, uint64_t deadline_ns)
 {
     if (deadline_ns <= p->clock.local_ns)
         return p->clock.since_ns;
     uint64_t left = deadline_ns - p->clock.local_ns;
     if (left > UINT64_MAX / RATE_ONE / 2)
-        return UINT64_MAX; /* never, within a run */
+        return UINT64_MAX; /* The deadline is beyond the end of any run. */
     if (p->clock.rate != RATE_ONE)
         left = (left * RATE_ONE + p->clock.rate - 1) / p->clock.rate;
     return p->clock.since_ns + left;
@@ -124,7 +126,8 @@ static void find_soonest(struct sim *sim)
     sim->next.soonest = first;
 }
 
-/* Most turns leave the host's soonest timer as it is, or as one that is not the soonest of all. */
+/* Updates the time of a host's next timer. It searches all hosts only if the earliest timer may have changed,
+ * which is rare. */
 static void set_due(struct sim *sim, unsigned host, uint64_t due_ns)
 {
     uint64_t before_ns = sim->next.due_ns[host], first_ns = sim->next.due_ns[sim->next.soonest];
@@ -135,24 +138,24 @@ static void set_due(struct sim *sim, unsigned host, uint64_t due_ns)
         find_soonest(sim);
 }
 
-/* Looks again what the host's loop would do next. */
-static void look_at(struct sim *sim, const struct sim_host *host)
+/* Updates the cached next timer and deferred-task flag of a host. */
+static void refresh_next(struct sim *sim, const struct sim_host *host)
 {
     struct sim_process *p = host->process;
     bool runs = p != NULL && !p->frozen;
     bool has_timer = runs && p->env.timers.size > 0;
-    set_due(sim, host->index, has_timer ? true_ns(p, timer_heap_next(&p->env.timers)) : UINT64_MAX);
+    set_due(sim, host->index, has_timer ? virtual_ns(p, timer_heap_next(&p->env.timers)) : UINT64_MAX);
     sim->next.deferred |= runs && env_has_deferred(&p->env);
 }
 
-static void look_at_all(struct sim *sim)
+static void refresh_next_all(struct sim *sim)
 {
     sim->next.deferred = sim->next.stale = false;
     for (unsigned i = 0; i < sim->host_count; i++)
-        look_at(sim, sim->hosts[i]);
+        refresh_next(sim, sim->hosts[i]);
 }
 
-/* The host whose loop it ran on; NULL: none. */
+/* Runs an event. Returns the host whose loop ran it, or NULL if no process ran. */
 static struct sim_host *event_fire(struct sim *sim, struct sim_event *event)
 {
     struct sim_process *p = event->process;
@@ -164,28 +167,28 @@ static struct sim_host *event_fire(struct sim *sim, struct sim_event *event)
         queue_push(&p->held, &event->held);
         return NULL;
     }
-    sim_note(sim, sim->now_ns);
-    sim_note(sim, p == NULL ? SIM_MAX_HOSTS : p->host->index);
+    sim_hash_add(sim, sim->now_ns);
+    sim_hash_add(sim, p == NULL ? SIM_MAX_HOSTS : p->host->index);
     event->fire(event);
     if (p == NULL)
         return NULL;
-    turn_end(p);
+    iteration_end(p);
     return p->host;
 }
 
 static void timers_fire(struct sim_process *p)
 {
-    sim_note(p->host->sim, p->host->sim->now_ns);
-    sim_note(p->host->sim, p->host->index);
+    sim_hash_add(p->host->sim, p->host->sim->now_ns);
+    sim_hash_add(p->host->sim, p->host->index);
     timer_heap_run(&p->env.timers, local_ns(p));
-    turn_end(p);
+    iteration_end(p);
 }
 
-/* Lets the next thing happen, if it does by `limit_ns`. */
+/* Runs the next deferred tasks, event or timer. Returns false if nothing is due by `limit_ns`. */
 static bool step(struct sim *sim, uint64_t limit_ns)
 {
     if (sim->next.stale)
-        look_at_all(sim);
+        refresh_next_all(sim);
     if (sim->next.deferred) {
         run_deferred(sim);
         sim->next.stale = true;
@@ -205,7 +208,7 @@ static bool step(struct sim *sim, uint64_t limit_ns)
     else
         timers_fire(host->process);
     if (host != NULL)
-        look_at(sim, host);
+        refresh_next(sim, host);
     return true;
 }
 
@@ -228,7 +231,7 @@ void sim_run_for(struct sim *sim, uint64_t duration_ns)
     sim_run_until(sim, duration_ns, NULL, NULL);
 }
 
-/* ---- what a process sees ---- */
+/* ---- clocks and random numbers of a process ---- */
 
 static struct sim *sim_of(struct env *env)
 {
@@ -266,7 +269,7 @@ static void random_bytes(struct env *env, void *out, size_t size)
 
 struct sim_work {
     struct sim_event event;
-    struct queue node; /* in process->works until it has run */
+    struct queue node; /* Linked into process->works until the job has run. */
     struct sim_syncs syncs;
     struct sim_process *process;
     struct env_work *job;
@@ -289,8 +292,8 @@ static void work_done(struct sim_event *event)
     job->done(job);
 }
 
-/* The job runs as a whole at one moment; what it waited for the disk delays the end that the loop sees, and
- * its syncs until then. */
+/* Runs the entire job at one instant of virtual time. Its completion callback and the effect of its syncs are
+ * delayed by the time that it spent on disk I/O. */
 static void work_run(struct sim_event *event)
 {
     struct sim_work *w = container_of(event, struct sim_work, event);
@@ -324,8 +327,8 @@ static void work(struct env *env, struct env_work *job)
                        work_drop);
 }
 
-/* A job that has not run when the power goes may have come to any point: it runs, but nothing that it syncs
- * is. */
+/* Simulates jobs that a power loss interrupts. Each pending job runs with probability 1/2, but its syncs have
+ * no effect. */
 static void works_lose_power(struct sim_process *p)
 {
     p->losing_power = true;
@@ -336,7 +339,7 @@ static void works_lose_power(struct sim_process *p)
     }
 }
 
-/* ---- posts: here they come from the one thread that there is ---- */
+/* ---- posts (the simulator has only one thread) ---- */
 
 struct sim_post {
     struct sim_event event;
@@ -385,13 +388,13 @@ static struct sim_process *process_create(struct sim_host *host)
     queue_init(&p->listeners);
     queue_push(&host->processes, &p->node);
     host->process = p;
-    host->turns++;
+    host->iterations++;
     sim->next.stale = true;
     return p;
 }
 
-/* Of the syncs under way some are complete when the power goes, in their order; a kernel that lives completes
- * them all. */
+/* Completes the syncs in flight when a process dies. After a kill the kernel completes all of them. After a
+ * power loss only a random prefix of each job's syncs takes effect. */
 static void syncs_end(struct sim_process *p, bool power_loss)
 {
     while (!queue_empty(&p->syncing)) {
@@ -401,7 +404,7 @@ static void syncs_end(struct sim_process *p, bool power_loss)
     }
 }
 
-/* From here on nothing that belongs to the code under test is touched. */
+/* Ends a process. Afterwards the simulator accesses no memory that belongs to the code under test. */
 static void process_end(struct sim_process *p, bool silent)
 {
     p->dead = true;
@@ -422,7 +425,7 @@ static void process_end(struct sim_process *p, bool silent)
 
 static void process_free(struct sim_process *p)
 {
-    p->env.timers.size = 0; /* a timer started after the death has gone with its owner */
+    p->env.timers.size = 0; /* A timer started after the process died may already be freed. */
     env_close(&p->env);
     sim_net_free(p);
     sim_files_free(p);
@@ -470,7 +473,7 @@ static void process_destroy(struct env *env)
     sim->next.stale = true;
     while (p->open_streams > 0 || p->works_pending > 0 || env_has_deferred(env)) {
         bool more = step(sim, end_ns);
-        ASSERT(more); /* else a stream was left open */
+        ASSERT(more); /* This fails if a stream was left open. */
     }
     process_end(p, false);
 }
@@ -478,7 +481,7 @@ static void process_destroy(struct env *env)
 static uint64_t memory_bytes(struct env *env)
 {
     (void)env;
-    return 0; /* a run must not depend on the machine */
+    return 0; /* A run must not depend on the real machine. */
 }
 
 static const struct env_ops process_ops = {
@@ -532,7 +535,7 @@ const char *sim_host_name(const struct sim_host *host)
 
 uint64_t sim_host_turns(const struct sim_host *host)
 {
-    return host->turns;
+    return host->iterations;
 }
 
 uint64_t sim_host_received_bytes(const struct sim_host *host)
@@ -640,7 +643,7 @@ void sim_host_signal(struct sim_host *host, int signal)
     sim_event_schedule(host->sim, &s->event, host->sim->now_ns, host->process, signal_fire, signal_drop);
 }
 
-/* ---- the whole ---- */
+/* ---- creation and destruction ---- */
 
 struct sim *sim_create(uint64_t seed)
 {
@@ -677,6 +680,6 @@ void sim_destroy(struct sim *sim)
         host_destroy(sim->hosts[i]);
     ASSERT(queue_empty(&sim->connections));
     free(sim->events);
-    free(sim->at_once.ring);
+    free(sim->immediate.ring);
     free(sim);
 }

@@ -1,9 +1,10 @@
+/* Implements sparse file contents with copy-on-write pages. */
 #include "tests/sim/env/env_sim_content.h"
 #include "node/base/memory.h"
 #include <stdlib.h>
 #include <string.h>
 
-/* With its count a page is as large as a block of the proving ground's heap. */
+/* A page and its reference count exactly fill one block of the simulator's heap (heap.c). */
 enum { PAGE_SIZE = 2048 - sizeof(unsigned) };
 
 struct content_page {
@@ -18,8 +19,8 @@ void content_init(struct content *c)
 
 /* ---- pages ---- */
 
-/* libc's own: where compilers know that a size is at most a page's they make loops of one instruction of it,
- * which are slower. */
+/* Calls libc's memcpy. The empty asm hides the size from the compiler, which would otherwise inline a slower
+ * string instruction for sizes of at most one page. */
 static void copy(void *to, const void *from, size_t size)
 {
     __asm__("" : "+r"(size));
@@ -45,8 +46,9 @@ static struct content_page *page_ref(struct content_page *page)
     return page;
 }
 
-/* The page, there and nobody else's, for a change that leaves alone what is not in [from, to). */
-static unsigned char *page_own(struct content_page **at, size_t from, size_t to)
+/* Returns the bytes of a private copy of the page, allocating it if necessary. The caller must overwrite
+ * [from, to); the other bytes are preserved. */
+static unsigned char *page_make_private(struct content_page **at, size_t from, size_t to)
 {
     struct content_page *before = *at;
     if (before != NULL && before->references == 1)
@@ -70,7 +72,7 @@ static size_t pages_of(uint64_t size)
     return (size_t)((size + PAGE_SIZE - 1) / PAGE_SIZE);
 }
 
-/* Room for the pages of `size` bytes; the size stays. */
+/* Grows the page array to cover `size` bytes without changing the content's size. */
 static void reserve(struct content *c, uint64_t size)
 {
     size_t count = pages_of(size);
@@ -87,7 +89,7 @@ static size_t part_of_page(uint64_t position, size_t left)
     return left < in_page ? left : in_page;
 }
 
-/* ---- the whole ---- */
+/* ---- contents ---- */
 
 void content_close(struct content *c)
 {
@@ -97,11 +99,12 @@ void content_close(struct content *c)
     content_init(c);
 }
 
-/* Within one page, whose room is reserved. */
+/* Writes within a single page, which must be reserved. If `data` is NULL, it writes zeros. */
 static void put(struct content *c, const unsigned char *data, size_t size, uint64_t position)
 {
     size_t in_page = (size_t)(position % PAGE_SIZE);
-    unsigned char *into = page_own(&c->pages[position / PAGE_SIZE], in_page, in_page + size) + in_page;
+    unsigned char *into =
+        page_make_private(&c->pages[position / PAGE_SIZE], in_page, in_page + size) + in_page;
     if (data != NULL)
         copy(into, data, size);
     else
@@ -167,7 +170,7 @@ void content_resize(struct content *c, uint64_t size)
     }
     size_t in_page = (size_t)(size % PAGE_SIZE);
     if (size < c->size && in_page > 0 && c->pages[size / PAGE_SIZE] != NULL) {
-        unsigned char *bytes = page_own(&c->pages[size / PAGE_SIZE], in_page, PAGE_SIZE);
+        unsigned char *bytes = page_make_private(&c->pages[size / PAGE_SIZE], in_page, PAGE_SIZE);
         memset(bytes + in_page, 0, PAGE_SIZE - in_page);
     }
     c->size = size;

@@ -1,3 +1,4 @@
+/* Implements simulated inodes and the effect of syncs and power losses on them. */
 #include "tests/sim/env/env_sim_disk.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -8,30 +9,30 @@ enum { SECTOR_SIZE = 512 };
 
 enum dirty_kind { WRITE, EXTEND, RESIZE };
 
-/* One change of a file that was not synced. */
+/* An unsynced change to a file. */
 struct dirty {
     struct queue node;
-    uint64_t number; /* disk->last_change, then */
+    uint64_t number; /* Sequence number, taken from disk->last_change. */
     enum dirty_kind kind;
     uint64_t position;
-    uint64_t size;       /* of a write; else 0 */
-    unsigned char *data; /* of a write; NULL: it stands in the file */
+    uint64_t size;       /* Size of a write, or 0 for other kinds. */
+    unsigned char *data; /* Copy of the written bytes, or NULL while the live content still has them. */
 };
 
-/* One change of a directory that was not synced. */
+/* An unsynced change to a directory. */
 struct change {
     struct queue node;
     uint64_t number;
     struct sim_inode *directory;
     char *name;
-    struct sim_inode *inode; /* NULL: the entry is gone */
-    struct sim_inode *from;  /* of a move; else NULL */
+    struct sim_inode *inode; /* NULL if the entry was removed. */
+    struct sim_inode *from;  /* Source directory of a rename, or NULL. */
     char *from_name;
 };
 
 /* ---- entries ---- */
 
-static size_t entries_place(const struct sim_entries *entries, const char *name)
+static size_t entries_lower_bound(const struct sim_entries *entries, const char *name)
 {
     size_t low = 0;
     size_t high = entries->count;
@@ -45,39 +46,40 @@ static size_t entries_place(const struct sim_entries *entries, const char *name)
     return low;
 }
 
-static bool entries_have(const struct sim_entries *entries, size_t place, const char *name)
+static bool entries_have(const struct sim_entries *entries, size_t index, const char *name)
 {
-    return place < entries->count && strcmp(entries->items[place].name, name) == 0;
+    return index < entries->count && strcmp(entries->items[index].name, name) == 0;
 }
 
 struct sim_inode *sim_entries_find(const struct sim_entries *entries, const char *name)
 {
-    size_t place = entries_place(entries, name);
-    return entries_have(entries, place, name) ? entries->items[place].inode : NULL;
+    size_t index = entries_lower_bound(entries, name);
+    return entries_have(entries, index, name) ? entries->items[index].inode : NULL;
 }
 
 static void entries_remove(struct sim_entries *entries, const char *name)
 {
-    size_t place = entries_place(entries, name);
-    if (!entries_have(entries, place, name))
+    size_t index = entries_lower_bound(entries, name);
+    if (!entries_have(entries, index, name))
         return;
-    struct sim_entry gone = entries->items[place];
+    struct sim_entry gone = entries->items[index];
     entries->count--;
-    memmove(&entries->items[place], &entries->items[place + 1],
-            (entries->count - place) * sizeof(*entries->items));
+    memmove(&entries->items[index], &entries->items[index + 1],
+            (entries->count - index) * sizeof(*entries->items));
     free(gone.name);
     sim_inode_unref(gone.inode);
 }
 
 static void entries_set(struct sim_entries *entries, const char *name, struct sim_inode *inode)
 {
-    sim_inode_ref(inode); /* first: it may be what is replaced */
+    /* Take the reference first, because the entry being replaced may hold the same inode. */
+    sim_inode_ref(inode);
     entries_remove(entries, name);
-    size_t place = entries_place(entries, name);
+    size_t index = entries_lower_bound(entries, name);
     entries->items = memory_realloc(entries->items, (entries->count + 1) * sizeof(*entries->items));
-    memmove(&entries->items[place + 1], &entries->items[place],
-            (entries->count - place) * sizeof(*entries->items));
-    entries->items[place] = (struct sim_entry){memory_strdup(name), inode};
+    memmove(&entries->items[index + 1], &entries->items[index],
+            (entries->count - index) * sizeof(*entries->items));
+    entries->items[index] = (struct sim_entry){memory_strdup(name), inode};
     entries->count++;
 }
 
@@ -153,8 +155,8 @@ static void dirty_add(struct sim_inode *inode, enum dirty_kind kind, uint64_t po
         inode->dirty_end = position + size;
 }
 
-/* The file is about to change from `begin` on, up to `end`: what was written there gets a copy of its own.
- * Hardly anything is: files grow at their end. */
+/* Copies the data of the dirty writes that overlap [begin, end) before that range changes. This is rarely
+ * needed, because files mostly grow at the end. */
 static void dirty_detach(struct sim_inode *inode, uint64_t begin, uint64_t end)
 {
     if (begin >= inode->dirty_end)
@@ -168,7 +170,7 @@ static void dirty_detach(struct sim_inode *inode, uint64_t begin, uint64_t end)
     }
 }
 
-/* Accounts for a new size of the file. */
+/* Accounts for a file's new size. Returns 0, or ERR_NO_SPACE if the disk is full. */
 static int take_space(struct sim_inode *inode, uint64_t new_size)
 {
     struct sim_disk *disk = inode->disk;
@@ -188,8 +190,8 @@ int sim_inode_write(struct sim_inode *inode, const void *data, size_t size, uint
     dirty_detach(inode, position, end);
     content_write(&inode->live, data, size, position);
     dirty_add(inode, WRITE, position, size);
-    sim_note(inode->disk->sim, position);
-    sim_note_bytes(inode->disk->sim, data, size);
+    sim_hash_add(inode->disk->sim, position);
+    sim_hash_add_bytes(inode->disk->sim, data, size);
     return 0;
 }
 
@@ -224,7 +226,8 @@ static void dirty_write(struct sim_inode *inode, const struct dirty *d, uint64_t
         content_transfer(&inode->durable, &inode->live, (size_t)size, d->position + from);
 }
 
-/* `shared`: all of the file is about to be durable as it stands. */
+/* Applies a change to the durable content. `shared` means that the entire live content is about to become
+ * durable, so its pages can be shared instead of copied. */
 static void dirty_apply(struct sim_inode *inode, const struct dirty *d, bool shared)
 {
     if (d->kind == RESIZE)
@@ -237,7 +240,7 @@ static void dirty_apply(struct sim_inode *inode, const struct dirty *d, bool sha
         content_resize(&inode->durable, d->position);
 }
 
-/* Some of the sectors that the write touches. */
+/* Applies a random subset of the sectors of a write. */
 static void dirty_apply_torn(struct sim_inode *inode, const struct dirty *d)
 {
     for (uint64_t at = 0; at < d->size;) {
@@ -281,20 +284,20 @@ static bool is_undone(const struct sim_disk *disk, uint64_t number)
 
 void sim_inode_sync_torn(struct sim_inode *inode)
 {
-    enum { WHOLE, NOTHING, TORN, FATES };
+    enum { INTACT, LOST, TORN, OUTCOMES };
     QUEUE_FOREACH (node, &inode->dirty) {
         const struct dirty *d = QUEUE_ENTRY(node, struct dirty, node);
-        uint64_t fate = is_undone(inode->disk, d->number) ? NOTHING : sim_random(inode->disk->sim, FATES);
-        if (fate == WHOLE)
+        uint64_t outcome = is_undone(inode->disk, d->number) ? LOST : sim_random(inode->disk->sim, OUTCOMES);
+        if (outcome == INTACT)
             dirty_apply(inode, d, false);
-        else if (fate == TORN && d->kind == WRITE)
+        else if (outcome == TORN && d->kind == WRITE)
             dirty_apply_torn(inode, d);
     }
     inode->diverged = true;
     dirty_clear(inode);
 }
 
-void sim_inode_damage(struct sim_inode *inode, const void *data, size_t size, uint64_t position)
+void sim_inode_corrupt(struct sim_inode *inode, const void *data, size_t size, uint64_t position)
 {
     dirty_detach(inode, position, position + size);
     content_write(&inode->live, data, size, position);
@@ -369,7 +372,7 @@ void sim_dir_make_durable(struct sim_inode *directory, uint64_t change)
     }
 }
 
-/* ---- the whole ---- */
+/* ---- disks ---- */
 
 struct sim_disk *sim_disk_create(struct sim *sim)
 {
@@ -402,7 +405,8 @@ void sim_disk_destroy(struct sim_disk *disk)
     free(disk);
 }
 
-/* From the root down, everything that durable entries still lead to: live becomes what is durable. */
+/* Recursively resets the live state of an inode and its durable descendants to their state after a power
+ * loss. */
 static void restore(struct sim_inode *inode)
 {
     if (!inode->directory) {
@@ -469,7 +473,7 @@ void sim_disk_fail_reads(struct sim_host *host, unsigned per_million)
 
 void sim_disk_rot_reads(struct sim_host *host, unsigned per_million)
 {
-    host->disk->rotting_reads = per_million;
+    host->disk->corrupt_reads = per_million;
 }
 
 void sim_disk_wipe(struct sim_host *host)
@@ -520,5 +524,5 @@ void sim_disk_thin(struct sim_host *host, bool is_thin)
 
 uint64_t sim_disk_forgotten_bytes(const struct sim_host *host)
 {
-    return host->disk->forgotten_bytes;
+    return host->disk->evicted_bytes;
 }

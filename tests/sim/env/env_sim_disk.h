@@ -1,10 +1,10 @@
-/* The simulated file system: a tree of inodes, each in two states, what processes see and what a power loss
- * would leave.
+/* The simulated file system. `struct sim_disk` is a tree of inodes. Each inode has a live state, which
+ * processes see, and a durable state, which survives a power loss.
  *
- *   write, truncate, allocate --> live           sync: the dirty list is applied to durable
- *                             \-> dirty list     power loss: parts of the dirty list are, and live = durable
- *
- * and likewise for the entries of directories, where the list of changes is one per disk. */
+ * A write, truncation or allocation changes the live state and is added to the inode's dirty list. A sync
+ * applies the dirty list to the durable state. A power loss applies random parts of the list and then resets
+ * the live state to the durable one. Directory entries work in the same way, with one list of changes per
+ * disk. */
 #ifndef SIM_ENV_ENV_SIM_DISK_H
 #define SIM_ENV_ENV_SIM_DISK_H
 
@@ -16,50 +16,51 @@ struct sim_inode;
 
 struct sim_entry {
     char *name;
-    struct sim_inode *inode; /* one reference */
+    struct sim_inode *inode; /* The entry holds one reference. */
 };
 
 struct sim_entries {
-    struct sim_entry *items; /* by name */
+    struct sim_entry *items; /* Sorted by name. */
     size_t count;
 };
 
 struct sim_inode {
     struct sim_disk *disk;
-    unsigned references; /* by entries, open files and changes not yet durable */
+    unsigned references; /* Held by directory entries, open files and unsynced changes. */
     bool directory;
     bool locked;
-    bool diverged; /* a sync has failed or lied: without anything dirty, durable differs from live */
+    /* True after a failed sync: `durable` may differ from `live` although nothing is dirty. */
+    bool diverged;
 
-    struct content live; /* of a file */
+    struct content live; /* The two states of a regular file. */
     struct content durable;
-    struct queue dirty; /* struct dirty, oldest first */
-    uint64_t dirty_end; /* none of them has written further */
+    struct queue dirty; /* List of struct dirty, oldest first. */
+    uint64_t dirty_end; /* No dirty write extends beyond this position. */
 
-    struct sim_entries live_entries; /* of a directory */
+    struct sim_entries live_entries; /* The two states of a directory. */
     struct sim_entries durable_entries;
 };
 
 struct sim_disk {
     struct sim *sim;
     struct sim_inode *root;
-    struct queue changes; /* struct change: of entries, oldest first */
-    uint64_t last_change; /* of content or entries, counted */
+    struct queue changes; /* List of struct change: unsynced directory changes, oldest first. */
+    uint64_t last_change; /* Sequence number of the newest change to a file or directory. */
     struct sim_range {
         uint64_t from, to;
     } * undone;
     unsigned undone_count;
     uint64_t capacity;
     bool is_thin;
-    uint64_t forgotten_bytes;
-    uint64_t used; /* the live sizes of all files */
+    uint64_t evicted_bytes;
+    uint64_t used; /* Total live size of all files, in bytes. */
     uint64_t sync_min_ns;
     uint64_t sync_max_ns;
     uint64_t read_ns;
-    unsigned failing_syncs; /* per million */
+    unsigned failing_syncs; /* This and the following rates are per million operations. */
     unsigned failing_writes;
     unsigned failing_reads;
-    unsigned rotting_reads;
+    unsigned corrupt_reads;
 };
 
 struct sim_inode *sim_inode_create(struct sim_disk *disk, bool directory);
@@ -67,23 +68,23 @@ struct sim_inode *sim_inode_ref(struct sim_inode *inode);
 void sim_inode_unref(struct sim_inode *inode);
 struct sim_inode *sim_entries_find(const struct sim_entries *entries, const char *name);
 
-/* Content. The first three give ERR_NO_SPACE when the disk is full. */
+/* These modify a file's live content. They return 0, or ERR_NO_SPACE if the disk is full. */
 int sim_inode_write(struct sim_inode *inode, const void *data, size_t size, uint64_t position);
 int sim_inode_allocate(struct sim_inode *inode, uint64_t end);
 int sim_inode_truncate(struct sim_inode *inode, uint64_t size);
-/* The changes up to this one. */
+/* Makes the file's changes durable up to sequence number `change`. */
 void sim_inode_sync(struct sim_inode *inode, uint64_t change);
-/* The dirty list is applied in parts and forgotten: power loss, or a sync that failed. */
+/* Applies random parts of the dirty list and discards the rest, as a power loss or a failed sync does. */
 void sim_inode_sync_torn(struct sim_inode *inode);
-/* Other bytes stand there from now on, after a power loss too, though nobody has written them. */
-void sim_inode_damage(struct sim_inode *inode, const void *data, size_t size, uint64_t position);
+/* Overwrites bytes in both the live and the durable content, without a write by any process. */
+void sim_inode_corrupt(struct sim_inode *inode, const void *data, size_t size, uint64_t position);
 
-/* Entries. `inode` NULL: none any more. */
+/* Sets a directory entry, or removes it if `inode` is NULL. */
 void sim_dir_set(struct sim_inode *directory, const char *name, struct sim_inode *inode);
 void sim_dir_move(struct sim_inode *from, const char *from_name, struct sim_inode *to, const char *to_name);
 void sim_dir_make_durable(struct sim_inode *directory, uint64_t change);
 
-/* Changes after `from` up to `to` are dropped at the power loss that is about to come. */
+/* Marks the changes with sequence numbers in (from, to] to be dropped by the imminent power loss. */
 void sim_disk_undo(struct sim_disk *disk, uint64_t from, uint64_t to);
 
 bool sim_disk_fails(struct sim_disk *disk, unsigned per_million);

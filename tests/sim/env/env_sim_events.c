@@ -1,9 +1,9 @@
-/* What will happen in the simulated environment, in the order of its virtual time. */
+/* The event queue of the simulated environment, ordered by virtual time and then by scheduling order. */
 #include "node/base/memory.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 
-/* Without branches: which of two is the sooner nobody can predict. */
+/* Returns true if `a` is due before `b`. It avoids branches, because the CPU cannot predict the result. */
 static bool before(const struct sim_due *a, const struct sim_due *b)
 {
     bool same = a->at_ns == b->at_ns, sooner = a->at_ns < b->at_ns, older = a->sequence < b->sequence;
@@ -44,28 +44,29 @@ static struct sim_event *heap_pop(struct sim *sim)
 
 static void ring_grow(struct sim *sim)
 {
-    size_t capacity = sim->at_once.capacity == 0 ? 256 : 2 * sim->at_once.capacity;
+    size_t capacity = sim->immediate.capacity == 0 ? 256 : 2 * sim->immediate.capacity;
     struct sim_due *ring = memory_alloc(capacity * sizeof(*ring));
-    for (size_t i = 0; i < sim->at_once.count; i++)
-        ring[i] = sim->at_once.ring[(sim->at_once.first + i) % sim->at_once.capacity];
-    free(sim->at_once.ring);
-    sim->at_once.ring = ring;
-    sim->at_once.first = 0;
-    sim->at_once.capacity = capacity;
+    for (size_t i = 0; i < sim->immediate.count; i++)
+        ring[i] = sim->immediate.ring[(sim->immediate.first + i) % sim->immediate.capacity];
+    free(sim->immediate.ring);
+    sim->immediate.ring = ring;
+    sim->immediate.first = 0;
+    sim->immediate.capacity = capacity;
 }
 
 static void ring_push(struct sim *sim, struct sim_due due)
 {
-    if (sim->at_once.count == sim->at_once.capacity)
+    if (sim->immediate.count == sim->immediate.capacity)
         ring_grow(sim);
-    sim->at_once.ring[(sim->at_once.first + sim->at_once.count++) & (sim->at_once.capacity - 1)] = due;
+    sim->immediate.ring[(sim->immediate.first + sim->immediate.count++) & (sim->immediate.capacity - 1)] =
+        due;
 }
 
 static struct sim_event *ring_pop(struct sim *sim)
 {
-    struct sim_event *first = sim->at_once.ring[sim->at_once.first].event;
-    sim->at_once.first = (sim->at_once.first + 1) & (sim->at_once.capacity - 1);
-    sim->at_once.count--;
+    struct sim_event *first = sim->immediate.ring[sim->immediate.first].event;
+    sim->immediate.first = (sim->immediate.first + 1) & (sim->immediate.capacity - 1);
+    sim->immediate.count--;
     return first;
 }
 
@@ -84,14 +85,14 @@ void sim_event_schedule(struct sim *sim, struct sim_event *event, uint64_t at_ns
 
 static bool ring_is_next(const struct sim *sim)
 {
-    return sim->at_once.count > 0 &&
-           (sim->event_count == 0 || before(&sim->at_once.ring[sim->at_once.first], &sim->events[0]));
+    return sim->immediate.count > 0 &&
+           (sim->event_count == 0 || before(&sim->immediate.ring[sim->immediate.first], &sim->events[0]));
 }
 
 uint64_t sim_event_next_ns(const struct sim *sim)
 {
     if (ring_is_next(sim))
-        return sim->at_once.ring[sim->at_once.first].at_ns;
+        return sim->immediate.ring[sim->immediate.first].at_ns;
     return sim->event_count > 0 ? sim->events[0].at_ns : UINT64_MAX;
 }
 

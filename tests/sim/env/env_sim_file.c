@@ -7,14 +7,15 @@
 
 enum { NAME_SIZE = 256 };
 
-/* Where a path leads: an entry of a directory, which may not exist. */
-struct place {
-    struct sim_inode *directory; /* NULL: the path is "/" */
+/* The result of a path lookup: a directory entry, which may not exist. */
+struct lookup {
+    struct sim_inode *directory; /* NULL if the path is "/". */
     char name[NAME_SIZE];
-    struct sim_inode *inode; /* NULL: no such entry */
+    struct sim_inode *inode; /* NULL if the entry does not exist. */
 };
 
-/* Copies the next component, leaving out "." and empty ones; NULL at the end. */
+/* Copies the next path component to `name`, skipping "." and empty components. Returns the rest of the path,
+ * or NULL if no component is left. */
 static const char *next_component(const char *path, char name[NAME_SIZE])
 {
     for (;;) {
@@ -31,43 +32,43 @@ static const char *next_component(const char *path, char name[NAME_SIZE])
     }
 }
 
-static int locate(struct sim_disk *disk, const char *path, struct place *place)
+static int locate(struct sim_disk *disk, const char *path, struct lookup *lookup)
 {
     char name[NAME_SIZE];
-    *place = (struct place){.inode = disk->root};
+    *lookup = (struct lookup){.inode = disk->root};
     while ((path = next_component(path, name)) != NULL) {
-        if (place->inode == NULL)
+        if (lookup->inode == NULL)
             return ERR_NOT_FOUND;
-        if (!place->inode->directory)
+        if (!lookup->inode->directory)
             return ERR_INVALID_ARGUMENT;
-        place->directory = place->inode;
-        memcpy(place->name, name, sizeof(name));
-        place->inode = sim_entries_find(&place->directory->live_entries, name);
+        lookup->directory = lookup->inode;
+        memcpy(lookup->name, name, sizeof(name));
+        lookup->inode = sim_entries_find(&lookup->directory->live_entries, name);
     }
     return 0;
 }
 
-static int locate_existing(struct env *env, const char *path, struct place *place)
+static int locate_existing(struct env *env, const char *path, struct lookup *lookup)
 {
     struct sim_process *p = sim_process_of(env);
     if (p->dead)
         return ERR_CLOSED;
-    int rv = locate(p->host->disk, path, place);
+    int rv = locate(p->host->disk, path, lookup);
     if (rv != 0)
         return rv;
-    return place->inode == NULL ? ERR_NOT_FOUND : 0;
+    return lookup->inode == NULL ? ERR_NOT_FOUND : 0;
 }
 
 /* ---- open files ---- */
 
 struct sim_file {
     struct env_file base;
-    struct queue node; /* in process->files */
+    struct queue node; /* Linked into process->files. */
     struct sim_process *process;
-    struct sim_inode *inode; /* NULL once the process is dead */
+    struct sim_inode *inode; /* NULL once the process is dead. */
     bool writable;
     bool holds_lock;
-    bool reads_right; /* whatever the disk's wrong bits */
+    bool is_evicted; /* True once the file is evicted from the cache, which ends corrupt reads. */
 };
 
 unsigned sim_host_open_files(struct sim_host *host)
@@ -102,7 +103,7 @@ static void file_close(struct env_file *file)
 {
     struct sim_file *f = file_of(file);
     if (f->process->dead)
-        return; /* freed with the process */
+        return; /* The file is freed with the process. */
     file_release(f);
     queue_remove(&f->node);
     free(f);
@@ -117,7 +118,7 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
         return ERR_IO;
     f->process->job_cost_ns += disk_of(f)->read_ns + size / 4;
     size_t n = content_read(&f->inode->live, data, size, position);
-    if (n > 0 && !f->reads_right && sim_disk_fails(disk_of(f), disk_of(f)->rotting_reads))
+    if (n > 0 && !f->is_evicted && sim_disk_fails(disk_of(f), disk_of(f)->corrupt_reads))
         ((unsigned char *)data)[sim_random(disk_of(f)->sim, n)] ^= 1;
     return (ssize_t)n;
 }
@@ -145,7 +146,7 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
     return rv;
 }
 
-/* What a sync of the process does: 0, or the error that it gives instead. */
+/* Adds the latency of a sync to the current job. Returns 0, or ERR_IO if the sync must fail. */
 static int sync_begin(struct sim_process *p)
 {
     struct sim_disk *disk = p->host->disk;
@@ -210,7 +211,8 @@ static int file_sync(struct env_file *file)
         rv = ERR_NO_SPACE;
     if (rv == 0)
         sync_inode(f->process, f->inode);
-    else if (!f->process->losing_power) /* then all that is dirty is torn in a moment anyway */
+    /* During a power loss, all dirty data is about to be torn anyway. */
+    else if (!f->process->losing_power)
         sim_inode_sync_torn(f->inode);
     return rv;
 }
@@ -258,21 +260,21 @@ static bool file_is_cached(struct env_file *file, uint64_t position, size_t size
     return position % 3 == 1;
 }
 
-static void file_forget(struct env_file *file, uint64_t position, uint64_t size)
+static void file_evict(struct env_file *file, uint64_t position, uint64_t size)
 {
     struct sim_file *f = file_of(file);
     if (f->inode == NULL)
         return;
-    disk_of(f)->forgotten_bytes += size;
+    disk_of(f)->evicted_bytes += size;
     if (position == 0 && size == ENV_TO_THE_END)
-        f->reads_right = true;
+        f->is_evicted = true;
 }
 
 static const struct env_file_ops file_ops = {
     .close = file_close,
     .read = file_read,
     .is_cached = file_is_cached,
-    .drop_cache = file_forget,
+    .drop_cache = file_evict,
     .write = file_write,
     .sync = file_sync,
     .allocate = file_allocate,
@@ -281,37 +283,38 @@ static const struct env_file_ops file_ops = {
     .lock = file_lock,
 };
 
-/* Checks the flags against what is at `place`, and creates the file where that is asked for. */
-static int file_prepare(struct sim_disk *disk, struct place *place, int flags)
+/* Checks the open flags against the lookup result, and creates or truncates the file if they request it.
+ * Returns 0 or an error. */
+static int file_prepare(struct sim_disk *disk, struct lookup *lookup, int flags)
 {
-    if (place->inode == NULL) {
+    if (lookup->inode == NULL) {
         if ((flags & ENV_CREATE) == 0)
             return ERR_NOT_FOUND;
-        place->inode = sim_inode_create(disk, false);
-        sim_dir_set(place->directory, place->name, place->inode);
-        sim_inode_unref(place->inode); /* the entry has it now */
+        lookup->inode = sim_inode_create(disk, false);
+        sim_dir_set(lookup->directory, lookup->name, lookup->inode);
+        sim_inode_unref(lookup->inode); /* The directory entry now holds the reference. */
         return 0;
     }
     if ((flags & ENV_EXCLUSIVE) != 0)
         return ERR_EXISTS;
-    if (place->inode->directory)
+    if (lookup->inode->directory)
         return ERR_INVALID_ARGUMENT;
-    return (flags & ENV_TRUNCATE) != 0 ? sim_inode_truncate(place->inode, 0) : 0;
+    return (flags & ENV_TRUNCATE) != 0 ? sim_inode_truncate(lookup->inode, 0) : 0;
 }
 
 int sim_file_open(struct env *env, const char *path, int flags, struct env_file **file)
 {
     struct sim_process *p = sim_process_of(env);
-    struct place place;
-    int rv = p->dead ? ERR_CLOSED : locate(p->host->disk, path, &place);
+    struct lookup lookup;
+    int rv = p->dead ? ERR_CLOSED : locate(p->host->disk, path, &lookup);
     if (rv == 0)
-        rv = file_prepare(p->host->disk, &place, flags);
+        rv = file_prepare(p->host->disk, &lookup, flags);
     if (rv != 0)
         return rv;
     struct sim_file *f = memory_zalloc(sizeof(*f));
     f->base.ops = &file_ops;
     f->process = p;
-    f->inode = sim_inode_ref(place.inode);
+    f->inode = sim_inode_ref(lookup.inode);
     f->writable = (flags & ENV_WRITE) != 0;
     queue_push(&p->files, &f->node);
     *file = &f->base;
@@ -337,46 +340,47 @@ void sim_files_free(struct sim_process *process)
 
 int sim_dir_create(struct env *env, const char *path)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
     if (rv == 0)
-        return place.inode->directory ? 0 : ERR_EXISTS;
+        return lookup.inode->directory ? 0 : ERR_EXISTS;
     if (rv != ERR_NOT_FOUND)
         return rv;
-    rv = locate(sim_process_of(env)->host->disk, path, &place);
+    rv = locate(sim_process_of(env)->host->disk, path, &lookup);
     if (rv != 0)
-        return rv; /* the parent is missing */
-    struct sim_inode *directory = sim_inode_create(place.directory->disk, true);
-    sim_dir_set(place.directory, place.name, directory);
+        return rv; /* The parent directory is missing. */
+    struct sim_inode *directory = sim_inode_create(lookup.directory->disk, true);
+    sim_dir_set(lookup.directory, lookup.name, directory);
     sim_inode_unref(directory);
     return 0;
 }
 
 int sim_dir_sync(struct env *env, const char *path)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
-    if (rv == 0 && !place.inode->directory)
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
+    if (rv == 0 && !lookup.inode->directory)
         rv = ERR_INVALID_ARGUMENT;
     if (rv == 0)
         rv = sync_begin(sim_process_of(env));
     if (rv == 0)
-        sync_inode(sim_process_of(env), place.inode);
+        sync_inode(sim_process_of(env), lookup.inode);
     return rv;
 }
 
 int sim_dir_list(struct env *env, const char *path, void (*each)(void *data, const char *name), void *data)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
-    if (rv == 0 && !place.inode->directory)
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
+    if (rv == 0 && !lookup.inode->directory)
         rv = ERR_INVALID_ARGUMENT;
     if (rv != 0)
         return rv;
-    size_t n = place.inode->live_entries.count;
-    char **names = memory_alloc(n * sizeof(*names)); /* `each` may change the directory */
+    size_t n = lookup.inode->live_entries.count;
+    /* The names are copied because `each` may change the directory. */
+    char **names = memory_alloc(n * sizeof(*names));
     for (size_t i = 0; i < n; i++)
-        names[i] = memory_strdup(place.inode->live_entries.items[i].name);
+        names[i] = memory_strdup(lookup.inode->live_entries.items[i].name);
     for (size_t i = 0; i < n; i++) {
         each(data, names[i]);
         free(names[i]);
@@ -387,8 +391,8 @@ int sim_dir_list(struct env *env, const char *path, void (*each)(void *data, con
 
 int sim_rename(struct env *env, const char *from, const char *to)
 {
-    struct place source;
-    struct place target;
+    struct lookup source;
+    struct lookup target;
     int rv = locate_existing(env, from, &source);
     if (rv == 0)
         rv = locate(sim_process_of(env)->host->disk, to, &target);
@@ -406,13 +410,13 @@ int sim_rename(struct env *env, const char *from, const char *to)
 
 int sim_remove(struct env *env, const char *path)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
     if (rv != 0)
         return rv;
-    if (place.inode->directory)
+    if (lookup.inode->directory)
         return ERR_INVALID_ARGUMENT;
-    sim_dir_set(place.directory, place.name, NULL);
+    sim_dir_set(lookup.directory, lookup.name, NULL);
     return 0;
 }
 
@@ -430,22 +434,22 @@ static void remove_below(struct sim_inode *directory)
 
 int sim_dir_remove(struct env *env, const char *path)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
     if (rv != 0)
         return rv;
-    if (place.directory == NULL)
+    if (lookup.directory == NULL)
         return ERR_INVALID_ARGUMENT;
-    if (place.inode->directory)
-        remove_below(place.inode);
-    sim_dir_set(place.directory, place.name, NULL);
+    if (lookup.inode->directory)
+        remove_below(lookup.inode);
+    sim_dir_set(lookup.directory, lookup.name, NULL);
     return 0;
 }
 
 int sim_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage)
 {
-    struct place place;
-    int rv = locate_existing(env, path, &place);
+    struct lookup lookup;
+    int rv = locate_existing(env, path, &lookup);
     if (rv != 0)
         return rv;
     const struct sim_disk *disk = sim_process_of(env)->host->disk;
@@ -454,7 +458,7 @@ int sim_disk_usage(struct env *env, const char *path, struct env_disk_usage *usa
     return 0;
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 enum { SECTOR = 512, SECTORS_MAX = 8 };
 
@@ -463,38 +467,39 @@ static void flip_bit(struct sim_inode *inode, uint64_t position)
     unsigned char byte;
     content_read(&inode->live, &byte, 1, position);
     byte = (unsigned char)(byte ^ (1u << sim_random(inode->disk->sim, 8)));
-    sim_inode_damage(inode, &byte, 1, position);
+    sim_inode_corrupt(inode, &byte, 1, position);
 }
 
-/* Whole sectors from `position` on become zeros, or what stands elsewhere in the file. */
-static void replace_sectors(struct sim_inode *inode, uint64_t position, bool by_others)
+/* Replaces a few sectors, starting with the one at `position`, with zeros or with other sectors of the
+ * file. */
+static void replace_sectors(struct sim_inode *inode, uint64_t position, bool misdirected)
 {
     unsigned char sectors[SECTOR * SECTORS_MAX] = {0};
     size_t size = SECTOR * (1 + sim_random(inode->disk->sim, SECTORS_MAX));
     position -= position % SECTOR;
     if (size > inode->live.size - position)
         size = (size_t)(inode->live.size - position);
-    if (by_others)
+    if (misdirected)
         content_read(&inode->live, sectors, size,
                      sim_random(inode->disk->sim, inode->live.size - size + 1) / SECTOR * SECTOR);
-    sim_inode_damage(inode, sectors, size, position);
+    sim_inode_corrupt(inode, sectors, size, position);
 }
 
-int sim_disk_damage(struct sim_host *host, const char *path, uint64_t position, enum sim_damage damage)
+int sim_disk_damage(struct sim_host *host, const char *path, uint64_t position, enum sim_damage corruption)
 {
-    struct place place;
-    int rv = locate(host->disk, path, &place);
-    if (rv != 0 || place.inode == NULL)
+    struct lookup lookup;
+    int rv = locate(host->disk, path, &lookup);
+    if (rv != 0 || lookup.inode == NULL)
         return ERR_NOT_FOUND;
-    if (position >= place.inode->live.size)
+    if (position >= lookup.inode->live.size)
         return ERR_INVALID_ARGUMENT;
-    if (damage == SIM_FLIPPED_BIT) {
-        flip_bit(place.inode, position);
-    } else if (damage == SIM_CUT_FILE) {
-        rv = sim_inode_truncate(place.inode, position);
-        sim_inode_sync(place.inode, UINT64_MAX);
+    if (corruption == SIM_FLIPPED_BIT) {
+        flip_bit(lookup.inode, position);
+    } else if (corruption == SIM_CUT_FILE) {
+        rv = sim_inode_truncate(lookup.inode, position);
+        sim_inode_sync(lookup.inode, UINT64_MAX);
     } else {
-        replace_sectors(place.inode, position, damage == SIM_MISDIRECTED_WRITE);
+        replace_sectors(lookup.inode, position, corruption == SIM_MISDIRECTED_WRITE);
     }
     return rv;
 }

@@ -1,4 +1,4 @@
-/* Inside of the simulated environment, shared by the env_sim_*.c files. */
+/* Internal types and functions shared by the env_sim*.c files. */
 #ifndef SIM_ENV_ENV_SIM_INTERNAL_H
 #define SIM_ENV_ENV_SIM_INTERNAL_H
 
@@ -12,22 +12,23 @@ struct sim_process;
 
 /* ---- events (env_sim_events.c) ---- */
 
-/* Something that will happen at a virtual moment. Embedded in what it is about. */
+/* An event scheduled for a point in virtual time. It is embedded in the object that it concerns, and all its
+ * fields are private. */
 struct sim_event {
-    struct sim_process *process; /* private from here; whose loop it runs on; NULL: the network's own */
+    struct sim_process *process; /* The process that runs the event, or NULL for a network event. */
     void (*fire)(struct sim_event *event);
-    void (*drop)(struct sim_event *event); /* instead of `fire`, when the process is dead */
-    struct queue held;                     /* while the process is frozen */
+    void (*drop)(struct sim_event *event); /* Called instead of `fire` if the process is dead. */
+    struct queue held;                     /* Linked into process->held while the process is frozen. */
 };
 
 void sim_event_schedule(struct sim *sim, struct sim_event *event, uint64_t at_ns, struct sim_process *process,
                         void (*fire)(struct sim_event *event), void (*drop)(struct sim_event *event));
-/* When the next one is due; UINT64_MAX: there is none. */
+/* Returns the time of the next event, or UINT64_MAX if there is none. */
 uint64_t sim_event_next_ns(const struct sim *sim);
-/* Takes out the next one; there must be one. */
+/* Removes and returns the next event. The queue must not be empty. */
 struct sim_event *sim_event_pop(struct sim *sim);
 
-/* An event and its place in time; whole in the heap, which then need not look at the event. */
+/* An entry of the event queue. It holds the sort key, so comparisons do not dereference the event. */
 struct sim_due {
     uint64_t at_ns;
     uint64_t sequence;
@@ -38,35 +39,36 @@ struct sim {
     struct prng prng;
     uint64_t now_ns;
     uint64_t hash;
-    struct sim_due *events; /* a binary heap by (at_ns, sequence) */
+    struct sim_due *events; /* A binary heap ordered by (at_ns, sequence). */
     size_t event_count;
     size_t event_capacity;
-    struct { /* those that were scheduled for the very moment: in order as they came, so they need no heap */
+    struct { /* Events scheduled for the current instant. They arrive in order, so a FIFO suffices. */
         struct sim_due *ring;
         size_t first;
         size_t count;
-        size_t capacity; /* a power of two */
-    } at_once;
+        size_t capacity; /* Always a power of two. */
+    } immediate;
     uint64_t next_sequence;
     struct sim_host *hosts[SIM_MAX_HOSTS];
     unsigned host_count;
-    struct { /* what the loops would do next, as it was when each of them ran last */
-        uint64_t due_ns[SIM_MAX_HOSTS]; /* the moment of its soonest timer; UINT64_MAX: there is none, or no
-                                           loop */
-        unsigned soonest; /* the host whose is the soonest, the first of several; any one without a timer */
-        bool deferred;    /* somebody has tasks */
-        bool stale;       /* somebody was changed from outside */
+    struct { /* A cache of each host's pending work, updated whenever the host runs. */
+        /* Time of each host's next timer, or UINT64_MAX if it has none or is not running. */
+        uint64_t due_ns[SIM_MAX_HOSTS];
+        /* Index of the first host with the earliest timer. It is arbitrary if there are no timers. */
+        unsigned soonest;
+        bool deferred; /* True if some process has deferred tasks. */
+        bool stale;    /* True if a host was changed from outside its loop, which invalidates the cache. */
     } next;
-    bool cut[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* [from][to] */
+    bool cut[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* cut[from][to] is true if that direction is blocked. */
     uint64_t latency_min_ns;
     uint64_t latency_max_ns;
-    struct queue connections; /* struct sim_connection */
+    struct queue connections; /* List of struct sim_connection. */
 };
 
-/* Folds a value, or bytes, into the event hash. */
-void sim_note(struct sim *sim, uint64_t value);
-void sim_note_bytes(struct sim *sim, const void *data, size_t size);
-/* Uniform in [min, max]. */
+/* These mix a value or a byte range into the event hash. */
+void sim_hash_add(struct sim *sim, uint64_t value);
+void sim_hash_add_bytes(struct sim *sim, const void *data, size_t size);
+/* Returns a uniformly distributed number in [min, max]. */
 uint64_t sim_random_between(struct sim *sim, uint64_t min, uint64_t max);
 
 /* ---- hosts and processes ---- */
@@ -83,14 +85,14 @@ struct sim_host {
     struct sim *sim;
     char *name;
     unsigned index;
-    struct sim_process *process; /* NULL: none runs */
-    struct queue processes;      /* all that ever ran: the dead ones stay until the end */
+    struct sim_process *process; /* The running process, or NULL. */
+    struct queue processes;      /* All processes ever started. Dead ones are kept until sim_destroy. */
     struct sim_disk *disk;
     int64_t wall_step_ms;
     int32_t drift_ppm;
-    uint64_t turns;
+    uint64_t iterations;
     uint64_t received_bytes;
-    uint16_t next_port; /* for listeners without one, and the near ends of connections */
+    uint16_t next_port; /* Next ephemeral port, for outgoing connections and listeners on port 0. */
 };
 
 struct sim_process {
@@ -98,27 +100,28 @@ struct sim_process {
     bool dead;
     bool frozen;
     bool stopping;
-    struct queue node; /* in host->processes */
+    struct queue node; /* Linked into host->processes. */
     struct sim_host *host;
     struct prng prng;
-    struct { /* local time is `local_ns` + (now - `since_ns`) x `rate` / a million */
+    struct { /* The process's time is local_ns + (now - since_ns) * rate / 1000000. */
         uint64_t local_ns;
         uint64_t since_ns;
         uint64_t rate;
     } clock;
-    struct queue held; /* events that came while frozen */
+    struct queue held; /* Events that became due while the process was frozen. */
 
-    struct queue works;          /* struct sim_work that has not run yet */
-    unsigned works_pending;      /* whose `done` has not run yet */
-    uint64_t job_cost_ns;        /* what the job that runs has spent on the disk */
-    bool losing_power;           /* syncs have no effect any more */
-    struct queue syncing;        /* struct sim_syncs: of jobs that have run and wait for the disk */
-    struct sim_syncs *job_syncs; /* of the job that runs; NULL: none does */
+    struct queue works;     /* List of struct sim_work: jobs that have not run yet. */
+    unsigned works_pending; /* Number of jobs whose `done` callback has not run yet. */
+    uint64_t job_cost_ns;   /* Time that the current job has spent on disk I/O. */
+    bool losing_power;      /* True during a power loss, when syncs have no effect. */
+    /* List of struct sim_syncs: jobs that have run and are waiting for the disk. */
+    struct queue syncing;
+    struct sim_syncs *job_syncs; /* Syncs of the current job, or NULL outside a job. */
 
-    struct queue files;     /* struct sim_file */
-    struct queue streams;   /* struct sim_stream */
-    struct queue listeners; /* struct sim_listener */
-    unsigned open_streams;  /* whose close callback has not run */
+    struct queue files;     /* List of struct sim_file. */
+    struct queue streams;   /* List of struct sim_stream. */
+    struct queue listeners; /* List of struct sim_listener. */
+    unsigned open_streams;  /* Number of streams whose close callback has not run yet. */
 
     struct sim_signal signals[SIM_MAX_SIGNALS];
     unsigned signal_count;
@@ -133,28 +136,29 @@ static inline struct sim_process *sim_process_of(struct env *env)
 
 struct sim_disk *sim_disk_create(struct sim *sim);
 void sim_disk_destroy(struct sim_disk *disk);
-/* Power loss: what was not synced is lost at random. No file may be open. */
+/* Simulates a power loss, which drops unsynced changes at random. No file may be open. */
 void sim_disk_lose_power(struct sim_disk *disk);
-/* The syncs of one worker job, in order. They have their effect when the job is over, not when it begins:
- * until then a power loss finds what they should have written dirty. */
+/* The syncs of one worker job, in order. They take effect when the job completes. Until then, their data is
+ * still dirty and a power loss may drop it. */
 struct sim_syncs {
-    struct queue node; /* in process->syncing */
+    struct queue node; /* Linked into process->syncing. */
     struct sim_disk *disk;
     struct sim_sync {
         struct sim_inode *inode;
-        uint64_t change; /* the disk's newest when it began */
+        uint64_t change; /* The disk's newest change when the sync began. */
     } * all;
     unsigned count;
-    uint64_t last_change; /* of the job */
+    uint64_t last_change; /* The disk's newest change when the job finished running. */
 };
 void sim_syncs_init(struct sim_syncs *syncs, struct sim_disk *disk);
-/* The job has run. */
+/* Records that the job has finished running. */
 void sim_syncs_end(struct sim_syncs *syncs);
-/* The first `n` have their effect. What the job did after the next one began has never happened. */
+/* Applies the first `n` syncs. If there are more, the changes that the job made after starting the next sync
+ * are dropped. */
 void sim_syncs_close(struct sim_syncs *syncs, unsigned n);
 /* Closes the files of a dead process. */
 void sim_files_release(struct sim_process *process);
-/* Frees what the dead process's handles have kept. */
+/* Frees the file handles of a dead process. */
 void sim_files_free(struct sim_process *process);
 
 int sim_file_open(struct env *env, const char *path, int flags, struct env_file **file);
@@ -173,9 +177,10 @@ int sim_connect(struct env *env, const char *host, uint16_t port, uint64_t timeo
                 void *data);
 int sim_listen(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                void (*cb)(void *data, struct env_stream *stream), void *data);
-/* The process has died; `silent`: with its machine, so that peers hear nothing of it. */
+/* Closes the connections of a dead process. If `silent` is true, its host has lost power and the peers are
+ * not notified. */
 void sim_net_release(struct sim_process *process, bool silent);
-/* Frees what the dead process's handles have kept. */
+/* Frees the streams and listeners of a dead process. */
 void sim_net_free(struct sim_process *process);
 
 #endif

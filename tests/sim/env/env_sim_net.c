@@ -1,5 +1,4 @@
-/* Connections, listeners and links: what happens between the processes. Its events call no code under test.
- */
+/* Simulated connections, listeners and links. The events in this file never call the code under test. */
 #include "tests/sim/env/env_sim_net.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -7,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* When TCP asks again after a lost packet of the hand-shake. */
+/* The delay before TCP retransmits a lost handshake packet. */
 static const uint64_t RETRANSMIT_NS = 1000000000;
 
 static uint64_t arrival_ns(struct sim *sim)
@@ -70,7 +69,7 @@ static void connection_unref(struct sim_connection *c)
     if (--c->references > 0)
         return;
     for (int i = 0; i < 2; i++) {
-        sim_segments_clear(&c->sides[i].under_way);
+        sim_segments_clear(&c->sides[i].in_flight);
         sim_segments_clear(&c->sides[i].received);
     }
     queue_remove(&c->node);
@@ -92,7 +91,7 @@ static void arrival_drop(struct sim_event *event)
     connection_unref(container_of(event, struct sim_side, arrival)->connection);
 }
 
-/* The listener's kernel makes a stream, which the process sees when it comes to it. */
+/* Creates the accepted stream, as the kernel would. The process receives it in a later event. */
 static void accept_segment(struct sim_side *side)
 {
     if (sim_listener_find(side->host, side->port) == NULL) {
@@ -112,7 +111,7 @@ static void receive(struct sim_side *side, struct sim_segment *segment)
         accept_segment(side);
         return;
     }
-    if (side->stream == NULL) { /* nobody is there any more */
+    if (side->stream == NULL) { /* The stream is closed or its process is dead. */
         if (segment->kind == SEGMENT_DATA)
             sim_side_send(side, sim_segment_create(SEGMENT_RESET, 0));
         free(segment);
@@ -130,10 +129,10 @@ static void arrival_fire(struct sim_event *event)
     struct sim_side *side = container_of(event, struct sim_side, arrival);
     struct sim_connection *c = side->connection;
     side->arrival_scheduled = false;
-    side->stalled = side->under_way.first != NULL && is_cut(sim_side_other(side)->host, side->host);
-    while (!side->stalled && side->under_way.first != NULL && side->under_way.first->at_ns <= c->sim->now_ns)
-        receive(side, sim_segments_pop(&side->under_way));
-    if (!side->stalled && side->under_way.first != NULL)
+    side->stalled = side->in_flight.first != NULL && is_cut(sim_side_other(side)->host, side->host);
+    while (!side->stalled && side->in_flight.first != NULL && side->in_flight.first->at_ns <= c->sim->now_ns)
+        receive(side, sim_segments_pop(&side->in_flight));
+    if (!side->stalled && side->in_flight.first != NULL)
         arrival_schedule(side);
     connection_unref(c);
 }
@@ -144,7 +143,7 @@ static void arrival_schedule(struct sim_side *to)
         return;
     to->arrival_scheduled = true;
     to->connection->references++;
-    sim_event_schedule(to->connection->sim, &to->arrival, to->under_way.first->at_ns, NULL, arrival_fire,
+    sim_event_schedule(to->connection->sim, &to->arrival, to->in_flight.first->at_ns, NULL, arrival_fire,
                        arrival_drop);
 }
 
@@ -157,7 +156,7 @@ void sim_side_send(struct sim_side *from, struct sim_segment *segment)
         free(segment);
         return;
     }
-    segments_push(&to->under_way, segment);
+    segments_push(&to->in_flight, segment);
     arrival_schedule(to);
 }
 
@@ -212,12 +211,12 @@ void sim_side_leave(struct sim_side *side, enum sim_segment_kind kind)
 
 /* ---- connecting ---- */
 
-/* The hand-shake: the SYN goes to the target, its answer comes back. */
+/* A TCP handshake in progress: the SYN travels to the target, and the response travels back. */
 struct sim_attempt {
     struct sim_event event;
-    struct sim_stream *stream; /* NULL: given up */
+    struct sim_stream *stream; /* NULL if the attempt was canceled. */
     struct sim_host *from;
-    struct sim_host *to; /* NULL: no such host */
+    struct sim_host *to; /* NULL if the host does not exist. */
     uint16_t port;
     bool refused;
 };
@@ -256,7 +255,7 @@ static void attempt_end(struct sim_attempt *a, int status)
     free(a);
 }
 
-static void attempt_answer(struct sim_event *event)
+static void attempt_respond(struct sim_event *event)
 {
     struct sim_attempt *a = container_of(event, struct sim_attempt, event);
     if (a->stream == NULL)
@@ -264,7 +263,7 @@ static void attempt_answer(struct sim_event *event)
     else if (a->to == NULL)
         attempt_end(a, ERR_UNREACHABLE);
     else if (is_cut(a->to, a->from))
-        attempt_next(a, a->from->sim->now_ns + RETRANSMIT_NS, attempt_answer);
+        attempt_next(a, a->from->sim->now_ns + RETRANSMIT_NS, attempt_respond);
     else
         attempt_end(a, a->refused ? ERR_CONNECTION_REFUSED : 0);
 }
@@ -281,7 +280,7 @@ static void attempt_arrive(struct sim_event *event)
         return;
     }
     a->refused = sim_listener_find(a->to, a->port) == NULL;
-    attempt_next(a, arrival_ns(a->from->sim), attempt_answer);
+    attempt_next(a, arrival_ns(a->from->sim), attempt_respond);
 }
 
 void sim_attempt_cancel(struct sim_stream *s)
@@ -294,7 +293,7 @@ static void on_timeout(struct env_timer *timer)
 {
     struct sim_stream *s = container_of(timer, struct sim_stream, timeout);
     if (s->attempt == NULL)
-        return; /* decided already */
+        return; /* The attempt has already completed. */
     sim_attempt_cancel(s);
     sim_stream_connect_end(s, ERR_TIMED_OUT);
 }
@@ -317,7 +316,7 @@ int sim_connect(struct env *env, const char *host, uint16_t port, uint64_t timeo
     s->connect_data = data;
     snprintf(s->peer, sizeof(s->peer), "%s:%u", host, port);
     env_timer_start(env, &s->timeout, timeout_ns, on_timeout);
-    attempt_next(a, arrival_ns(p->host->sim), a->to == NULL ? attempt_answer : attempt_arrive);
+    attempt_next(a, arrival_ns(p->host->sim), a->to == NULL ? attempt_respond : attempt_arrive);
     *stream = &s->base;
     return 0;
 }
@@ -333,7 +332,7 @@ static void listener_close(struct env_listener *listener)
 {
     struct sim_listener *l = (struct sim_listener *)listener;
     if (l->process->dead)
-        return; /* freed with the process */
+        return; /* The listener is freed with the process. */
     queue_remove(&l->node);
     free(l);
 }
@@ -377,7 +376,7 @@ int sim_listen(struct env *env, const char *host, uint16_t port, struct env_list
     return 0;
 }
 
-/* ---- the death of a process ---- */
+/* ---- process exit ---- */
 
 void sim_net_release(struct sim_process *process, bool silent)
 {
@@ -418,13 +417,13 @@ void sim_link_cut(struct sim_host *from, struct sim_host *to)
     from->sim->cut[from->index][to->index] = true;
 }
 
-/* What was held up by a cut link goes on. */
+/* Resumes the deliveries and credits that a cut link had stalled. */
 static void side_resume(struct sim_side *side)
 {
     struct sim_host *other = sim_side_other(side)->host;
     if (side->stalled && !is_cut(other, side->host)) {
         side->stalled = false;
-        side->under_way.first->at_ns = arrival_ns(side->connection->sim);
+        side->in_flight.first->at_ns = arrival_ns(side->connection->sim);
         arrival_schedule(side);
     }
     if (side->credit_stalled && !is_cut(side->host, other)) {
@@ -473,12 +472,12 @@ void sim_heal_all(struct sim *sim)
     resume_all(sim);
 }
 
-/* As if the other end had sent it. */
+/* Delivers a reset to `side` as if the other side had sent it. */
 static void reset_side(struct sim_side *side)
 {
     if (side->stream == NULL)
         return;
-    sim_segments_clear(&side->under_way);
+    sim_segments_clear(&side->in_flight);
     side->stalled = false;
     sim_side_send(sim_side_other(side), sim_segment_create(SEGMENT_RESET, 0));
 }
@@ -508,7 +507,7 @@ void sim_link_mute(struct sim_host *a, struct sim_host *b)
             continue;
         c->muted = true;
         for (int i = 0; i < 2; i++) {
-            sim_segments_clear(&c->sides[i].under_way);
+            sim_segments_clear(&c->sides[i].in_flight);
             c->sides[i].stalled = false;
         }
     }

@@ -1,10 +1,11 @@
-/* The simulated network, shared by env_sim_net.c (what the kernels and the cables do) and env_sim_stream.c
- * (what a process sees of it).
+/* The simulated network. env_sim_net.c models the kernels and links, and env_sim_stream.c implements the
+ * streams that processes use.
  *
- *   stream A --write--> segments under way --arrival--> received by side B --activity--> stream B's read
- * callback
- *            <--------------------- credit: B has read, A may send more --------------------
- */
+ * A `struct sim_connection` has two sides. Segments arrive in order, and at most SIM_WINDOW bytes per
+ * direction are unread.
+ *
+ *   stream A --write--> in flight --arrival--> received by side B --activity--> read callback of B
+ *            <------------------ credit: B has read, so A may send more ------------------ */
 #ifndef SIM_ENV_ENV_SIM_NET_H
 #define SIM_ENV_ENV_SIM_NET_H
 
@@ -13,14 +14,14 @@
 struct sim_connection;
 struct sim_attempt;
 
-/* Bytes of one direction that are under way or not read yet: then the sender has to wait. */
+/* The sender blocks once this many bytes of one direction are in flight or unread. */
 enum { SIM_WINDOW = 256 * 1024 };
 
 enum sim_segment_kind {
-    SEGMENT_ACCEPT, /* the first one of every connection: the listener gets its stream */
+    SEGMENT_ACCEPT, /* The first segment of a connection. It creates the listener's stream. */
     SEGMENT_DATA,
-    SEGMENT_END,   /* the sender has closed in good order */
-    SEGMENT_RESET, /* ... or not */
+    SEGMENT_END,   /* The sender has closed the connection gracefully. */
+    SEGMENT_RESET, /* The sender has reset the connection. */
 };
 
 struct sim_segment {
@@ -41,31 +42,31 @@ struct sim_segments {
 struct sim_side {
     struct sim_connection *connection;
     struct sim_host *host;
-    struct sim_stream *stream;     /* NULL: not accepted yet, closed, or its process is dead */
-    uint16_t port;                 /* that the listener has, or an arbitrary one */
-    struct sim_segments under_way; /* to this side; none overtakes the one before it */
-    struct sim_segments received;  /* not read yet */
-    size_t window_used;            /* bytes in the two lists, or read without the sender knowing */
-    size_t read_size;              /* bytes read since the last credit */
+    struct sim_stream *stream;     /* NULL before the accept, after the close, or if the process is dead. */
+    uint16_t port;                 /* The listener's port, or an ephemeral port. */
+    struct sim_segments in_flight; /* Segments on their way to this side. They arrive in order. */
+    struct sim_segments received;  /* Segments that have arrived but are not read yet. */
+    size_t window_used; /* Bytes in the two lists, plus bytes read but not yet credited to the sender. */
+    size_t read_size;   /* Bytes read since the last credit. */
     struct sim_event arrival;
     bool arrival_scheduled;
-    struct sim_event credit; /* of this side's reads, to the other */
+    struct sim_event credit; /* Reports this side's reads to the sender. */
     bool credit_scheduled;
-    bool stalled; /* the link to this side was cut when something arrived */
+    bool stalled; /* True if a segment was due while the link to this side was cut. */
     bool credit_stalled;
 };
 
 struct sim_connection {
-    bool muted;        /* nothing gets through any more */
-    struct queue node; /* in sim->connections */
+    bool muted;        /* True if the connection is half-open and drops all segments. */
+    struct queue node; /* Linked into sim->connections. */
     struct sim *sim;
-    unsigned references;      /* by streams and scheduled events */
-    struct sim_side sides[2]; /* who has connected, who has accepted */
+    unsigned references;      /* Held by streams and scheduled events. */
+    struct sim_side sides[2]; /* Side 0 has connected, and side 1 has accepted. */
 };
 
 struct sim_listener {
     struct env_listener base;
-    struct queue node; /* in process->listeners */
+    struct queue node; /* Linked into process->listeners. */
     struct sim_process *process;
     uint16_t port;
     void (*cb)(void *data, struct env_stream *stream);
@@ -74,34 +75,34 @@ struct sim_listener {
 
 struct sim_stream {
     struct env_stream base;
-    struct queue node; /* in process->streams */
+    struct queue node; /* Linked into process->streams. */
     struct sim_process *process;
-    struct sim_side *side; /* NULL while not connected, and after the end */
+    struct sim_side *side; /* NULL before the stream is connected and after it is closed. */
     bool loopback;
     bool closing;
-    bool broken; /* the peer has reset the connection */
+    bool broken; /* True if the peer has reset the connection. */
     char peer[80];
 
-    struct sim_event activity; /* calls whatever callbacks are due */
+    struct sim_event activity; /* The event that runs all pending callbacks. */
     bool activity_scheduled;
 
-    struct sim_attempt *attempt; /* NULL: not connecting any more */
+    struct sim_attempt *attempt; /* The connection attempt in progress, or NULL. */
     struct env_timer timeout;
     void (*connect_cb)(void *data, struct env_stream *stream, int status);
     void *connect_data;
     int connect_status;
-    bool connect_due;    /* connect_cb is to be called */
-    uint16_t accept_due; /* the port of the listener whose callback is; 0: none */
+    bool connect_due;    /* True if a call of `connect_cb` is pending. */
+    uint16_t accept_due; /* Port of the listener whose accept callback is pending, or 0. */
 
     struct env_stream_callbacks callbacks;
     void *data;
     bool reading;
 
-    struct env_write *writes; /* not all sent, in order; linked by private_ */
+    struct env_write *writes; /* Writes that are not fully sent, in order, linked through `private_`. */
     struct env_write **writes_tail;
-    size_t first_sent; /* bytes of the first of them */
+    size_t first_sent; /* Number of bytes of the first write that are already sent. */
     size_t pending;
-    struct env_write *finished; /* whose callbacks are due, in order */
+    struct env_write *finished; /* Completed writes whose callbacks are pending, in order. */
     struct env_write **finished_tail;
 
     void (*close_cb)(void *data);
@@ -112,14 +113,15 @@ struct sim_stream {
 
 struct sim_segment *sim_segments_pop(struct sim_segments *list);
 void sim_segments_clear(struct sim_segments *list);
-/* Sends `size` bytes (given away in `segment`) from `from` to the other side. */
+/* Allocates a segment with space for `size` bytes. sim_side_send takes ownership of it and sends it to the
+ * other side. */
 struct sim_segment *sim_segment_create(enum sim_segment_kind kind, size_t size);
 void sim_side_send(struct sim_side *from, struct sim_segment *segment);
 struct sim_side *sim_side_other(struct sim_side *side);
-/* The owner has read `size` bytes. */
+/* Records that the side's stream has read `size` bytes, and schedules the credit for the sender. */
 void sim_side_consumed(struct sim_side *side, size_t size);
-/* The stream lets go of its side; `kind` tells the other: SEGMENT_END, SEGMENT_RESET, or SEGMENT_DATA for
- * nothing. */
+/* Detaches the stream from its side and sends SEGMENT_END or SEGMENT_RESET to the peer. If `kind` is
+ * SEGMENT_DATA, nothing is sent. */
 void sim_side_leave(struct sim_side *side, enum sim_segment_kind kind);
 struct sim_listener *sim_listener_find(struct sim_host *host, uint16_t port);
 void sim_attempt_cancel(struct sim_stream *stream);
@@ -128,16 +130,16 @@ void sim_attempt_cancel(struct sim_stream *stream);
 
 struct sim_stream *sim_stream_create(struct sim_process *process);
 void sim_stream_free(struct sim_stream *stream);
-/* The two are connected from now on. */
+/* Attaches a stream to one side of a connection. */
 void sim_stream_attach(struct sim_stream *stream, struct sim_side *side);
 void sim_stream_wake(struct sim_stream *stream);
-/* Sends as much as the window takes. */
+/* Sends as much pending data as the window allows. */
 void sim_stream_pump(struct sim_stream *stream);
-/* The connection attempt has ended. */
+/* Completes the connection attempt with `status`. */
 void sim_stream_connect_end(struct sim_stream *stream, int status);
-/* A reset has arrived. */
+/* Handles a reset from the peer by failing all pending writes. */
 void sim_stream_break(struct sim_stream *stream);
-/* The process is dead: drops the slices of unfinished writes. */
+/* Releases the slices of the unfinished writes of a dead process. */
 void sim_stream_abandon(struct sim_stream *stream);
 
 #endif

@@ -1,4 +1,5 @@
-/* A stream as its process sees it. Every callback comes from the stream's one activity event. */
+/* The env_stream implementation of the simulated network. All callbacks of a stream run from its activity
+ * event. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "tests/sim/env/env_sim_net.h"
@@ -85,8 +86,8 @@ static void first_write_finish(struct sim_stream *s, int status)
     sim_stream_wake(s);
 }
 
-/* Copies `size` bytes of the request from `position` on. */
-static void gather(const struct env_write *req, size_t position, unsigned char *into, size_t size)
+/* Copies `size` bytes of the request, starting at `position`. */
+static void copy_from_write(const struct env_write *req, size_t position, unsigned char *into, size_t size)
 {
     for (unsigned i = 0; i < req->n && size > 0; i++) {
         const struct slice *slice = &req->slices[i];
@@ -114,7 +115,7 @@ void sim_stream_pump(struct sim_stream *s)
             return;
         if (size > 0) {
             struct sim_segment *segment = sim_segment_create(SEGMENT_DATA, size);
-            gather(req, s->first_sent, segment->data, size);
+            copy_from_write(req, s->first_sent, segment->data, size);
             s->first_sent += size;
             s->pending -= size;
             sim_side_send(s->side, segment);
@@ -200,7 +201,7 @@ static void stream_read_stop(struct env_stream *stream)
     stream_of(stream)->reading = false;
 }
 
-/* As on a real socket, a read may end anywhere. */
+/* Returns the size of the next read. As on a real socket, a read is sometimes short. */
 static size_t read_size(struct sim_stream *s, size_t available)
 {
     if (available < 2 || sim_random(sim_of(s), 8) != 0)
@@ -217,7 +218,7 @@ static void read_data(struct sim_stream *s, struct sim_segment *segment)
     size_t left = segment->size - segment->consumed;
     size_t size = read_size(s, left < space ? left : space);
     memcpy(into, segment->data + segment->consumed, size);
-    sim_note_bytes(sim_of(s), into, size);
+    sim_hash_add_bytes(sim_of(s), into, size);
     s->process->host->received_bytes += size;
     segment->consumed += size;
     if (segment->consumed == segment->size)
@@ -249,7 +250,7 @@ static void call_connect(struct sim_stream *s)
     s->connect_cb(s->connect_data, &s->base, s->connect_status);
 }
 
-/* Hands the stream to the listener, if that is still there. */
+/* Passes the stream to its listener, or closes it if the listener no longer exists. */
 static void call_accept(struct sim_stream *s)
 {
     if (s->accept_due == 0)
@@ -283,14 +284,15 @@ static void activity(struct sim_event *event)
     call_finished(s);
     while (!s->closing && readable(s))
         read_next(s);
-    if (!s->closing || s->activity_scheduled) /* closed by one of these: the rest comes with its own event */
+    /* If a callback above closed the stream, the next activity event completes the close. */
+    if (!s->closing || s->activity_scheduled)
         return;
     if (s->close_cb != NULL)
         s->close_cb(s->close_data);
     sim_stream_free(s);
 }
 
-/* The stream stays with its dead process. */
+/* Drops the event of a dead process. The stream is freed with the process. */
 static void activity_drop(struct sim_event *event)
 {
     container_of(event, struct sim_stream, activity)->activity_scheduled = false;
@@ -326,7 +328,8 @@ static void stream_close(struct env_stream *stream, void (*cb)(void *data), void
         sim_attempt_cancel(s);
         sim_stream_connect_end(s, ERR_CANCELED);
     } else if (s->connect_due) {
-        s->connect_status = ERR_CANCELED; /* it has ended, but nobody has heard of it */
+        /* The attempt has completed, but its callback has not run yet. */
+        s->connect_status = ERR_CANCELED;
     }
     if (s->side != NULL)
         sim_side_leave(s->side, s->side->received.first != NULL ? SEGMENT_RESET : SEGMENT_END);

@@ -1,3 +1,4 @@
+/* Destroys a majority of the disks, performs the forced recovery, and checks the surviving logs. */
 #include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
 #include "node/base/memory.h"
@@ -13,19 +14,19 @@
 enum {
     MS = 1000000,
     STEP_MS = 10,
-    SAVED_MS = 2500, /* until every replica has saved its commit index */
+    SAVED_MS = 2500, /* Time for every replica to persist its commit index. */
     DIVERGE_MS = 2500,
     DETECT_MS = 3000,
     REFILL_MS = 5000,
     CONVERGE_MS = 60000,
 };
 
-/* What a surviving replica had committed. */
+/* The checksums of the committed entries of one surviving replica. */
 struct kept_log {
     struct sim_node *node;
     uint64_t raft_group_id;
     uint64_t first, last;
-    uint32_t *crcs; /* by index - first */
+    uint32_t *crcs; /* Indexed by log index minus `first`. */
     bool is_verified;
 };
 
@@ -37,11 +38,13 @@ struct disaster {
     bool is_rollback;
     struct kept_log *logs;
     size_t log_count;
-    /* Not the history's: clients are still connected, and rightly complain about what they see. */
+    /* Kept apart from the history's violation, because clients are still connected and correctly detect the
+     * data loss. */
     char violation[sizeof(((struct history *)NULL)->violation)];
 };
 
-__attribute__((format(printf, 2, 3))) static void violate(struct disaster *d, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void report_violation(struct disaster *d, const char *format,
+                                                                   ...)
 {
     va_list arguments;
     if (d->violation[0] != '\0')
@@ -51,11 +54,11 @@ __attribute__((format(printf, 2, 3))) static void violate(struct disaster *d, co
     va_end(arguments);
 }
 
-static void note(const struct disaster *d, const char *what)
+static void note(const struct disaster *d, const char *event)
 {
-    counters_add(d->cluster->counters, what, 1);
+    counters_add(d->cluster->counters, event, 1);
     if (d->nemesis->verbose)
-        fprintf(stderr, "[%7" PRIu64 " ms] %s\n", sim_now_ns(d->cluster->sim) / MS, what);
+        fprintf(stderr, "[%7" PRIu64 " ms] %s\n", sim_now_ns(d->cluster->sim) / MS, event);
 }
 
 static void run_for(struct disaster *d, uint64_t ms)
@@ -93,7 +96,7 @@ static void remember_log(void *data, struct sim_node *node, struct raft_group *g
         return;
     k.crcs = memory_zalloc((k.last - k.first + 1) * sizeof(*k.crcs));
     if (log_load(raft_group_log(g), k.first, k.last, remember_entry, &k) != 0)
-        violate(d, "node %u cannot read its log of group %" PRIu64, node->id, k.raft_group_id);
+        report_violation(d, "node %u cannot read its log of group %" PRIu64, node->id, k.raft_group_id);
     d->logs = memory_realloc(d->logs, (d->log_count + 1) * sizeof(*d->logs));
     d->logs[d->log_count++] = k;
 }
@@ -104,7 +107,7 @@ static int compare_entry(void *data, const struct log_entry *entry)
     return crc_and_release(entry) == k->crcs[entry->index - k->first] ? 0 : ERR_CORRUPT;
 }
 
-/* Retention may have moved the log's start meanwhile. */
+/* Verifies that a replica still has its recorded entries, except those that retention has deleted since. */
 static void verify_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct disaster *d = data;
@@ -123,7 +126,7 @@ static void for_survivors(struct disaster *d, void (*each)(void *data, struct si
                                                            struct raft_group *g, struct partition *p))
 {
     for (unsigned i = 0; i < d->cluster->count; i++)
-        if (!d->is_lost[i] && cluster_node_works(&d->cluster->nodes[i]))
+        if (!d->is_lost[i] && cluster_node_is_up(&d->cluster->nodes[i]))
             cluster_each_group(&d->cluster->nodes[i], each, d);
 }
 
@@ -132,8 +135,9 @@ static void check_survivors(struct disaster *d)
     for_survivors(d, verify_log);
     for (const struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
         if (!k->is_verified)
-            violate(d, "the last copy is destroyed: node %u has lost committed entries of group %" PRIu64,
-                    k->node->id, k->raft_group_id);
+            report_violation(
+                d, "the last copy was destroyed: node %u has lost committed entries of group %" PRIu64,
+                k->node->id, k->raft_group_id);
     counters_add(d->cluster->counters, "surviving_logs_verified", d->log_count);
 }
 
@@ -141,28 +145,29 @@ static void check_nodes(struct disaster *d)
 {
     for (unsigned i = 0; i < d->cluster->count; i++) {
         const struct sim_node *n = &d->cluster->nodes[i];
-        if (!cluster_node_works(n))
+        if (!cluster_node_is_up(n))
             continue;
         counters_add(d->cluster->counters, "replicas_contradicted", readiness_contradicted(n->node->cluster));
         if (!d->is_rollback && d->is_lost[i] && n->node->cluster->group0.is_ready)
-            violate(d, "wiped node %u has bootstrapped a new cluster", n->id);
+            report_violation(d, "wiped node %u has bootstrapped a new cluster", n->id);
     }
 }
 
-/* ---- the disaster ---- */
+/* ---- losing the majority ---- */
 
 void lost_majority_back_up(struct nemesis *n)
 {
     for (unsigned i = 0; i < n->cluster->count; i++) {
         char name[24];
         snprintf(name, sizeof(name), "backup%u", i + 1);
-        n->plot.backups[i] = sim_host_create(n->sim, name);
-        sim_host_kill(n->plot.backups[i]);
-        sim_disk_copy(n->plot.backups[i], n->cluster->nodes[i].host);
+        n->scenario.backups[i] = sim_host_create(n->sim, name);
+        sim_host_kill(n->scenario.backups[i]);
+        sim_disk_copy(n->scenario.backups[i], n->cluster->nodes[i].host);
     }
 }
 
-/* A disk that the run has corrupted is among the lost ones: its corruption may not have been found yet. */
+/* Chooses the nodes that lose their disks. They include the node with the faulty disk, because it may have
+ * undetected corruption. */
 static void choose_victims(struct disaster *d)
 {
     const struct sim_node *faulty = d->nemesis->faulty_disk;
@@ -178,7 +183,8 @@ static void kill_node(struct sim_node *n, uint64_t down_ms)
         cluster_kill(n, down_ms * MS);
 }
 
-/* Each survivor keeps running, or is down while the others start. */
+/* Wipes or rolls back the chosen disks. Each survivor either keeps running or is down while the others
+ * restart. */
 static void lose_majority(struct disaster *d)
 {
     note(d, d->is_rollback ? "majorities_rolled_back" : "majorities_wiped");
@@ -191,7 +197,7 @@ static void lose_majority(struct disaster *d)
         }
         kill_node(n, sim_random(d->cluster->sim, 500));
         if (d->is_rollback)
-            sim_disk_copy(n->host, d->nemesis->plot.backups[i]);
+            sim_disk_copy(n->host, d->nemesis->scenario.backups[i]);
         else
             sim_disk_wipe(n->host);
     }
@@ -199,7 +205,7 @@ static void lose_majority(struct disaster *d)
     check_nodes(d);
 }
 
-/* ---- the operator: docs/how-to/lost-majority.md ---- */
+/* ---- forced recovery, as in docs/how-to/lost-majority.md ---- */
 
 static void force_recover(struct disaster *d, struct sim_node *n)
 {
@@ -207,7 +213,7 @@ static void force_recover(struct disaster *d, struct sim_node *n)
     kill_node(n, 0);
     struct env *env = sim_host_restart(n->host);
     if (repair_command_run(env, &n->config, REPAIR_FORCE_RECOVER, message, sizeof(message)) != 0)
-        violate(d, "--force-recover fails on node %u: %s", n->id, message);
+        report_violation(d, "--force-recover failed on node %u: %s", n->id, message);
     sim_host_kill(n->host);
 }
 
@@ -235,18 +241,19 @@ static void recover(struct disaster *d)
     }
     if (converges(d, REFILL_MS, why, sizeof(why)))
         return;
-    note(d, "forced_recoveries_without_survivor"); /* of partitions that only the lost nodes had */
+    /* Some partitions had replicas only on the lost nodes. */
+    note(d, "forced_recoveries_without_survivor");
     for (unsigned i = 0; i < d->cluster->count; i++)
         if (d->is_lost[i])
             force_recover(d, &d->cluster->nodes[i]);
     if (!converges(d, CONVERGE_MS, why, sizeof(why)))
-        violate(d, "no progress: %d s after the forced recovery %s", CONVERGE_MS / 1000, why);
+        report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
 void lost_majority_run(struct nemesis *n, struct checks *checks)
 {
     struct disaster d = {.nemesis = n, .cluster = n->cluster, .checks = checks};
-    d.is_rollback = n->plot.backups[0] != NULL && sim_random(n->sim, 3) != 0;
+    d.is_rollback = n->scenario.backups[0] != NULL && sim_random(n->sim, 3) != 0;
     choose_victims(&d);
     for_survivors(&d, remember_log);
     run_for(&d, SAVED_MS);

@@ -1,3 +1,4 @@
+/* Chooses the faults of a run, their targets and their timing, and heals them. */
 #include "node/base/assert.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include <inttypes.h>
@@ -12,7 +13,8 @@ static const struct {
 #undef X
 };
 
-/* Most defects of a consensus need many elections, and time between a write and its sync. */
+/* Most consensus bugs need many elections and a long delay between a write and its sync, so the profiles are:
+ * fast, slow disks with many crashes, and a slow network with many cuts. */
 static const struct nemesis_profile profiles[NEMESIS_PROFILES] = {
     {0, 0, 100, 0},
     {150, 2, 30, 1u << FAULT_CRASH | 1u << FAULT_CRASH_SOME},
@@ -53,9 +55,9 @@ bool faults_parse(const char *text, unsigned *mask)
     return true;
 }
 
-uint64_t nemesis_draw(struct nemesis *n, uint64_t bound)
+uint64_t nemesis_draw(struct nemesis *n, uint64_t limit)
 {
-    return sim_random(n->sim, bound);
+    return sim_random(n->sim, limit);
 }
 
 uint64_t nemesis_draw_down_ns(struct nemesis *n)
@@ -63,14 +65,15 @@ uint64_t nemesis_draw_down_ns(struct nemesis *n)
     return nemesis_draw(n, nemesis_draw(n, 2) == 0 ? 50 : 1000) * MS;
 }
 
-static void look_for_leader(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+static void find_partition_leader(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)n;
     if (p != NULL && raft_group_role(g) == RAFT_GROUP_LEADER)
         *(bool *)data = true;
 }
 
-/* A node that works; leaders of group 0 and of partitions are where faults hurt, but all have their turn. */
+/* Chooses a running node as the target of a fault, preferring the controller and partition leaders. Returns
+ * NULL if the draw finds no suitable node. */
 static struct sim_node *victim(struct nemesis *n)
 {
     uint64_t kind = nemesis_draw(n, 3);
@@ -78,16 +81,16 @@ static struct sim_node *victim(struct nemesis *n)
         return cluster_controller_node(n->cluster);
     struct sim_node *any = &n->cluster->nodes[nemesis_draw(n, n->cluster->count)];
     bool leads = kind == 1;
-    if (!cluster_node_works(any))
+    if (!cluster_node_is_up(any))
         return NULL;
     if (kind == 2)
-        cluster_each_group(any, look_for_leader, &leads);
+        cluster_each_group(any, find_partition_leader, &leads);
     return leads ? any : NULL;
 }
 
-/* ---- mending ---- */
+/* ---- healing ---- */
 
-void nemesis_calm_network(struct nemesis *n)
+void nemesis_heal_network(struct nemesis *n)
 {
     uint64_t worst_ns = n->profile->network_ms * (uint64_t)MS;
     sim_heal_all(n->sim);
@@ -96,7 +99,7 @@ void nemesis_calm_network(struct nemesis *n)
 
 static void heal_some(struct nemesis *n)
 {
-    nemesis_calm_network(n);
+    nemesis_heal_network(n);
     for (unsigned i = 0; i < n->cluster->count; i++) {
         struct sim_node *node = &n->cluster->nodes[i];
         if (node->frozen)
@@ -106,9 +109,9 @@ static void heal_some(struct nemesis *n)
     }
 }
 
-void nemesis_mend(struct nemesis *n)
+void nemesis_heal_environment(struct nemesis *n)
 {
-    nemesis_calm_network(n);
+    nemesis_heal_network(n);
     for (unsigned i = 0; i < n->cluster->count; i++) {
         if (n->cluster->nodes[i].frozen)
             cluster_thaw(&n->cluster->nodes[i]);
@@ -117,7 +120,7 @@ void nemesis_mend(struct nemesis *n)
     }
 }
 
-/* ---- what comes next ---- */
+/* ---- choosing the next fault ---- */
 
 static unsigned weight(const struct nemesis *n, unsigned f)
 {
@@ -141,7 +144,7 @@ static enum fault draw_fault(struct nemesis *n)
     return FAULTS;
 }
 
-static void strike_one(struct nemesis *n)
+static void inject_random_fault(struct nemesis *n)
 {
     enum fault f = draw_fault(n);
     struct sim_node *v = victim(n);
@@ -152,22 +155,22 @@ static void strike_one(struct nemesis *n)
         fprintf(stderr, "[%7" PRIu64 " ms] %s, node %u\n", sim_now_ns(n->sim) / MS, fault_name(f), v->id);
     snprintf(name, sizeof(name), "fault %s", fault_name(f));
     counters_add(n->counters, name, 1);
-    nemesis_strike(n, f, v);
+    nemesis_inject(n, f, v);
 }
 
 void nemesis_step(struct nemesis *n)
 {
-    if (n->ambush.node != NULL) {
-        nemesis_step_ambush(n);
+    if (n->targeted.node != NULL) {
+        nemesis_step_targeted_fault(n);
         return;
     }
-    if (n->plot.next_ns != 0 && n->swapped[0] == NULL && plot_step(n))
+    if (n->scenario.next_ns != 0 && n->swapped[0] == NULL && scenario_step(n))
         return;
     if (n->rolling > 0)
         nemesis_roll_next(n);
-    nemesis_note_old_logs(n);
-    if (nemesis_old_bytes_are_old(n))
-        nemesis_damage_old_bytes(n);
+    nemesis_record_truncation_points(n);
+    if (nemesis_corruption_is_ready(n))
+        nemesis_inject_corruption(n);
     if (n->swapped[0] != NULL && sim_now_ns(n->sim) >= n->swap_end_ns)
         nemesis_end_swap(n);
     if (sim_now_ns(n->sim) < n->next_ns)
@@ -176,26 +179,27 @@ void nemesis_step(struct nemesis *n)
     if (nemesis_draw(n, 4) == 0)
         heal_some(n);
     else if (n->faults != 0)
-        strike_one(n);
+        inject_random_fault(n);
 }
 
 void nemesis_heal(struct nemesis *n)
 {
     n->rolling = 0;
     n->profile = &profiles[0];
-    n->ambush.node = NULL;
-    n->plot.next_ns = 0;
+    n->targeted.node = NULL;
+    n->scenario.next_ns = 0;
     nemesis_end_swap(n);
-    nemesis_mend(n);
-    workload_calm_clients(n->workload);
+    nemesis_heal_environment(n);
+    workload_heal_clients(n->workload);
     if (n->draining != 0)
         workload_drain(n->workload, n->draining, false);
     n->draining = 0;
 }
 
-/* Some runs have everything; most have a few kinds of faults, which then come in a row. */
+/* A quarter of the runs enable all allowed faults. The others enable a random subset, which makes repetitions
+ * of the same fault more likely. */
 void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, unsigned allowed,
-                  unsigned profile, enum plot_kind plot)
+                  unsigned profile, enum scenario_kind scenario)
 {
     *n = (struct nemesis){.sim = cluster->sim,
                           .cluster = cluster,
@@ -209,11 +213,11 @@ void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workloa
     uint64_t drawn = nemesis_draw(n, NEMESIS_PROFILES);
     n->profile = &profiles[profile != 0 ? profile - 1 : drawn];
     n->faults |= n->profile->often & allowed;
-    workload->no_pairs = (n->faults >> FAULT_WIPE & 1) != 0;
+    workload->avoids_two_replicas = (n->faults >> FAULT_WIPE & 1) != 0;
     n->gap_ms = n->profile->gap_ms / 2 + (unsigned)nemesis_draw(n, n->profile->gap_ms);
-    nemesis_calm_network(n);
+    nemesis_heal_network(n);
     for (unsigned i = 0; i < cluster->count; i++)
         nemesis_heal_disk(n, &cluster->nodes[i]);
     n->next_ns = sim_now_ns(n->sim) + n->gap_ms * (uint64_t)MS;
-    plot_init(n, plot);
+    scenario_init(n, scenario);
 }

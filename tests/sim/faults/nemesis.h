@@ -1,4 +1,10 @@
-/* What goes wrong in a run, and when: drawn from the seed. */
+/* The nemesis is the simulator's fault injector (the term comes from Jepsen). It draws all faults and their
+ * timing from the seed.
+ *
+ * `struct nemesis` injects random faults from FAULT_TABLE, and also drives targeted faults and fault
+ * scenarios (scenario.h). It never destroys more than replication can tolerate: only one disk per run is
+ * faulty, and a second replica is corrupted only while a third one is complete (nemesis_pair.h). The
+ * lost-majority scenario is the one exception. */
 #ifndef SIM_FAULTS_NEMESIS_H
 #define SIM_FAULTS_NEMESIS_H
 
@@ -6,39 +12,39 @@
 #include "tests/sim/cluster.h"
 #include "tests/sim/faults/scenario.h"
 
-/* X(NAME, "name", weight): the weight among all faults in a run that has them. */
+/* X(NAME, "name", weight). The weight is the fault's relative frequency in a run that enables it. */
 #define FAULT_TABLE(X)                                                                                       \
-    X(CRASH, "crash", 4)                   /* power loss of one node */                                      \
-    X(CRASH_ALL, "crash-all", 2)           /* of all at once */                                              \
-    X(CRASH_SOME, "crash-some", 2)         /* of a majority */                                               \
-    X(KILL, "kill", 3)                     /* kill -9 */                                                     \
-    X(STOP, "stop", 1)                     /* planned stop and start */                                      \
-    X(ROLL, "roll", 1)                     /* that of all nodes in turn */                                   \
-    X(FREEZE, "freeze", 2)                 /* SIGSTOP */                                                     \
-    X(ISOLATE, "isolate", 3)               /* all links of a node */                                         \
-    X(CUT, "cut", 3)                       /* one direction of one link */                                   \
-    X(SPLIT, "split", 2)                   /* two nodes don't see each other, all others see both */         \
-    X(RESET, "reset", 2)                   /* connections of a node */                                       \
-    X(HALF_OPEN, "half-open", 1)           /* connections of two machines go silent for ever */              \
-    X(NETWORK, "network", 1)               /* slow */                                                        \
-    X(DISK, "disk", 2)                     /* slow, to the point of standing still */                        \
-    X(SPACE, "space", 1)                   /* disk full */                                                   \
-    X(SYNC_ERROR, "sync-error", 1)         /* failing syncs on one node */                                   \
-    X(READ_ERROR, "read-error", 1)         /* failing and lying reads on that node */                        \
-    X(ROT, "rot", 2)                       /* a bit of a log or an index on it flips */                      \
-    X(LOST_WRITE, "lost-write", 2)         /* sectors of it were never written */                            \
-    X(MISDIRECTED, "misdirected-write", 2) /* ... or are somebody else's */                                  \
-    X(SHORTEN, "shorten", 2)               /* a log on it loses its end while the node is down */            \
-    X(WIPE, "wipe", 2)                     /* its disk is emptied, just as others die */                     \
-    X(SWAP, "swap", 1)                     /* two nodes get each other's disks, for a while */               \
-    X(CLOCK, "clock", 1)                   /* wall clock steps */                                            \
-    X(DRIFT, "drift", 1)                   /* a clock runs too fast or too slow */                           \
-    X(CLIENT, "client", 2)                 /* kill -9 of a client */                                         \
-    X(STUCK, "stuck-client", 1)            /* SIGSTOP of a client: it reads nothing */                       \
-    X(SLOW, "slow-client", 1)              /* it hardly reads */                                             \
-    X(GROW, "grow", 1)                     /* partitions are added */                                        \
-    X(CHURN, "churn", 2)                   /* topics created and deleted */                                  \
-    X(DRAIN, "drain", 1)                   /* leaderships moved away from a node */
+    X(CRASH, "crash", 4)                     /* One node loses power. */                                     \
+    X(CRASH_ALL, "crash-all", 2)             /* All nodes lose power. */                                     \
+    X(CRASH_SOME, "crash-some", 2)           /* A majority loses power. */                                   \
+    X(KILL, "kill", 3)                       /* A node gets SIGKILL. */                                      \
+    X(STOP, "stop", 1)                       /* A node restarts gracefully. */                               \
+    X(ROLLING_RESTART, "rolling-restart", 1) /* All nodes restart, one by one. */                            \
+    X(FREEZE, "freeze", 2)                   /* A node gets SIGSTOP. */                                      \
+    X(ISOLATE, "isolate", 3)                 /* All links of a node are cut. */                              \
+    X(CUT, "cut", 3)                         /* One link is cut in one direction. */                         \
+    X(SPLIT, "split", 2)                     /* One link is cut in both directions. */                       \
+    X(RESET, "reset", 2)                     /* A node's connections are reset. */                           \
+    X(HALF_OPEN, "half-open", 1)             /* Connections between two hosts drop all data. */              \
+    X(SLOW_NETWORK, "slow-network", 1)       /* Network latency rises. */                                    \
+    X(SLOW_DISK, "slow-disk", 2)             /* Syncs take up to 3 s. */                                     \
+    X(DISK_FULL, "disk-full", 1)             /* A disk fills up. */                                          \
+    X(SYNC_ERROR, "sync-error", 1)           /* Syncs fail on the faulty disk. */                            \
+    X(READ_ERROR, "read-error", 1)           /* Reads fail or return corrupt data. */                        \
+    X(BIT_FLIP, "bit-flip", 2)               /* A bit flips in a segment or index. */                        \
+    X(LOST_WRITE, "lost-write", 2)           /* Sectors revert to zeros. */                                  \
+    X(MISDIRECTED, "misdirected-write", 2)   /* Sectors get other sectors' data. */                          \
+    X(TRUNCATE_LOG, "truncate-log", 2)       /* A log loses its end while the node is down. */               \
+    X(WIPE, "wipe", 2)                       /* A disk is wiped as other nodes crash. */                     \
+    X(SWAP, "swap", 1)                       /* Two nodes temporarily swap disks. */                         \
+    X(CLOCK, "clock", 1)                     /* A wall clock jumps. */                                       \
+    X(DRIFT, "drift", 1)                     /* A clock runs fast or slow. */                                \
+    X(KILL_CLIENT, "kill-client", 2)         /* A client gets SIGKILL. */                                    \
+    X(FREEZE_CLIENT, "freeze-client", 1)     /* A client gets SIGSTOP. */                                    \
+    X(SLOW_CLIENT, "slow-client", 1)         /* A client runs a tenth of the time. */                        \
+    X(GROW, "grow", 1)                       /* A topic gets another partition. */                           \
+    X(CHURN, "churn", 2)                     /* A topic is created or deleted. */                            \
+    X(DRAIN, "drain", 1)                     /* Leadership moves away from a node. */
 
 enum fault {
 #define X(name, text, weight) FAULT_##name,
@@ -47,47 +53,59 @@ enum fault {
         FAULTS
 };
 
-enum { NEMESIS_PROFILES = 3, OLD_LOGS_MAX = 32 };
+enum { NEMESIS_PROFILES = 3, TRUNCATION_POINTS_MAX = 32 };
 static const unsigned FAULTS_ALL = (unsigned)((UINT64_C(1) << FAULTS) - 1);
 
 struct nemesis_profile;
 
-/* Bytes that a node has known to be on its disk for so long that the journal says so: where rot is told from
- * the torn tail of a power loss. */
-struct old_bytes {
-    struct sim_node *node; /* NULL: none chosen */
+/* A corruption that is waiting to be injected into a log. The nemesis waits until the journal durably records
+ * the target bytes as durable. Before that, a node cannot distinguish corruption from the torn tail of a
+ * power loss. */
+struct pending_corruption {
+    struct sim_node *node; /* NULL if no corruption is pending. */
     uint64_t raft_group_id;
-    enum sim_damage damage;
+    enum sim_damage kind;
     uint64_t index;
-    uint64_t size; /* some of the beginning: a shorter log may have grown again */
+    /* The corruption is placed within this many leading bytes, because the end of the log may have been
+     * truncated and rewritten. */
+    uint64_t size;
     uint64_t since_ns;
-    bool in_pair;  /* if that can be had: with another replica's, while the third has everything */
-    unsigned life; /* of the node, in which its journal has said so */
-    uint64_t journal_sequence; /* that must be durable for it; 0: it does not say so yet */
+    bool in_pair;         /* If true, the nemesis first tries to corrupt two replicas (nemesis_pair.h). */
+    unsigned incarnation; /* The node's incarnation when `journal_sequence` was recorded. */
+    /* The journal sequence that must be durable first, or 0 while the journal's durable index is below
+     * `index`. */
+    uint64_t journal_sequence;
 };
 
-/* A log that stood at `index` and so many bytes, and is longer by now. */
-struct old_log {
+/* A point to which a log can later be truncated: its last index and its size in bytes when it was
+ * recorded. */
+struct truncation_point {
     uint64_t raft_group_id, index, end;
-    bool floored; /* the journal says that it is longer */
+    bool is_durable; /* True if the journal's durable index is beyond `index`. */
 };
 
-enum ambush_kind { AMBUSH_DAMAGES, AMBUSH_WIPES, AMBUSH_FAILS_SYNCS };
+enum targeted_kind { TARGETED_CORRUPTION, TARGETED_WIPE, TARGETED_SYNC_ERRORS };
 
-/* A disk that fails when it hurts most: a minority of the nodes is left behind, and at the moment at which it
- * is back, all others lose power, one of them its disk or a part of it, and that one is the first to come
- * back. Or its disk is replaced before, and the others die as soon as they have begun to fill it; or who was
- * left behind stood still, and has not heard of the leader that has taken its place. No other fault until it
- * is whole again: decision 15 says what is not promised until then. */
-struct ambush {
-    struct sim_node *node; /* NULL: none under way */
-    enum ambush_kind kind; /* of damage: what `old` says; a log's end is lost together with those of others */
-    bool failing;          /* syncs do, for a moment before it is sprung */
-    bool wiped;            /* while the others are up */
-    bool filled;           /* has been sent something since */
-    bool sprung;
-    uint64_t due_ns;  /* of the next step */
-    unsigned lagging; /* a mask of 1 << (id - 1) */
+/* A disk fault at the worst possible moment. The nemesis isolates a minority of the nodes until they lag
+ * behind. When it reconnects them, all other nodes lose power. One of those, the victim, also loses all or
+ * part of its disk and restarts first.
+ *
+ * Wipes have two variants. The disk may be wiped earlier, and the other nodes then crash as soon as they
+ * start to refill it. The lagging nodes may also be frozen, so a leader among them does not learn that it was
+ * replaced.
+ *
+ * No other fault is injected until the cluster has had time to repair itself, because decision 15 gives no
+ * guarantee for a second failure before then. */
+struct targeted_fault {
+    struct sim_node *node; /* The victim, or NULL if no targeted fault is in progress. */
+    /* For TARGETED_CORRUPTION, nemesis->corruption has the details. A truncation affects several logs. */
+    enum targeted_kind kind;
+    bool failing; /* True once the victim's syncs have started to fail, shortly before the crash. */
+    bool wiped;   /* True if the disk was wiped while the other nodes were still up. */
+    bool filled;  /* True once the wiped node has received its first entries. */
+    bool triggered;
+    uint64_t due_ns;  /* Time of the next step. */
+    unsigned lagging; /* The isolated nodes, as a mask of 1 << (id - 1). */
 };
 
 struct nemesis {
@@ -95,42 +113,46 @@ struct nemesis {
     struct sim_cluster *cluster;
     struct workload *workload;
     struct counters *counters;
-    unsigned faults; /* a mask of 1 << enum fault */
+    unsigned faults; /* The enabled faults, as a mask of 1 << enum fault. */
     const struct nemesis_profile *profile;
-    unsigned gap_ms; /* between two events, on average */
+    unsigned gap_ms; /* Average interval between actions of the nemesis. */
     uint64_t next_ns;
-    unsigned rolling;             /* nodes that a rolling restart has before it */
-    struct sim_node *faulty_disk; /* at most one has failing syncs or rot; NULL: none yet */
-    struct old_bytes old;
-    bool pair_harmed;                      /* and, for all that is known, not whole again */
-    struct old_log old_logs[OLD_LOGS_MAX]; /* of the same node, at the same moment */
-    unsigned old_log_count;
-    struct ambush ambush;
-    struct plot plot;
-    struct sim_node *swapped[2]; /* NULL: none */
+    unsigned rolling; /* Number of nodes that the rolling restart has yet to restart. */
+    /* The only node whose disk may lose or corrupt data, or NULL if none is chosen yet. */
+    struct sim_node *faulty_disk;
+    struct pending_corruption corruption;
+    bool pair_corrupted; /* True if two replicas were corrupted and are not known to be repaired. */
+    /* Points in the logs of `corruption.node` that can be truncated together. */
+    struct truncation_point truncation_points[TRUNCATION_POINTS_MAX];
+    unsigned truncation_point_count;
+    struct targeted_fault targeted;
+    struct scenario scenario;
+    struct sim_node *swapped[2]; /* The nodes whose disks are swapped, or NULL. */
     uint64_t swap_end_ns;
-    uint32_t draining; /* node; 0: none */
+    uint32_t draining; /* Id of the drained node, or 0. */
     bool verbose;
 };
 
 const char *fault_name(enum fault f);
-/* "crash,kill" or "all" or "none" to a mask; false when a name is unknown: then all are listed. */
+/* Parses "all", "none" or a list such as "crash,kill" into a mask. If a name is unknown, it prints all valid
+ * names and returns false. */
 bool faults_parse(const char *text, unsigned *mask);
 
-/* Chooses what this run has of `allowed`. `profile`: see struct run_options. */
+/* Initializes the nemesis and chooses this run's faults from the mask `allowed`. See struct run_options for
+ * `profile`. */
 void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, unsigned allowed,
-                  unsigned profile, enum plot_kind plot);
-/* Between events. */
+                  unsigned profile, enum scenario_kind scenario);
+/* Injects or heals the faults that are due. Call it between events. */
 void nemesis_step(struct nemesis *n);
-/* Ends all faults, and starts all nodes. */
+/* Ends all faults. Nodes that are down restart at their scheduled times. */
 void nemesis_heal(struct nemesis *n);
 
-/* ---- for plots ---- */
+/* ---- for fault scenarios ---- */
 
-bool nemesis_all_work(const struct nemesis *n);
-/* All that is wrong with links, disks, clocks and frozen processes ends; what is down stays down. */
-void nemesis_mend(struct nemesis *n);
+bool nemesis_all_nodes_up(const struct nemesis *n);
+/* Heals all links and disks, ends clock drift and thaws frozen nodes. Nodes that are down stay down. */
+void nemesis_heal_environment(struct nemesis *n);
 /* Returns true if no running node has a replica that is corrupt or wiped and not repaired yet. */
-bool nemesis_all_whole(struct sim_cluster *cluster);
+bool nemesis_all_replicas_intact(struct sim_cluster *cluster);
 
 #endif

@@ -1,4 +1,4 @@
-/* Each kind of fault, done to a node. */
+/* Injects each kind of fault from FAULT_TABLE. */
 #include "node/base/assert.h"
 #include "tests/sim/faults/nemesis_internal.h"
 
@@ -7,7 +7,7 @@
 static void crash(struct nemesis *n, struct sim_node *v)
 {
     cluster_crash(v, nemesis_draw_down_ns(n));
-    nemesis_harm_journal(n, v);
+    nemesis_corrupt_journal(n, v);
 }
 
 static void crash_all(struct nemesis *n, struct sim_node *v)
@@ -31,7 +31,7 @@ static void crash_some(struct nemesis *n, struct sim_node *v)
 static void kill_node(struct nemesis *n, struct sim_node *v)
 {
     cluster_kill(v, nemesis_draw_down_ns(n));
-    nemesis_harm_journal(n, v);
+    nemesis_corrupt_journal(n, v);
 }
 
 static void stop(struct nemesis *n, struct sim_node *v)
@@ -55,7 +55,7 @@ static void roll(struct nemesis *n, struct sim_node *v)
 void nemesis_roll_next(struct nemesis *n)
 {
     struct sim_node *node = &n->cluster->nodes[n->rolling - 1];
-    if (!cluster_node_works(node))
+    if (!cluster_node_is_up(node))
         return;
     cluster_stop(node);
     n->rolling--;
@@ -74,8 +74,8 @@ static void cut_one_way(struct nemesis *n, struct sim_node *v)
         sim_link_cut(other->host, v->host);
 }
 
-/* From everybody, or from the other nodes only: clients then still reach a leader that has lost its
- * followers. */
+/* Isolates a node from all hosts, or only from the other nodes. In the second case, clients can still reach a
+ * leader that has lost its followers. */
 static void isolate(struct nemesis *n, struct sim_node *v)
 {
     if (nemesis_draw(n, 2) == 0) {
@@ -128,24 +128,24 @@ static void slow_network(struct nemesis *n, struct sim_node *v)
 
 /* ---- disks ---- */
 
-static void rot(struct nemesis *n, struct sim_node *v)
+static void flip_bit(struct nemesis *n, struct sim_node *v)
 {
-    nemesis_choose_old_bytes(n, nemesis_faulty_disk(n, v), SIM_FLIPPED_BIT);
+    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_FLIPPED_BIT);
 }
 
 static void lose_write(struct nemesis *n, struct sim_node *v)
 {
-    nemesis_choose_old_bytes(n, nemesis_faulty_disk(n, v), SIM_LOST_WRITE);
+    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_LOST_WRITE);
 }
 
 static void misdirect_write(struct nemesis *n, struct sim_node *v)
 {
-    nemesis_choose_old_bytes(n, nemesis_faulty_disk(n, v), SIM_MISDIRECTED_WRITE);
+    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_MISDIRECTED_WRITE);
 }
 
-static void shorten(struct nemesis *n, struct sim_node *v)
+static void truncate_log(struct nemesis *n, struct sim_node *v)
 {
-    nemesis_choose_old_bytes(n, nemesis_faulty_disk(n, v), SIM_CUT_FILE);
+    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_CUT_FILE);
 }
 
 void nemesis_end_swap(struct nemesis *n)
@@ -176,8 +176,8 @@ static void begin_swap(struct nemesis *n, struct sim_node *v)
 
 /* ---- clocks ---- */
 
-/* Any clock may be off by minutes. Those of a fixed minority also jump beyond the default retention, in
- * either direction, and back. */
+/* Steps a wall clock. Any clock may step by up to 20 minutes. The clocks of a fixed minority may also jump
+ * forward or backward by more than the default retention time, and later return. */
 static void step_clock(struct nemesis *n, struct sim_node *v)
 {
     static const int64_t jump_ms = INT64_C(30) * 24 * 3600 * 1000;
@@ -195,7 +195,8 @@ static void step_clock(struct nemesis *n, struct sim_node *v)
 
 static void drift(struct nemesis *n, struct sim_node *v)
 {
-    sim_host_drift(v->host, (int32_t)nemesis_draw(n, 200001) - 100000); /* 10 % either way */
+    /* The drift is up to 10 % in either direction. */
+    sim_host_drift(v->host, (int32_t)nemesis_draw(n, 200001) - 100000);
 }
 
 /* ---- clients and topics ---- */
@@ -209,7 +210,7 @@ static void kill_client(struct nemesis *n, struct sim_node *v)
 static void stop_client(struct nemesis *n, struct sim_node *v)
 {
     (void)v;
-    workload_stop_client(n->workload);
+    workload_freeze_client(n->workload);
 }
 
 static void slow_client(struct nemesis *n, struct sim_node *v)
@@ -239,43 +240,43 @@ static void drain(struct nemesis *n, struct sim_node *v)
         workload_drain(n->workload, v->id, true);
 }
 
-/* ---- all of them ---- */
+/* ---- dispatch ---- */
 
-void nemesis_strike(struct nemesis *n, enum fault f, struct sim_node *v)
+void nemesis_inject(struct nemesis *n, enum fault f, struct sim_node *v)
 {
-    static void (*const strikes[FAULTS])(struct nemesis * n, struct sim_node * v) = {
+    static void (*const injectors[FAULTS])(struct nemesis * n, struct sim_node * v) = {
         [FAULT_CRASH] = crash,
         [FAULT_CRASH_ALL] = crash_all,
         [FAULT_CRASH_SOME] = crash_some,
         [FAULT_KILL] = kill_node,
         [FAULT_STOP] = stop,
-        [FAULT_ROLL] = roll,
+        [FAULT_ROLLING_RESTART] = roll,
         [FAULT_FREEZE] = freeze,
         [FAULT_ISOLATE] = isolate,
         [FAULT_CUT] = cut_one_way,
         [FAULT_SPLIT] = split,
         [FAULT_RESET] = reset_links,
         [FAULT_HALF_OPEN] = half_open,
-        [FAULT_NETWORK] = slow_network,
-        [FAULT_DISK] = nemesis_slow_disk,
-        [FAULT_SPACE] = nemesis_fill_disk,
+        [FAULT_SLOW_NETWORK] = slow_network,
+        [FAULT_SLOW_DISK] = nemesis_slow_disk,
+        [FAULT_DISK_FULL] = nemesis_fill_disk,
         [FAULT_SYNC_ERROR] = nemesis_fail_syncs,
         [FAULT_READ_ERROR] = nemesis_break_reads,
-        [FAULT_ROT] = rot,
+        [FAULT_BIT_FLIP] = flip_bit,
         [FAULT_LOST_WRITE] = lose_write,
         [FAULT_MISDIRECTED] = misdirect_write,
-        [FAULT_SHORTEN] = shorten,
+        [FAULT_TRUNCATE_LOG] = truncate_log,
         [FAULT_WIPE] = nemesis_wipe,
         [FAULT_SWAP] = begin_swap,
         [FAULT_CLOCK] = step_clock,
         [FAULT_DRIFT] = drift,
-        [FAULT_CLIENT] = kill_client,
-        [FAULT_STUCK] = stop_client,
-        [FAULT_SLOW] = slow_client,
+        [FAULT_KILL_CLIENT] = kill_client,
+        [FAULT_FREEZE_CLIENT] = stop_client,
+        [FAULT_SLOW_CLIENT] = slow_client,
         [FAULT_GROW] = grow_topic,
         [FAULT_CHURN] = churn_topic,
         [FAULT_DRAIN] = drain,
     };
-    ASSERT(f < FAULTS && strikes[f] != NULL);
-    strikes[f](n, v);
+    ASSERT(f < FAULTS && injectors[f] != NULL);
+    injectors[f](n, v);
 }

@@ -1,17 +1,18 @@
+/* Finds a Raft group in which two replicas can be corrupted without data loss, and corrupts them. */
 #include "tests/sim/faults/nemesis_pair.h"
 #include "node/storage/log/log_internal.h"
 #include <inttypes.h>
 
 enum { MS = 1000000, REPLICAS = 3 };
 
-struct look {
+struct group_search {
     uint64_t raft_group_id;
     struct raft_group *group;
 };
 
-static void look_at(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+static void find_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
-    struct look *l = data;
+    struct group_search *l = data;
     (void)n, (void)p;
     if (raft_group_id(g) == l->raft_group_id && raft_group_role(g) != RAFT_GROUP_FAILED)
         l->group = g;
@@ -19,18 +20,18 @@ static void look_at(void *data, struct sim_node *n, struct raft_group *g, struct
 
 static const struct log *log_of(struct sim_node *n, uint64_t id)
 {
-    struct look l = {.raft_group_id = id};
+    struct group_search l = {.raft_group_id = id};
     unsigned replicas = 0;
-    if (cluster_node_works(n))
-        cluster_each_group(n, look_at, &l);
+    if (cluster_node_is_up(n))
+        cluster_each_group(n, find_group, &l);
     if (l.group == NULL)
         return NULL;
     raft_group_replicas(l.group, &replicas);
     return replicas == REPLICAS ? raft_group_log(l.group) : NULL;
 }
 
-/* All of it on disk, and its first segment is finished. */
-static bool can_be_cut(const struct log *log)
+/* Returns true if the entire log is durable and its first segment still exists and is sealed. */
+static bool can_be_truncated(const struct log *log)
 {
     return log_durable_index(log) == log_last_index(log) && log_oldest(log) != NULL &&
            log_oldest(log)->header.base_index == 1 && log_active(log) != log_oldest(log);
@@ -41,7 +42,7 @@ static bool is_up_to_date(const struct log *log, const struct log *with)
     return log_durable_index(log) >= log_last_index(with) && log_last_term(log) >= log_last_term(with);
 }
 
-/* Of the other two one to be cut, one that has everything. */
+/* Returns the second node to corrupt, or NULL unless both other replicas are up to date. */
 static struct sim_node *find_second(struct sim_cluster *c, const struct sim_node *first, uint64_t id,
                                     const struct log *log)
 {
@@ -53,13 +54,13 @@ static struct sim_node *find_second(struct sim_cluster *c, const struct sim_node
         if (other == NULL || !is_up_to_date(other, log))
             continue;
         up_to_date++;
-        if (second == NULL && can_be_cut(other) && is_up_to_date(log, other))
+        if (second == NULL && can_be_truncated(other) && is_up_to_date(log, other))
             second = node;
     }
     return up_to_date == REPLICAS - 1 ? second : NULL;
 }
 
-static void cut_first_segment(struct sim_node *node, uint64_t id, uint64_t position)
+static void truncate_first_segment(struct sim_node *node, uint64_t id, uint64_t position)
 {
     char path[128];
     snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", id, 1);
@@ -70,7 +71,7 @@ struct choice {
     struct sim_cluster *cluster;
     unsigned seen;
     uint64_t raft_group_id;
-    uint64_t size; /* of the first segment */
+    uint64_t size; /* Size of the first segment, in bytes. */
     struct sim_node *second;
 };
 
@@ -79,7 +80,7 @@ static void choose(void *data, struct sim_node *first, struct raft_group *g, str
     struct choice *c = data;
     const struct log *log = log_of(first, raft_group_id(g));
     (void)p;
-    if (log == NULL || !can_be_cut(log))
+    if (log == NULL || !can_be_truncated(log))
         return;
     struct sim_node *second = find_second(c->cluster, first, raft_group_id(g), log);
     if (second == NULL || sim_random(c->cluster->sim, ++c->seen) != 0)
@@ -89,7 +90,7 @@ static void choose(void *data, struct sim_node *first, struct raft_group *g, str
     c->second = second;
 }
 
-bool nemesis_harm_pair(struct sim_cluster *cluster, struct sim_node *first)
+bool nemesis_corrupt_pair(struct sim_cluster *cluster, struct sim_node *first)
 {
     struct choice c = {.cluster = cluster};
     cluster_each_group(first, choose, &c);
@@ -98,8 +99,8 @@ bool nemesis_harm_pair(struct sim_cluster *cluster, struct sim_node *first)
     struct sim_node *pair[] = {first, c.second};
     for (int i = 0; i < 2; i++) {
         cluster_kill(pair[i], sim_random(cluster->sim, 1000) * MS);
-        cut_first_segment(pair[i], c.raft_group_id, sim_random(cluster->sim, c.size));
+        truncate_first_segment(pair[i], c.raft_group_id, sim_random(cluster->sim, c.size));
     }
-    counters_add(cluster->counters, "pairs_harmed", 1);
+    counters_add(cluster->counters, "pairs_corrupted", 1);
     return true;
 }

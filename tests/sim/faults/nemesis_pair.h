@@ -1,12 +1,13 @@
-/* Two of some group's three replicas lose a part in the middle of their logs at the same moment, at which the
- * third one has everything: nothing is lost, and the group must come back (decision 13). */
+/* Corrupts two of the three replicas of a Raft group simultaneously by truncating their first segments. The
+ * third replica has all entries at that moment, so no data is lost and the group must recover (decision
+ * 13). */
 #ifndef SIM_FAULTS_NEMESIS_PAIR_H
 #define SIM_FAULTS_NEMESIS_PAIR_H
 
 #include "tests/sim/cluster.h"
 
-/* False when no group of this node, which must work, is in such a state. Both nodes are killed, and started
- * again. */
-bool nemesis_harm_pair(struct sim_cluster *cluster, struct sim_node *first);
+/* Kills `first`, which must be running, and a second node, and corrupts one log on both. The nodes restart
+ * later. Returns false if no Raft group on `first` is in a suitable state. */
+bool nemesis_corrupt_pair(struct sim_cluster *cluster, struct sim_node *first);
 
 #endif

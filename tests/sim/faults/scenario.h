@@ -1,12 +1,14 @@
-/* Faults in the order in which they hurt, where chance alone would seldom put them. A run has one kind of
- * plot at most, several times; between two of them the nemesis strikes at random, and while one is under way
- * it does nothing else.
- *
- *   deposed    a leader that does not know that it leads no more, with clients that reach nobody else
- *   amnesia    acknowledgements that don't arrive, and all nodes start again from snapshots before the retry
- *   betrayed   a voter that loses power as soon as somebody is elected, between candidates that don't see
- *              each other
- *   lost       a majority of the disks is wiped or rolled back, at the end of the run: lost_majority.h */
+/* Fault scenarios are scripted fault sequences that random injection would rarely produce. A run has at most
+ * one kind of scenario and may repeat it. The nemesis injects random faults between the repetitions, but not
+ * during one. `struct scenario` holds the current phase.
+ * - deposed-leader: A leader is cut off and replaced without learning it, and some clients can reach only
+ *   that leader.
+ * - lost-acks: A producer's acknowledgements are lost, and all nodes restart from snapshots before it
+ *   retries.
+ * - voter-crash: The candidates can reach only one voter, which loses power as soon as one of them is
+ *   elected.
+ * - lost-majority: At the end of the run, a majority of the disks is wiped or rolled back
+ *   (lost_majority.h). */
 #ifndef SIM_FAULTS_SCENARIO_H
 #define SIM_FAULTS_SCENARIO_H
 
@@ -15,31 +17,43 @@
 
 struct nemesis;
 
-enum plot_kind { PLOT_OF_SEED, NO_PLOT, PLOT_DEPOSED, PLOT_AMNESIA, PLOT_BETRAYED, PLOT_LOST, PLOTS };
-
-struct plot {
-    enum plot_kind kind;
-    unsigned phase;        /* 0: none is under way */
-    uint64_t next_ns;      /* the end of the phase; 0: this run has no plot */
-    uint64_t deadline_ns;  /* of what the phase waits for */
-    struct sim_node *node; /* the deposed leader; the voter */
-    unsigned machine;      /* whose acknowledgements are lost */
-    unsigned believers;    /* a mask of machines that only reach the deposed leader */
-    unsigned elections;    /* of all groups together, when it began: a sum of terms */
-    /* Deposed: where what it led ended, -1: others led. Amnesia: the last index of the machine's topic. */
-    int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
-    struct sim_host *backups[CLUSTER_MAX_NODES]; /* lost: hold the older disks; NULL: none were taken */
+enum scenario_kind {
+    SCENARIO_OF_SEED,
+    NO_SCENARIO,
+    SCENARIO_DEPOSED_LEADER,
+    SCENARIO_LOST_ACKS,
+    SCENARIO_VOTER_CRASH,
+    SCENARIO_LOST_MAJORITY,
+    SCENARIOS
 };
 
-const char *plot_name(enum plot_kind kind);
-/* False when there is none of that name: then all are listed. */
-bool plot_parse(const char *text, unsigned *kind);
-/* What a run has of those whose faults may occur. `wanted`: PLOT_OF_SEED, or which. */
-enum plot_kind plot_choose(struct sim *sim, unsigned faults, enum plot_kind wanted);
+struct scenario {
+    enum scenario_kind kind;
+    unsigned phase;         /* 0 while no scenario is in progress. */
+    uint64_t next_ns;       /* Start time of the next repetition, or 0 if there is none. */
+    uint64_t deadline_ns;   /* Time at which the current phase ends at the latest. */
+    struct sim_node *node;  /* The deposed leader, or the voter that will crash. */
+    unsigned machine;       /* The client machine whose acknowledgements are lost. */
+    unsigned stale_clients; /* Mask of the client machines that can reach only the deposed leader. */
+    /* Sum of the terms of all leaders at the previous step. An increase indicates an election. */
+    unsigned elections;
+    /* For deposed-leader, the end offset of each partition that the node led at the start, or -1 for other
+     * partitions. For lost-acks, the last log index of each partition of the producer's topic. */
+    int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
+    /* For lost-majority, the hosts that hold the disk copies, or NULL. */
+    struct sim_host *backups[CLUSTER_MAX_NODES];
+};
 
-/* For the nemesis. */
-void plot_init(struct nemesis *n, enum plot_kind kind);
-/* Between events; true while one is under way. */
-bool plot_step(struct nemesis *n);
+const char *scenario_name(enum scenario_kind kind);
+/* Parses a scenario name. If the name is unknown, it prints all valid names and returns false. */
+bool scenario_parse(const char *text, unsigned *kind);
+/* Returns the run's scenario: `wanted`, or a random one if that is SCENARIO_OF_SEED. Returns NO_SCENARIO if
+ * the scenario needs a fault that is not in the mask `faults`. */
+enum scenario_kind scenario_choose(struct sim *sim, unsigned faults, enum scenario_kind wanted);
+
+/* Schedules the first repetition. nemesis_init calls this. */
+void scenario_init(struct nemesis *n, enum scenario_kind kind);
+/* Advances the scenario and returns true while it is in progress. Call it between events. */
+bool scenario_step(struct nemesis *n);
 
 #endif

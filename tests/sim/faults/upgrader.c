@@ -1,3 +1,4 @@
+/* Replaces binaries, requests upgrades and rolls nodes back during a run. */
 #include "tests/sim/faults/upgrader.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
@@ -18,7 +19,7 @@ static struct sim_node *random_node(struct upgrader *u)
     return &u->cluster->nodes[sim_random(u->cluster->sim, u->cluster->count)];
 }
 
-/* ---- operations; those of a node that is killed are never completed ---- */
+/* ---- operations (they never complete if their node is killed) ---- */
 
 static void on_upgrade_done(struct cluster_op *op)
 {
@@ -32,7 +33,7 @@ static void on_upgrade_done(struct cluster_op *op)
 
 static void request_upgrade(struct sim_node *n)
 {
-    if (!cluster_node_works(n))
+    if (!cluster_node_is_up(n))
         return;
     struct cluster_op *op = memory_zalloc(sizeof(*op));
     op->data = n->cluster->counters;
@@ -44,10 +45,10 @@ static void on_command_done(struct cluster_op *op)
     free(op);
 }
 
-/* Deleting the records of no partition appends a command and has no other effect. */
+/* Appends a metadata command that has no effect: it deletes records from an empty list of partitions. */
 static void append_command(struct sim_node *n)
 {
-    if (!cluster_node_works(n))
+    if (!cluster_node_is_up(n))
         return;
     const struct topic_meta *topic = metadata_topic(cluster_metadata(n->node->cluster), OFFSETS_TOPIC);
     if (topic != NULL)
@@ -59,7 +60,7 @@ static void append_command(struct sim_node *n)
 
 static bool runs_old_binary(const struct sim_node *n)
 {
-    return cluster_node_works(n) && n->node->config.max_feature_level < FEATURE_LEVEL_MAX;
+    return cluster_node_is_up(n) && n->node->config.max_feature_level < FEATURE_LEVEL_MAX;
 }
 
 static void install_new_binary(struct sim_node *n)
@@ -71,10 +72,11 @@ static void install_new_binary(struct sim_node *n)
     cluster_stop(n);
 }
 
-/* Only the disk keeps an old binary from starting, so a node whose disk may be lost is not rolled back. */
+/* Restarts a node with the old binary. It skips a node whose disk may be lost, because only the feature level
+ * stored on disk prevents an old binary from starting. */
 static void roll_back(struct sim_node *n, const struct nemesis *nemesis)
 {
-    if (!cluster_node_works(n) || n->disks > 0 || n == nemesis->faulty_disk)
+    if (!cluster_node_is_up(n) || n->wipe_count > 0 || n == nemesis->faulty_disk)
         return;
     counters_add(n->cluster->counters, "rollbacks", 1);
     n->config.max_feature_level = FEATURE_BASE;
@@ -117,7 +119,7 @@ void upgrader_step(struct upgrader *u, const struct nemesis *nemesis)
         u->next_command_ns = now_ns + COMMAND_GAP_MS * NS_PER_MS;
         append_command(random_node(u));
     }
-    bool nemesis_is_busy = nemesis->ambush.node != NULL || nemesis->plot.phase != 0;
+    bool nemesis_is_busy = nemesis->targeted.node != NULL || nemesis->scenario.phase != 0;
     if (u->is_upgrade_run && !nemesis_is_busy && now_ns >= u->next_action_ns)
         act(u, nemesis);
 }
@@ -128,7 +130,7 @@ bool upgrader_finish(struct upgrader *u, char *why, size_t why_size)
     for (unsigned i = 0; i < u->cluster->count; i++) {
         struct sim_node *n = &u->cluster->nodes[i];
         install_new_binary(n);
-        if (!cluster_node_works(n) || data_dir_feature_level(n->node->data_dir) < FEATURE_LEVEL_MAX ||
+        if (!cluster_node_is_up(n) || data_dir_feature_level(n->node->data_dir) < FEATURE_LEVEL_MAX ||
             metadata_feature_level(cluster_metadata(n->node->cluster)) < FEATURE_LEVEL_MAX)
             behind = n;
     }

@@ -16,11 +16,11 @@ struct upgrader {
 };
 
 void upgrader_init(struct upgrader *u, struct sim_cluster *cluster, bool is_upgrade_run);
-/* Call between events while faults are injected. If the limit of the metadata log is small, this also fills
- * that log with commands, so that it is trimmed. */
+/* Performs the operator's next action. Call it between events during the fault phase. If the size limit of
+ * the metadata log is small, it also appends commands to that log to trigger trimming. */
 void upgrader_step(struct upgrader *u, const struct nemesis *nemesis);
-/* Call between events after the faults have ended: completes the upgrade. Returns true when every node is at
- * the highest level; otherwise `why` says what is missing. */
+/* Completes the upgrade. Call it between events after the faults have ended. Returns true once every node is
+ * at the highest level. Otherwise `why` names a node that is not. */
 bool upgrader_finish(struct upgrader *u, char *why, size_t why_size);
 
 #endif

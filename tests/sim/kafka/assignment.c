@@ -1,3 +1,4 @@
+/* Encodes and decodes the subscriptions and assignments of Kafka's consumer protocol. */
 #include "tests/sim/kafka/assignment.h"
 
 enum { PROTOCOL_VERSION = 1 };
@@ -16,8 +17,8 @@ void model_subscription_encode(struct bytes *out)
     bytes_put_u32(out, GROUP_TOPICS);
     for (unsigned t = 0; t < GROUP_TOPICS; t++)
         put_topic_name(out, t);
-    bytes_put_u32(out, (uint32_t)KAFKA_NULL); /* user data */
-    bytes_put_u32(out, 0);                    /* owned partitions: an eager member has revoked them */
+    bytes_put_u32(out, (uint32_t)KAFKA_NULL); /* There is no user data. */
+    bytes_put_u32(out, 0);                    /* An eager member owns no partitions when it joins. */
 }
 
 void model_assignment_encode(const struct model_assignment *a, struct bytes *out)
@@ -45,7 +46,7 @@ bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *
     if (reader_u16(&r) != PROTOCOL_VERSION || reader_u32(&r) != GROUP_TOPICS)
         return false;
     for (unsigned t = 0; t < GROUP_TOPICS; t++) {
-        reader_bytes(&r, reader_u16(&r)); /* the name: topics are in order */
+        reader_bytes(&r, reader_u16(&r)); /* Skip the name, because the topics are in a fixed order. */
         for (uint32_t left = reader_u32(&r); left > 0 && !r.failed; left--) {
             uint32_t partition = reader_u32(&r);
             if (partition >= HISTORY_PARTITIONS)

@@ -9,14 +9,14 @@
 #include "tests/sim/checkers/group_history.h"
 
 struct model_assignment {
-    unsigned partitions[GROUP_TOPICS]; /* a bit for each partition of this member */
+    unsigned partitions[GROUP_TOPICS]; /* One bit for each partition assigned to this member. */
     /* The partition counts that the group's leader knew. They travel as the assignor's user data. */
     uint8_t partition_counts[GROUP_TOPICS];
 };
 
 void model_subscription_encode(struct bytes *out);
 void model_assignment_encode(const struct model_assignment *a, struct bytes *out);
-/* Returns false if the bytes are malformed. No bytes at all are an empty assignment. */
+/* Decodes an assignment. Returns false if the bytes are malformed. Empty input is an empty assignment. */
 bool model_assignment_decode(struct kafka_bytes bytes, struct model_assignment *a);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements broker selection, metadata refresh and the event loop of a model Kafka client. */
 #include "tests/sim/kafka/client.h"
 #include "node/base/memory.h"
 #include "proto/util/units.h"
@@ -7,7 +8,7 @@
 enum {
     TICK_MS = 10,
     ARENA_BYTES = 1024 * 1024,
-    METADATA_MAX_AGE_MS = 300000, /* the libraries' default, and longer than any run */
+    METADATA_MAX_AGE_MS = 300000, /* This is the libraries' default, and longer than any run. */
     /* librdkafka 2.10 and later has been seen to need this long to recover from an empty broker list. */
     EMPTY_CLUSTER_STALL_MS = 60000,
 };

@@ -17,19 +17,19 @@
 
 struct model_options {
     struct sim *sim;
-    struct sim_host *host; /* with a running process */
+    struct sim_host *host; /* Must have a running process. */
     struct history *history;
-    unsigned nodes; /* the bootstrap servers are "n1" to "n<nodes>" */
-    bool verbose;   /* trace on stderr */
+    unsigned nodes; /* The bootstrap servers are "n1" to "n<nodes>". */
+    bool verbose;   /* If true, the client traces its actions to stderr. */
 };
 
 struct model_topic {
     char name[16];
     struct kafka_uuid id;
-    unsigned partition_count; /* 0 until the first metadata; never shrinks */
+    unsigned partition_count; /* 0 until the first Metadata response. It never decreases. */
     struct model_leader {
-        int32_t id;    /* -1: none */
-        int32_t epoch; /* -1: unknown */
+        int32_t id;    /* -1 if there is no leader. */
+        int32_t epoch; /* -1 if the epoch is unknown. */
     } leaders[HISTORY_PARTITIONS];
 };
 
@@ -40,19 +40,19 @@ struct model_client {
     struct env *env;
     uint64_t request_timeout_ms;
     uint64_t backoff_ms;
-    uint64_t metadata_max_age_ms; /* the user may lower it */
+    uint64_t metadata_max_age_ms; /* The code that uses the client may lower this. */
     struct model_topic topics[HISTORY_TOPICS];
     struct model_broker {
         bool is_known;
         struct model_connection connection;
-    } brokers[CLUSTER_MAX_NODES];        /* by node id - 1 */
-    struct model_connection bootstrap;   /* used while no known broker is reachable */
-    struct model_connection coordinator; /* a group member sets its address and uses it */
+    } brokers[CLUSTER_MAX_NODES];        /* Indexed by node id - 1. */
+    struct model_connection bootstrap;   /* Used while no known broker is reachable. */
+    struct model_connection coordinator; /* Used by a group member, which also sets its address. */
     bool metadata_in_flight;
     uint64_t metadata_due_ms;
     uint64_t metadata_backoff_until_ms;
-    uint64_t stalled_until_ms; /* after a response without brokers */
-    struct arena arena;        /* of the response that is being handled */
+    uint64_t stalled_until_ms; /* End of the stall that follows a response without brokers. */
+    struct arena arena;        /* Holds the response that is being handled. */
     struct bytes output;
     struct env_timer tick;
     struct env_task task;
@@ -69,8 +69,8 @@ void model_client_wake(struct model_client *c);
 
 /* Returns a ready connection to any broker, or NULL while the client is connecting. */
 struct model_connection *model_client_any_broker(struct model_client *c);
-/* Returns the ready connection to a partition's leader, or NULL while the client is connecting to it or
- * looking for it. */
+/* Returns the ready connection to a partition's leader, or NULL while the leader is unknown or the client is
+ * still connecting. */
 struct model_connection *model_client_leader(struct model_client *c, unsigned topic, unsigned partition);
 void model_client_refresh_metadata(struct model_client *c);
 /* Adds or updates a broker that a response lists. */

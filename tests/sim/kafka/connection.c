@@ -1,3 +1,4 @@
+/* Frames the requests of a model Kafka client and matches them with their responses. */
 #include "tests/sim/kafka/connection.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -106,7 +107,7 @@ static void on_read(void *data, ssize_t n)
         }
         consumed += LENGTH_BYTES + size;
         complete_oldest(c, response);
-        if (c->stream == NULL) /* the callback closed the connection */
+        if (c->stream == NULL) /* The callback has closed the connection. */
             return;
     }
     c->input.size -= consumed;
@@ -179,7 +180,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
     struct model_connection *c = data;
     struct kafka_api_versions_request request = kafka_api_versions_request_default;
-    if (stream != c->stream) /* closed while it was connecting */
+    if (stream != c->stream) /* The connection was closed while it was connecting. */
         return;
     if (status != 0) {
         model_connection_close(c);

@@ -13,21 +13,21 @@ struct model_client;
 typedef void (*model_response_cb)(void *data, const void *response);
 
 struct model_connection {
-    struct model_client *client; /* read-only */
-    unsigned in_flight;          /* read-only: requests without a response */
-    bool is_ready;               /* read-only: connected, and ApiVersions has succeeded */
-    bool has_failed;             /* read-only: closed, and not ready again since */
-    struct env_stream *stream;   /* read-only: NULL while disconnected */
-    char host[16];               /* private from here */
+    struct model_client *client; /* Read-only. */
+    unsigned in_flight;          /* Read-only. Number of requests that await a response. */
+    bool is_ready;               /* Read-only. True once ApiVersions has succeeded on this connection. */
+    bool has_failed;             /* Read-only. True from a close until the connection is ready again. */
+    struct env_stream *stream;   /* Read-only. NULL while disconnected. */
+    char host[16];               /* This and the following fields are private. */
     uint16_t port;
     uint64_t reconnect_ms;
     int32_t next_correlation_id;
-    struct queue requests; /* oldest first */
+    struct queue requests; /* Requests in flight, oldest first. */
     struct bytes input;
 };
 
 void model_connection_init(struct model_connection *c, struct model_client *client);
-/* Sets the address; closes the connection if it leads to another one. */
+/* Sets the address, and closes the connection if the address has changed. */
 void model_connection_set_address(struct model_connection *c, struct kafka_string host, int32_t port);
 /* Returns true if requests can be sent. Otherwise connects, unless the reconnect backoff is running. */
 bool model_connection_ensure(struct model_connection *c);

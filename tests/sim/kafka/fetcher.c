@@ -1,3 +1,4 @@
+/* Implements ListOffsets, OffsetForLeaderEpoch and Fetch for the model Kafka consumers. */
 #include "tests/sim/kafka/fetcher.h"
 #include "node/base/memory.h"
 #include "proto/batch.h"
@@ -6,17 +7,17 @@
 
 enum { FETCH_WAIT_MS = 100, FETCH_MAX_BYTES = 256 * 1024, BATCH_MAX_BYTES = 1024 * 1024 };
 
-/* ListOffsets or OffsetForLeaderEpoch, for one partition. */
+/* A ListOffsets or OffsetForLeaderEpoch request for one partition. */
 struct position_request {
     struct model_fetcher *fetcher;
     unsigned topic, partition;
     int32_t leader_epoch;
-    int64_t known_end; /* of the history, when the request was sent */
+    int64_t known_end; /* The history's end offset when the request was sent. */
 };
 
 struct fetch_request {
     struct model_fetcher *fetcher;
-    unsigned broker; /* node id - 1 */
+    unsigned broker; /* The broker's node id - 1. */
 };
 
 static struct model_leader leader_of(const struct model_fetcher *f, unsigned topic, unsigned partition)
@@ -84,7 +85,7 @@ static void on_list_offsets(void *data, const void *response)
         end_position_request(r, KAFKA_API_LIST_OFFSETS, result != NULL ? &result->error_code : NULL);
     if (position != NULL) {
         if (position->offset == MODEL_LATEST)
-            history_end_told(c->options.history, r->topic, r->partition, r->known_end, result->offset);
+            history_end_reported(c->options.history, r->topic, r->partition, r->known_end, result->offset);
         else if (r->topic == HISTORY_RETAINED ? result->offset < position->out_of_range : result->offset != 0)
             model_fail(c, "topic%u/%u starts at offset %" PRId64 ", but it should start at %" PRId64 "%s",
                        r->topic, r->partition, result->offset, position->out_of_range,
@@ -151,7 +152,7 @@ static bool consume_batch(struct model_fetcher *f, unsigned topic, unsigned part
     if (!batch_crc_ok(data, header) || batch_reader_init(&reader, data, header->size, BATCH_MAX_BYTES) != 0)
         return false;
     while ((rv = batch_reader_next(&reader, &record)) > 0) {
-        if (record.offset < position->offset) /* a batch is served whole */
+        if (record.offset < position->offset) /* A batch may start before the requested offset. */
             continue;
         if (record.offset > position->offset)
             model_fail(f->client, "Fetch of topic%u/%u skips from offset %" PRId64 " to %" PRId64, topic,
@@ -271,7 +272,8 @@ static void fetch(struct model_fetcher *f, unsigned broker, const unsigned due[H
     request.max_wait_ms = FETCH_WAIT_MS;
     request.min_bytes = 1;
     request.max_bytes = FETCH_MAX_BYTES;
-    request.isolation_level = f->client->profile->family == MODEL_LIBRDKAFKA; /* their defaults */
+    /* librdkafka defaults to read_committed, and Java to read_uncommitted. */
+    request.isolation_level = f->client->profile->family == MODEL_LIBRDKAFKA;
     request.topics.items = topics;
     for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
         if (due[t] == 0)
@@ -349,7 +351,8 @@ void model_fetcher_init(struct model_fetcher *f, struct model_client *client, mo
                         void *data)
 {
     *f = (struct model_fetcher){.client = client, .on_record = on_record, .data = data};
-    f->partition_max_bytes = 4096 << model_random(client, 6); /* at times smaller than a batch */
+    /* The limit is sometimes smaller than a batch. */
+    f->partition_max_bytes = 4096 << model_random(client, 6);
     snprintf(f->name, sizeof(f->name), "%s on %s", client->profile->name,
              sim_host_name(client->options.host));
 }

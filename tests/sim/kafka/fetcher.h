@@ -9,32 +9,33 @@
 
 #include "tests/sim/kafka/client.h"
 
-/* Values of ListOffsets' timestamp, which also stand for a position that is still unknown. */
+/* Special timestamps of ListOffsets. They also represent a position that is not resolved yet. */
 enum { MODEL_LATEST = -1, MODEL_EARLIEST = -2 };
 
 typedef void (*model_record_cb)(void *data, unsigned topic, unsigned partition, int64_t offset);
 
 struct model_position {
-    bool is_assigned;        /* read-only */
-    int64_t offset;          /* read-only: of the next record, or MODEL_LATEST or MODEL_EARLIEST */
-    int32_t last_epoch;      /* read-only: leader epoch of the record before `offset`; -1: unknown */
-    int32_t validated_epoch; /* private from here: the leader epoch in which `offset` was last validated */
-    int64_t out_of_range;    /* the last offset that was out of range; 0: none */
+    bool is_assigned;   /* Read-only. */
+    int64_t offset;     /* Read-only. Offset of the next record, or MODEL_LATEST or MODEL_EARLIEST. */
+    int32_t last_epoch; /* Read-only. Leader epoch of the record before `offset`, or -1 if unknown. */
+    /* Leader epoch in which `offset` was last validated. This and the following fields are private. */
+    int32_t validated_epoch;
+    int64_t out_of_range; /* The last offset that was out of range, or 0. */
     uint64_t retry_ms;
-    const void *request; /* in flight for this position, or NULL */
+    const void *request; /* The request in flight for this position, or NULL. */
 };
 
 struct model_fetcher {
     struct model_position positions[HISTORY_TOPICS][HISTORY_PARTITIONS];
-    struct model_client *client; /* private from here */
+    struct model_client *client; /* This and the following fields are private. */
     char name[48];
     int32_t partition_max_bytes;
-    bool fetch_in_flight[CLUSTER_MAX_NODES]; /* by node id - 1 */
+    bool fetch_in_flight[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
     model_record_cb on_record;
     void *data;
 };
 
-/* `on_record` may be NULL. */
+/* Initializes a fetcher with no assigned partitions. `on_record` may be NULL. */
 void model_fetcher_init(struct model_fetcher *f, struct model_client *client, model_record_cb on_record,
                         void *data);
 /* Starts reading a partition at `offset`, MODEL_LATEST or MODEL_EARLIEST. */

@@ -1,3 +1,4 @@
+/* Implements the classic consumer group protocol for a model Kafka consumer. */
 #include "tests/sim/kafka/member.h"
 #include "node/base/memory.h"
 #include "proto/util/units.h"
@@ -5,13 +6,13 @@
 #include "tests/sim/kafka/fetcher.h"
 
 enum {
-    SESSION_TIMEOUT_MS = 6000, /* the least that a broker accepts */
+    SESSION_TIMEOUT_MS = 6000, /* This is the minimum that a broker accepts. */
     REBALANCE_TIMEOUT_MS = 1000,
     HEARTBEAT_INTERVAL_MS = 200,
     COMMIT_INTERVAL_MS = 100,
     METADATA_MAX_AGE_MS = 1000,
     LEAVE_TIMEOUT_MS = 3000,
-    MAX_MEMBERS = 64, /* in a JoinGroup response, which may list dead members too */
+    MAX_MEMBERS = 64, /* Limit for a JoinGroup response, which may also list dead members. */
     MEMBER_ID_SIZE = 128,
 };
 
@@ -19,33 +20,33 @@ enum member_state { MEMBER_JOINING, MEMBER_SYNCING, MEMBER_STABLE, MEMBER_LEFT, 
 enum coordinator_state { COORDINATOR_UNKNOWN, COORDINATOR_FOUND, COORDINATOR_CONTACTED };
 
 struct member_partition {
-    unsigned tenure;     /* in the group's history; 0: not owned */
-    int64_t processed;   /* the offset after the last record processed in this tenure; 0: none */
-    int64_t committed;   /* the last acknowledged commit of this tenure */
-    int64_t committing;  /* the offset in the commit in flight; 0: none */
-    bool was_superseded; /* when that commit was sent */
+    unsigned tenure;     /* Tenure number in the group's history, or 0 if the partition is not owned. */
+    int64_t processed;   /* Offset after the last record processed in this tenure, or 0. */
+    int64_t committed;   /* Offset of the last acknowledged commit in this tenure. */
+    int64_t committing;  /* Offset of the commit in flight, or 0. */
+    bool was_superseded; /* True if a later owner had committed when the commit in flight was sent. */
 };
 
 struct model_member {
     struct model_client client;
     struct model_fetcher fetcher;
     struct group_history *group;
-    struct kafka_string instance_id; /* null unless static */
-    char id[MEMBER_ID_SIZE];         /* empty: none yet */
+    struct kafka_string instance_id; /* Null unless the member is static. */
+    char id[MEMBER_ID_SIZE];         /* Empty until the coordinator assigns an id. */
     int32_t generation;
     enum member_state state;
     enum coordinator_state coordinator;
-    bool in_flight; /* one request to the coordinator, or FindCoordinator */
+    bool in_flight; /* True while FindCoordinator or a request to the coordinator is in flight. */
     bool is_leader;
     bool needs_rejoin;
     bool needs_offsets;
-    bool final_commit_sent; /* the one before revoking */
+    bool final_commit_sent; /* True once the commit that precedes a revocation is sent. */
     bool keeps_membership;
-    uint64_t leave_deadline_ms; /* 0: not leaving */
+    uint64_t leave_deadline_ms; /* 0 unless the member is leaving. */
     uint64_t retry_ms, heartbeat_ms, commit_ms, hangs_until_ms, assigned_ms;
-    unsigned known_commits; /* of the group, when OffsetFetch was sent */
+    unsigned known_commits; /* The group's commit count when OffsetFetch was sent. */
     struct model_assignment assignment;
-    unsigned assignee_count; /* the leader assigns to these members in SyncGroup */
+    unsigned assignee_count; /* Number of members to which the leader assigns partitions in SyncGroup. */
     char assignees[MAX_MEMBERS][MEMBER_ID_SIZE];
     struct member_partition partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
     /* A commit whose connection was lost may still reach the coordinator and overwrite later commits of the
@@ -70,7 +71,7 @@ static void revoke_partitions(struct model_member *m)
 
 /* ---- errors ---- */
 
-static void forget_coordinator(struct model_member *m)
+static void reset_coordinator(struct model_member *m)
 {
     m->coordinator = COORDINATOR_UNKNOWN;
     model_connection_close(&m->client.coordinator);
@@ -97,13 +98,14 @@ static bool end_request(struct model_member *m, int16_t api_key, int16_t error)
     case KAFKA_ERR_ILLEGAL_GENERATION:
         revoke_partitions(m);
         break;
-    case KAFKA_ERR_FENCED_INSTANCE_ID: /* a delayed JoinGroup of this instance has replaced the member */
+    /* A delayed JoinGroup of this instance has replaced the member. */
+    case KAFKA_ERR_FENCED_INSTANCE_ID:
         revoke_partitions(m);
         m->state = MEMBER_FENCED;
         break;
     case KAFKA_ERR_NOT_COORDINATOR:
     case KAFKA_ERR_COORDINATOR_NOT_AVAILABLE:
-        forget_coordinator(m);
+        reset_coordinator(m);
         break;
     case KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS:
         if (api_key == KAFKA_API_SYNC_GROUP)
@@ -112,9 +114,9 @@ static bool end_request(struct model_member *m, int16_t api_key, int16_t error)
     case KAFKA_ERR_REQUEST_TIMED_OUT:
         if (is_rebalancing)
             model_fail_on_error(&m->client, api_key, error);
-        forget_coordinator(m);
+        reset_coordinator(m);
         break;
-    case KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION: /* the coordinator does not know a new partition yet */
+    case KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION: /* The coordinator does not know a new partition yet. */
         if (api_key != KAFKA_API_OFFSET_COMMIT)
             model_fail_on_error(&m->client, api_key, error);
         break;
@@ -255,7 +257,8 @@ static void on_sync(void *data, const void *response)
     m->assigned_ms = model_now_ms(&m->client);
 }
 
-/* Deals out each topic's partitions in turn. The generation rotates them, so that they change owners. */
+/* Returns one member's share of a round-robin assignment. The generation rotates the partitions, so their
+ * owners change in every rebalance. */
 static struct model_assignment assign_partitions(const struct model_member *m, unsigned assignee)
 {
     struct model_assignment a = {.partitions = {0}};
@@ -292,8 +295,9 @@ static void sync_group(struct model_member *m)
         bytes_close(&encoded[i]);
 }
 
-/* The leader starts a rebalance when a topic has grown. A static member may lead without knowing it after a
- * restart (KIP-814), so it rejoins too, but not in a tight loop. */
+/* Returns true if the member must start a rebalance because a topic has grown. This is the leader's task.
+ * After a restart, a static member may be the leader without knowing it (KIP-814), so it also rejoins, after
+ * a delay. */
 static bool must_assign_new_partitions(const struct model_member *m)
 {
     bool may_lead = !kafka_string_is_null(m->instance_id) &&

@@ -21,7 +21,7 @@ struct model_member *model_member_create(const struct model_options *options,
 /* Continues a killed member on `host` as if it had only been suspended: once a later owner of one of its
  * partitions has committed, it sends its own last commit, which the coordinator must reject. */
 void model_member_start_zombie(const struct model_member *dead, struct sim_host *host);
-/* Sends only heartbeats for this long, as when the application does not poll. */
+/* Sends only heartbeats for `duration_ns`, as if the application had stopped polling. */
 void model_member_hang(struct model_member *m, uint64_t duration_ns);
 /* Commits, revokes all partitions and, unless `keeps_membership`, sends LeaveGroup. */
 void model_member_leave(struct model_member *m, bool keeps_membership);

@@ -1,3 +1,4 @@
+/* Implements the batching, retries and epoch bumps of a model idempotent Kafka producer. */
 #include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -10,7 +11,7 @@ enum {
     MAX_IN_FLIGHT = 5,
     MAX_BATCH_RECORDS = 16,
     MAX_BATCH_BYTES = 16 * 1024,
-    MAX_QUEUED_BATCHES = 8, /* per partition; the application drops further records */
+    MAX_QUEUED_BATCHES = 8, /* Limit per partition. The application drops further records. */
     LARGE_VALUE_BYTES = 16 * 1024,
     DELIVERY_TIMEOUT_MS = 1000,
 };
@@ -19,53 +20,54 @@ struct model_batch {
     struct queue node;
     struct producer_partition *partition;
     struct batch_builder builder;
-    uint32_t records[MAX_BATCH_RECORDS]; /* their numbers in the history */
-    int32_t sequence;                    /* -1 until it is first sent; it takes no more records then */
-    int32_t leader_epoch;                /* of the last attempt */
+    uint32_t records[MAX_BATCH_RECORDS]; /* The records' sequence numbers in the history. */
+    int32_t sequence;     /* -1 until the batch is first sent. After that it accepts no more records. */
+    int32_t leader_epoch; /* Leader epoch of the last attempt. */
     uint64_t created_ms;
     uint64_t retry_ms;
     unsigned attempts;
     bool in_flight;
-    bool renumbered;   /* since the last attempt */
-    bool maybe_stored; /* an attempt had an unknown outcome */
+    bool renumbered;   /* True if the sequence has changed since the last attempt. */
+    bool maybe_stored; /* True if an attempt had an unknown outcome. */
 };
 
 struct producer_partition {
     unsigned topic, index;
-    struct queue batches; /* without an outcome, oldest first */
+    struct queue batches; /* Batches without an outcome, oldest first. */
     unsigned queued;
     unsigned in_flight;
-    int16_t epoch; /* of its batches; in Java it may be older than the producer's */
+    /* Producer epoch of the partition's batches. In Java it may be older than the producer's. */
+    int16_t epoch;
     int32_t next_sequence;
-    int32_t next_ack;                /* the sequence after the highest acknowledged one */
-    struct model_connection *leader; /* of the last attempt */
+    int32_t next_ack;                /* The sequence after the highest acknowledged one. */
+    struct model_connection *leader; /* Connection used for the last attempt. */
     uint64_t next_send_ms;
-    bool draining; /* librdkafka: send nothing until no batch is in flight */
+    bool draining; /* If true, librdkafka sends nothing until no batch is in flight. */
 };
 
 struct model_producer {
     struct model_client client;
-    unsigned number; /* in the history */
-    int64_t id;      /* -1 until InitProducerId has succeeded */
+    unsigned number; /* The producer's number in the history. */
+    int64_t id;      /* -1 until InitProducerId has succeeded. */
     int16_t epoch;
     bool init_in_flight;
     uint64_t init_retry_ms;
-    bool bump_pending; /* librdkafka: send nothing until all partitions are drained */
-    bool expires;      /* has a delivery timeout that is shorter than a run */
-    /* The longest gap between two batches of a partition. It stands for the time that a real client needs to
-     * write a large batch, in which a node's state can change in the middle of a pipeline. */
+    bool bump_pending; /* If true, librdkafka sends nothing until all partitions are drained. */
+    bool expires;      /* True if the delivery timeout is shorter than a run. */
+    /* The longest gap between two batches of a partition. It models the time that a real client needs to
+     * write a large batch, during which a node's state can change in the middle of a pipeline. */
     uint64_t send_gap_ms;
     enum batch_codec codec;
     size_t value_bytes;
-    uint64_t pause_ns; /* between two bursts of records, on average */
+    uint64_t pause_ns; /* Average interval between bursts of records. */
     struct env_timer application;
-    struct producer_partition partitions[PARTITIONS]; /* ordered by topic */
+    struct producer_partition partitions[PARTITIONS]; /* Ordered by topic. */
 };
 
 struct produce_attempt {
     struct model_producer *producer;
     unsigned count;
-    struct model_batch *batches[PARTITIONS]; /* ordered by topic */
+    struct model_batch *batches[PARTITIONS]; /* Ordered by topic. */
 };
 
 static bool is_java(const struct model_producer *p)
@@ -250,7 +252,7 @@ static void handle_result(struct model_producer *p, struct model_batch *b,
         handle_unknown_producer(p, b, result->log_start_offset);
         break;
     case REACTION_FAIL:
-        /* The model sends only valid batches, so the node has no reason to reject one for good. */
+        /* The model sends only valid batches, so the node has no reason to reject one permanently. */
         model_fail_on_error(&p->client, KAFKA_API_PRODUCE, error);
         retry_batch(p, b);
         break;

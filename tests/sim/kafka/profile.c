@@ -1,8 +1,9 @@
+/* Lists the API versions and produce error handling of each modeled Kafka client library. */
 #include "tests/sim/kafka/profile.h"
 #include "node/base/assert.h"
 #include "proto/kafka/errors.h"
 
-/* X(API, librdkafka 2.0, librdkafka 2.10 and later, Java 4) */
+/* Each row is X(API, version in librdkafka 2.0, version in librdkafka 2.10 and later, version in Java 4). */
 #define VERSION_TABLE(X)                                                                                     \
     X(PRODUCE, 7, 10, 11)                                                                                    \
     X(FETCH, 11, 16, 17)                                                                                     \

@@ -1,3 +1,4 @@
+/* Implements a model Kafka consumer that reads all partitions without a group. */
 #include "tests/sim/kafka/reader.h"
 #include "node/base/memory.h"
 #include "tests/sim/kafka/fetcher.h"
@@ -28,7 +29,8 @@ struct model_reader *model_reader_create(const struct model_options *options,
     return r;
 }
 
-/* Partitions that were added after the last metadata refresh do not count, but every topic has one. */
+/* Partitions added after the last metadata refresh are ignored, but partition 0 of every topic always
+ * counts. */
 bool model_reader_is_idle(const struct model_reader *r, char *why, size_t why_size)
 {
     for (unsigned t = 0; t < HISTORY_TOPICS; t++) {

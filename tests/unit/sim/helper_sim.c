@@ -1,3 +1,4 @@
+/* Implements the talker, a simple network peer for tests. */
 #include "tests/unit/sim/helper_sim.h"
 #include "node/base/memory.h"
 #include <stdlib.h>

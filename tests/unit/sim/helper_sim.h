@@ -1,4 +1,5 @@
-/* A process that talks: listens on port 9000, counts and echoes what it gets, and can connect and send. */
+/* A simple network peer for tests. A talker listens on port 9000, counts and optionally echoes the bytes that
+ * it receives, and can connect to another talker. */
 #ifndef UNIT_SIM_HELPER_SIM_H
 #define UNIT_SIM_HELPER_SIM_H
 
@@ -19,29 +20,29 @@ enum { TALKER_PORT = 9000 };
 struct talker {
     struct env *env;
     struct env_listener *listener;
-    struct env_stream *in;  /* that somebody has opened to us */
-    struct env_stream *out; /* that we have opened */
+    struct env_stream *in;  /* The accepted connection. */
+    struct env_stream *out; /* The outgoing connection. */
     bool connected;
     int connect_status;
     unsigned char space[1000];
     bool echo;
-    size_t received;   /* on either */
-    uint64_t checksum; /* of what was received, in order */
-    int in_status;     /* why reading ended; 0: it has not */
+    size_t received;   /* Number of bytes received on both connections. */
+    uint64_t checksum; /* Order-sensitive checksum of the received bytes. */
+    int in_status;     /* Error that ended reading from `in`, or 0. */
     int out_status;
-    unsigned written; /* writes that ended well */
+    unsigned written; /* Number of successful writes. */
     unsigned failed;
-    int write_status; /* of the last that failed */
+    int write_status; /* Status of the last failed write. */
     bool closed;
 };
 
 void talker_start(struct talker *t, struct env *env);
 void talker_connect(struct talker *t, const char *host);
-/* `size` bytes, the first of which is `first`, then counting up. */
+/* Sends `size` bytes whose values count up from `first`. */
 void talker_send(struct talker *t, struct env_stream *stream, unsigned char first, size_t size);
 void talker_close(struct talker *t);
 
-/* Predicates for sim_run_until. */
+/* Returns true once the connection attempt has completed. Use it with sim_run_until. */
 bool talker_connect_ended(void *talker);
 
 #endif

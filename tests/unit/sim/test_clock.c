@@ -1,3 +1,4 @@
+/* Tests the timers, clocks, signals, posts and random numbers of the simulated environment. */
 #include "node/base/memory.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
@@ -7,7 +8,7 @@ struct probe {
     struct env_timer timer;
     struct env_task task;
     unsigned fired;
-    uint64_t fired_ns; /* of the simulation */
+    uint64_t fired_ns; /* Simulator time of the last callback. */
     struct sim *sim;
     unsigned order;
     unsigned *next;
@@ -31,11 +32,11 @@ static void on_task(struct env_task *task)
     note(container_of(task, struct probe, task));
 }
 
-static void on_restart_at_once(struct env_timer *timer)
+static void on_timer_restart(struct env_timer *timer)
 {
     struct probe *p = container_of(timer, struct probe, timer);
     note(p);
-    env_timer_start(p->env, &p->timer, 0, on_restart_at_once);
+    env_timer_start(p->env, &p->timer, 0, on_timer_restart);
 }
 
 static bool has_fired(void *probe)
@@ -55,7 +56,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void timers_of_all_hosts_fire_in_order(void **state)
+static void test_timers_on_different_hosts_fire_in_order(void **state)
 {
     struct sim *sim = *state;
     unsigned next = 0;
@@ -74,7 +75,7 @@ static void timers_of_all_hosts_fire_in_order(void **state)
     }
 }
 
-static void clocks_differ_and_advance_together(void **state)
+static void test_clocks_with_different_offsets_advance_together(void **state)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -93,19 +94,19 @@ static void clocks_differ_and_advance_together(void **state)
     assert_int_equal(env_now_ns(a) - a_ns, 5 * SECOND);
 }
 
-static void time_goes_on_past_a_timer_without_delay(void **state)
+static void test_clock_with_repeating_zero_delay_timer_advances(void **state)
 {
     struct sim *sim = *state;
     struct env *env = sim_host_env(sim_host_create(sim, "a"));
     struct probe eager = {.env = env, .sim = sim};
     struct probe patient = {.env = env, .sim = sim};
-    env_timer_start(env, &eager.timer, 0, on_restart_at_once);
+    env_timer_start(env, &eager.timer, 0, on_timer_restart);
     env_timer_start(env, &patient.timer, 50 * US, on_timer);
     assert_true(sim_run_until(sim, MS, has_fired, &patient));
     env_timer_stop(env, &eager.timer);
 }
 
-static void nothing_of_a_killed_process_runs(void **state)
+static void test_callbacks_of_killed_process_do_not_run(void **state)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -122,7 +123,7 @@ static void nothing_of_a_killed_process_runs(void **state)
     assert_int_equal(old.fired, 0);
 }
 
-static void a_frozen_process_catches_up_when_thawed(void **state)
+static void test_timer_of_frozen_process_fires_after_thaw(void **state)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -141,7 +142,7 @@ static void on_signal(void *data, int signal)
     *(int *)data = signal;
 }
 
-static void signals_reach_who_waits_for_them(void **state)
+static void test_signal_with_registered_handler_is_delivered(void **state)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -167,7 +168,7 @@ static void on_post(struct env_post *post)
     assert_int_equal(p->number, (*p->count)++);
 }
 
-static void posts_arrive_in_order(void **state)
+static void test_posts_to_running_process_arrive_in_order(void **state)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -186,7 +187,7 @@ static void posts_arrive_in_order(void **state)
     assert_int_equal(count, 3);
 }
 
-static void randomness_comes_from_the_seed(void **state)
+static void test_random_bytes_with_same_seed_are_equal(void **state)
 {
     (void)state;
     uint64_t values[3];
@@ -204,14 +205,14 @@ static void randomness_comes_from_the_seed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_SIM(timers_of_all_hosts_fire_in_order),
-        WITH_SIM(clocks_differ_and_advance_together),
-        WITH_SIM(time_goes_on_past_a_timer_without_delay),
-        WITH_SIM(nothing_of_a_killed_process_runs),
-        WITH_SIM(a_frozen_process_catches_up_when_thawed),
-        WITH_SIM(signals_reach_who_waits_for_them),
-        WITH_SIM(posts_arrive_in_order),
-        cmocka_unit_test(randomness_comes_from_the_seed),
+        WITH_SIM(test_timers_on_different_hosts_fire_in_order),
+        WITH_SIM(test_clocks_with_different_offsets_advance_together),
+        WITH_SIM(test_clock_with_repeating_zero_delay_timer_advances),
+        WITH_SIM(test_callbacks_of_killed_process_do_not_run),
+        WITH_SIM(test_timer_of_frozen_process_fires_after_thaw),
+        WITH_SIM(test_signal_with_registered_handler_is_delivered),
+        WITH_SIM(test_posts_to_running_process_arrive_in_order),
+        cmocka_unit_test(test_random_bytes_with_same_seed_are_equal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

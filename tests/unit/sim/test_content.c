@@ -1,4 +1,4 @@
-/* Contents that share pages behave like two arrays of bytes that share none. */
+/* Tests that file contents with shared pages behave like independent byte arrays. */
 #include "node/base/memory.h"
 #include "node/base/prng.h"
 #include "tests/sim/env/env_sim_content.h"
@@ -8,7 +8,7 @@
 
 enum { SIZE = 20000, OPERATIONS = 40, ROUNDS = 300 };
 
-/* A content, and what it must be. */
+/* A file content and the bytes that it is expected to hold. */
 struct copy {
     struct content content;
     unsigned char bytes[SIZE];
@@ -49,8 +49,9 @@ static void share(struct copy *to, const struct copy *from, uint64_t first, uint
     to->size = from->size;
 }
 
-/* All that changed is shared, in one piece; then both go their own ways. */
-static void round_of(struct copy *live, struct copy *durable, struct prng *prng)
+/* Modifies `live` at random, makes `durable` share its pages, and then checks that changing `durable` does
+ * not affect `live`. */
+static void run_random_operations(struct copy *live, struct copy *durable, struct prng *prng)
 {
     for (unsigned i = 0; i < OPERATIONS; i++) {
         if (prng_below(prng, 4) == 0)
@@ -76,14 +77,14 @@ static void round_of(struct copy *live, struct copy *durable, struct prng *prng)
     assert_intact(live);
 }
 
-static void shared_pages_change_for_one_only(void **state)
+static void test_write_to_shared_page_does_not_affect_other_copy(void **state)
 {
     (void)state;
     struct copy *live = memory_zalloc(sizeof(*live)), *durable = memory_zalloc(sizeof(*durable));
     struct prng prng;
     prng_init(&prng, 1);
     for (unsigned i = 0; i < ROUNDS; i++)
-        round_of(live, durable, &prng);
+        run_random_operations(live, durable, &prng);
     content_close(&live->content);
     content_close(&durable->content);
     free(live);
@@ -93,7 +94,7 @@ static void shared_pages_change_for_one_only(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(shared_pages_change_for_one_only),
+        cmocka_unit_test(test_write_to_shared_page_does_not_affect_other_copy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

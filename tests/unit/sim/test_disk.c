@@ -1,3 +1,4 @@
+/* Tests the simulated file system, including the effects of power losses and disk faults. */
 #include "node/base/memory.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
@@ -59,9 +60,9 @@ static const char *list(struct fixture *f, const char *path, char *names)
     return names;
 }
 
-/* ---- it behaves like a file system ---- */
+/* ---- file system operations ---- */
 
-static void files_and_directories(void **state)
+static void test_file_and_directory_operations_follow_posix(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -104,7 +105,7 @@ static void files_and_directories(void **state)
     assert_string_equal(list(f, "/", names), "");
 }
 
-static void a_full_disk(void **state)
+static void test_write_on_full_disk_is_rejected(void **state)
 {
     struct fixture *f = *state;
     uint64_t bytes;
@@ -116,7 +117,7 @@ static void a_full_disk(void **state)
     assert_int_equal(env_file_allocate(file, 0, 10001), ERR_NO_SPACE);
     assert_int_equal(env_file_size(file, &bytes), 0);
     assert_int_equal(bytes, 9500);
-    write_at(file, block, 1000, 8500); /* in space that it has */
+    write_at(file, block, 1000, 8500); /* This overwrites space that is already allocated. */
     assert_int_equal(env_free_space(f->env, "/", &bytes), 0);
     assert_int_equal(bytes, 500);
     env_file_close(f->env, file);
@@ -126,7 +127,7 @@ static void a_full_disk(void **state)
     assert_int_equal(bytes, 10000);
 }
 
-static void a_full_thin_disk(void **state)
+static void test_sync_on_full_thin_disk_fails(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
@@ -141,9 +142,9 @@ static void a_full_thin_disk(void **state)
     env_file_close(f->env, file);
 }
 
-/* ---- what survives ---- */
+/* ---- durability ---- */
 
-static void a_kill_loses_nothing(void **state)
+static void test_unsynced_data_survives_process_kill(void **state)
 {
     struct fixture *f = *state;
     char back[8];
@@ -163,8 +164,9 @@ static void a_kill_loses_nothing(void **state)
 
 enum { SECTORS = 8, BYTES = SECTORS * 512 };
 
-/* One power loss between a synced and an un-synced write; counts what became of the latter. */
-static void crash_between(uint64_t seed, unsigned *gone, unsigned *whole, unsigned *torn)
+/* Cuts the power after a synced and an unsynced write, and counts whether the unsynced one was lost, intact
+ * or torn. */
+static void crash_between(uint64_t seed, unsigned *lost, unsigned *intact, unsigned *torn)
 {
     struct fixture f;
     unsigned char old[BYTES];
@@ -183,7 +185,7 @@ static void crash_between(uint64_t seed, unsigned *gone, unsigned *whole, unsign
     restart(&f);
     file = open_file(&f, "/x", ENV_READ);
     assert_int_equal(env_file_read(file, back, BYTES, 0), BYTES);
-    assert_memory_equal(back, old, BYTES); /* synced: always there */
+    assert_memory_equal(back, old, BYTES); /* The synced write always survives. */
     assert_int_equal(env_file_read(file, back, BYTES, BYTES), BYTES);
     unsigned survivors = 0;
     for (int i = 0; i < SECTORS; i++) {
@@ -192,28 +194,26 @@ static void crash_between(uint64_t seed, unsigned *gone, unsigned *whole, unsign
         assert_memory_equal(sector, is_new ? new : old, 512);
         survivors += is_new;
     }
-    *gone += survivors == 0;
-    *whole += survivors == SECTORS;
+    *lost += survivors == 0;
+    *intact += survivors == SECTORS;
     *torn += survivors > 0 && survivors < SECTORS;
     env_file_close(f.env, file);
     sim_destroy(f.sim);
 }
 
-static void a_power_loss_keeps_synced_data_and_tears_the_rest(void **state)
+static void test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones(void **state)
 {
     (void)state;
-    unsigned gone = 0;
-    unsigned whole = 0;
+    unsigned lost = 0;
+    unsigned intact = 0;
     unsigned torn = 0;
     for (uint64_t seed = 1; seed <= 60; seed++)
-        crash_between(seed, &gone, &whole, &torn);
-    assert_true(gone > 5 && whole > 5 && torn > 5);
+        crash_between(seed, &lost, &intact, &torn);
+    assert_true(lost > 5 && intact > 5 && torn > 5);
 }
 
-/* Which entries are there after a power loss: of "synced", "created" and "renamed", the latter two not
- * synced. */
-/* Neither synced: 300 times a, then a's end overwritten, or cut off. What is left of the first at a power
- * loss is a's alone. */
+/* Writes 300 bytes, overwrites or truncates their end, and cuts the power without a sync. Returns true if the
+ * first write survived and the second change did not. */
 static bool first_write_survives_alone(uint64_t seed, bool overwrite)
 {
     struct fixture f;
@@ -238,7 +238,7 @@ static bool first_write_survives_alone(uint64_t seed, bool overwrite)
     return alone;
 }
 
-static void an_unsynced_write_survives_without_what_has_replaced_it(void **state)
+static void test_power_loss_may_keep_a_write_and_drop_a_later_one(void **state)
 {
     unsigned without_overwrite = 0, without_cut = 0;
     (void)state;
@@ -259,7 +259,7 @@ static void crash_directory(uint64_t seed, unsigned *created, unsigned *renamed)
     env_file_close(f.env, open_file(&f, "/before", ENV_WRITE | ENV_CREATE));
     assert_int_equal(env_dir_sync(f.env, "/"), 0);
     struct env_file *file = open_file(&f, "/created", ENV_WRITE | ENV_CREATE);
-    assert_int_equal(env_file_sync(file), 0); /* the file, not its entry */
+    assert_int_equal(env_file_sync(file), 0); /* This syncs the file but not its directory entry. */
     assert_int_equal(env_rename(f.env, "/before", "/renamed"), 0);
     sim_host_crash(f.host);
     restart(&f);
@@ -271,7 +271,7 @@ static void crash_directory(uint64_t seed, unsigned *created, unsigned *renamed)
     sim_destroy(f.sim);
 }
 
-static void unsynced_entries_may_vanish(void **state)
+static void test_power_loss_may_drop_unsynced_directory_entries(void **state)
 {
     (void)state;
     unsigned created = 0;
@@ -282,7 +282,7 @@ static void unsynced_entries_may_vanish(void **state)
     assert_in_range(renamed, 15, 45);
 }
 
-static void a_directory_that_was_never_synced_goes_with_its_files(void **state)
+static void test_power_loss_may_drop_unsynced_directory_with_its_files(void **state)
 {
     (void)state;
     unsigned survived = 0;
@@ -303,8 +303,8 @@ static void a_directory_that_was_never_synced_goes_with_its_files(void **state)
     assert_in_range(survived, 8, 32);
 }
 
-/* As on Linux: the pages are clean after the error, so that the next sync has nothing to do, and says so. */
-static void a_failed_sync_loses_data_for_good(void **state)
+/* As on Linux, the pages are clean after the error, so the next sync succeeds without writing them. */
+static void test_sync_after_failed_sync_does_not_persist_the_data(void **state)
 {
     (void)state;
     unsigned lost = 0;
@@ -320,7 +320,7 @@ static void a_failed_sync_loses_data_for_good(void **state)
         assert_int_equal(env_dir_sync(f.env, "/"), ERR_IO);
         sim_disk_fail_syncs(f.host, 0);
         assert_int_equal(env_file_sync(file), 0);
-        assert_int_equal(env_file_read(file, back, 4, 0), 4); /* still in the cache */
+        assert_int_equal(env_file_read(file, back, 4, 0), 4); /* The data is still in the page cache. */
         sim_host_crash(f.host);
         restart(&f);
         file = open_file(&f, "/x", ENV_READ);
@@ -330,7 +330,7 @@ static void a_failed_sync_loses_data_for_good(void **state)
     assert_in_range(lost, 8, 36);
 }
 
-static void failing_writes_and_reads(void **state)
+static void test_injected_io_errors_leave_file_unchanged(void **state)
 {
     struct fixture *f = *state;
     char back[4];
@@ -345,7 +345,7 @@ static void failing_writes_and_reads(void **state)
     assert_memory_equal(back, "data", 4);
 }
 
-static void a_flipped_bit_stays(void **state)
+static void test_flipped_bit_persists_after_power_loss(void **state)
 {
     struct fixture *f = *state;
     char back[4];
@@ -397,7 +397,7 @@ static bool job_done(void *job)
     return ((struct job *)job)->done;
 }
 
-static void jobs_take_the_time_of_the_disk(void **state)
+static void test_job_with_sync_completes_after_disk_latency(void **state)
 {
     struct fixture *f = *state;
     struct job job = {.env = f->env, .file = open_file(f, "/x", ENV_WRITE | ENV_CREATE)};
@@ -409,7 +409,7 @@ static void jobs_take_the_time_of_the_disk(void **state)
     assert_in_range(job.done_ns - start_ns, 3 * MS, 4 * MS);
 }
 
-static void a_slow_disk_does_not_hold_up_others(void **state)
+static void test_slow_disk_does_not_delay_other_hosts(void **state)
 {
     struct fixture *f = *state;
     struct fixture g = {.sim = f->sim, .host = sim_host_create(f->sim, "b")};
@@ -429,12 +429,12 @@ static void a_slow_disk_does_not_hold_up_others(void **state)
     assert_in_range(sim_now_ns(f->sim) - start_ns, 50 * MS, 51 * MS);
 }
 
-/* If the loop has heard that the job is done, its bytes are there; and both orders of crash and sync do
- * happen. */
-static void acknowledged_jobs_survive_a_power_loss(void **state)
+/* If a job's completion callback has run, its data must survive. The seeds cover crashes both before and
+ * after the sync. */
+static void test_data_of_completed_job_survives_power_loss(void **state)
 {
     (void)state;
-    unsigned survived_unheard = 0;
+    unsigned survived_unacknowledged = 0;
     unsigned lost = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         struct fixture f;
@@ -446,13 +446,13 @@ static void acknowledged_jobs_survive_a_power_loss(void **state)
         sim_run_for(f.sim, sim_random(f.sim, seed % 2 == 0 ? 25 * US : 700 * US));
         sim_host_crash(f.host);
         restart(&f);
-        bool there = env_file_read(open_file(&f, "/x", ENV_READ), back, 4, 0) == 4;
-        assert_true(there || !job.done);
-        survived_unheard += there && !job.done;
-        lost += !there;
+        bool survived = env_file_read(open_file(&f, "/x", ENV_READ), back, 4, 0) == 4;
+        assert_true(survived || !job.done);
+        survived_unacknowledged += survived && !job.done;
+        lost += !survived;
         sim_destroy(f.sim);
     }
-    assert_true(survived_unheard > 10);
+    assert_true(survived_unacknowledged > 10);
     assert_true(lost > 10);
 }
 
@@ -461,20 +461,20 @@ static void acknowledged_jobs_survive_a_power_loss(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_DISK(files_and_directories),
-        WITH_DISK(a_full_disk),
-        WITH_DISK(a_full_thin_disk),
-        WITH_DISK(a_kill_loses_nothing),
-        cmocka_unit_test(a_power_loss_keeps_synced_data_and_tears_the_rest),
-        cmocka_unit_test(an_unsynced_write_survives_without_what_has_replaced_it),
-        cmocka_unit_test(unsynced_entries_may_vanish),
-        cmocka_unit_test(a_directory_that_was_never_synced_goes_with_its_files),
-        cmocka_unit_test(a_failed_sync_loses_data_for_good),
-        WITH_DISK(failing_writes_and_reads),
-        WITH_DISK(a_flipped_bit_stays),
-        WITH_DISK(jobs_take_the_time_of_the_disk),
-        WITH_DISK(a_slow_disk_does_not_hold_up_others),
-        cmocka_unit_test(acknowledged_jobs_survive_a_power_loss),
+        WITH_DISK(test_file_and_directory_operations_follow_posix),
+        WITH_DISK(test_write_on_full_disk_is_rejected),
+        WITH_DISK(test_sync_on_full_thin_disk_fails),
+        WITH_DISK(test_unsynced_data_survives_process_kill),
+        cmocka_unit_test(test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones),
+        cmocka_unit_test(test_power_loss_may_keep_a_write_and_drop_a_later_one),
+        cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_entries),
+        cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_with_its_files),
+        cmocka_unit_test(test_sync_after_failed_sync_does_not_persist_the_data),
+        WITH_DISK(test_injected_io_errors_leave_file_unchanged),
+        WITH_DISK(test_flipped_bit_persists_after_power_loss),
+        WITH_DISK(test_job_with_sync_completes_after_disk_latency),
+        WITH_DISK(test_slow_disk_does_not_delay_other_hosts),
+        cmocka_unit_test(test_data_of_completed_job_survives_power_loss),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

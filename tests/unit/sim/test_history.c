@@ -1,4 +1,4 @@
-/* The judge is judged: each wrong history must be noticed, and right ones must not. */
+/* Tests the history checker: it must detect every invalid history and accept valid ones. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -16,53 +16,53 @@ struct record {
     uint32_t sequence;
 };
 
-struct scene {
+struct fixture {
     struct counters counters;
     struct history history;
 };
 
-static void begin(struct scene *s)
+static void begin(struct fixture *s)
 {
     memset(s, 0, sizeof(*s));
     history_init(&s->history, &s->counters);
 }
 
-static void send_at(struct scene *s, unsigned producer, struct record *r, int64_t timestamp_ms)
+static void send_at(struct fixture *s, unsigned producer, struct record *r, int64_t timestamp_ms)
 {
     r->producer = producer;
     r->size = history_next_value(&s->history, producer, 10, r->value);
     r->sequence = history_sent(&s->history, producer, 0, 0, timestamp_ms);
 }
 
-static void send(struct scene *s, unsigned producer, struct record *r)
+static void send(struct fixture *s, unsigned producer, struct record *r)
 {
     send_at(s, producer, r, 0);
 }
 
-static void deliver(struct scene *s, const struct record *r, int status, int64_t offset)
+static void deliver(struct fixture *s, const struct record *r, int status, int64_t offset)
 {
     history_delivered(&s->history, r->producer, r->sequence, status, offset);
 }
 
-static void read_at(struct scene *s, const struct record *r, int64_t offset)
+static void read_at(struct fixture *s, const struct record *r, int64_t offset)
 {
     history_read(&s->history, "a reader", 0, 0, offset, r->value, r->size);
 }
 
-static void assert_noticed(const struct scene *s, const char *words)
+static void assert_violation(const struct fixture *s, const char *expected)
 {
-    if (strstr(s->history.violation, words) == NULL)
-        fail_msg("expected \"%s\", got \"%s\"", words, s->history.violation);
+    if (strstr(s->history.violation, expected) == NULL)
+        fail_msg("expected \"%s\", got \"%s\"", expected, s->history.violation);
 }
 
-static void assert_right(const struct scene *s)
+static void assert_no_violation(const struct fixture *s)
 {
     assert_string_equal(s->history.violation, "");
 }
 
-static void test_right_histories_pass(void **state)
+static void test_valid_history_is_accepted(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b, c;
     (void)state;
     begin(&s);
@@ -71,21 +71,21 @@ static void test_right_histories_pass(void **state)
     send(&s, first, &a);
     send(&s, first, &b);
     send(&s, second, &c);
-    read_at(&s, &b, 1); /* before its acknowledgement */
+    read_at(&s, &b, 1); /* A record may be read before it is acknowledged. */
     deliver(&s, &a, 0, 0);
     deliver(&s, &b, 0, 1);
-    deliver(&s, &c, 0, 2); /* acks=1: it may be lost */
+    deliver(&s, &c, 0, 2); /* With acks=1, the record may be lost. */
     read_at(&s, &a, 0);
     read_at(&s, &b, 1);
-    history_end_told(&s.history, 0, 0, 2, 2);
+    history_end_reported(&s.history, 0, 0, 2, 2);
     history_check_complete(&s.history, 0, 0, 2);
-    assert_right(&s);
+    assert_no_violation(&s);
     history_close(&s.history);
 }
 
-static void test_a_lost_record_is_noticed(void **state)
+static void test_lost_record_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b;
     (void)state;
     begin(&s);
@@ -95,15 +95,15 @@ static void test_a_lost_record_is_noticed(void **state)
     deliver(&s, &a, 0, 0);
     deliver(&s, &b, 0, 1);
     read_at(&s, &b, 1);
-    assert_right(&s);
+    assert_no_violation(&s);
     history_check_complete(&s.history, 0, 0, 2);
-    assert_noticed(&s, "lost: offset 0");
+    assert_violation(&s, "lost: offset 0");
     history_close(&s.history);
 }
 
-static void test_a_lost_end_is_noticed(void **state)
+static void test_lost_log_suffix_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
@@ -111,13 +111,13 @@ static void test_a_lost_end_is_noticed(void **state)
     deliver(&s, &a, 0, 0);
     read_at(&s, &a, 0);
     history_check_complete(&s.history, 0, 0, 0);
-    assert_noticed(&s, "topic0/0 ends at 0");
+    assert_violation(&s, "topic0/0 ends at 0");
     history_close(&s.history);
 }
 
-static void test_another_record_at_an_offset_is_noticed(void **state)
+static void test_different_record_at_same_offset_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b;
     (void)state;
     begin(&s);
@@ -126,82 +126,82 @@ static void test_another_record_at_an_offset_is_noticed(void **state)
     send(&s, p, &b);
     deliver(&s, &a, 0, 0);
     read_at(&s, &b, 0);
-    assert_noticed(&s, "offset 0 of topic0/0 holds record 1");
+    assert_violation(&s, "offset 0 of topic0/0 holds record 1");
     history_close(&s.history);
 }
 
-static void test_a_duplicate_is_noticed(void **state)
+static void test_duplicate_record_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     read_at(&s, &a, 0);
     read_at(&s, &a, 1);
-    assert_noticed(&s, "stands twice");
+    assert_violation(&s, "is stored twice");
     history_close(&s.history);
 }
 
-static void test_an_offset_that_moved_is_noticed(void **state)
+static void test_record_read_at_other_than_acked_offset_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, 1, false), &a);
     deliver(&s, &a, 0, 5);
     read_at(&s, &a, 6);
-    assert_noticed(&s, "was acknowledged at offset 5");
+    assert_violation(&s, "was acknowledged at offset 5");
     history_close(&s.history);
 }
 
-static void test_an_altered_record_is_noticed(void **state)
+static void test_modified_record_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     a.value[a.size - 1] ^= 1;
     read_at(&s, &a, 0);
-    assert_noticed(&s, "nobody sent");
+    assert_violation(&s, "never sent");
     history_close(&s.history);
 }
 
-static void test_an_invented_record_is_noticed(void **state)
+static void test_read_of_unsent_record_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     a.size = history_next_value(&s.history, history_add_producer(&s.history, -1, true), 0, a.value);
-    read_at(&s, &a, 0); /* it was never accepted */
-    assert_noticed(&s, "nobody sent");
+    read_at(&s, &a, 0); /* The record was never sent. */
+    assert_violation(&s, "never sent");
     history_close(&s.history);
 }
 
-static void test_a_certain_failure_that_is_read_is_noticed(void **state)
+static void test_read_of_rejected_record_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b;
     (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, false);
     send(&s, p, &a);
     send(&s, p, &b);
-    deliver(&s, &a, ERR_TIMED_OUT, -1); /* may have been written */
+    deliver(&s, &a, ERR_TIMED_OUT, -1); /* After a timeout, the record may have been written. */
     read_at(&s, &a, 0);
-    assert_right(&s);
+    assert_no_violation(&s);
     deliver(&s, &b, ERR_OVERLOADED, -1);
     read_at(&s, &b, 1);
-    assert_noticed(&s, "certainly not written");
+    assert_violation(&s, "definitely not written");
     history_close(&s.history);
 }
 
-static void test_wrong_order_is_noticed(void **state)
+static void test_reordered_records_are_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b;
     (void)state;
     begin(&s);
@@ -210,73 +210,73 @@ static void test_wrong_order_is_noticed(void **state)
     send(&s, p, &b);
     read_at(&s, &b, 0);
     read_at(&s, &a, 1);
-    assert_right(&s);
+    assert_no_violation(&s);
     history_check_complete(&s.history, 0, 0, 2);
-    assert_noticed(&s, "stands behind it");
+    assert_violation(&s, "is stored after the newer one");
     history_close(&s.history);
 }
 
-static void test_a_second_report_is_noticed(void **state)
+static void test_second_delivery_report_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, 0, 0);
     deliver(&s, &a, 0, 0);
-    assert_noticed(&s, "reported twice");
+    assert_violation(&s, "reported twice");
     history_close(&s.history);
 }
 
-static void test_an_end_before_the_end_is_noticed(void **state)
+static void test_stale_end_offset_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, 0, 0);
-    history_end_told(&s.history, 0, 0, history_end(&s.history, 0, 0), 0);
-    assert_noticed(&s, "was said to be 0");
+    history_end_reported(&s.history, 0, 0, history_end(&s.history, 0, 0), 0);
+    assert_violation(&s, "was reported as 0");
     history_close(&s.history);
 }
 
-static void test_a_record_that_is_young_enough_and_passed_over_is_noticed(void **state)
+static void test_record_skipped_by_timestamp_seek_is_detected(void **state)
 {
-    struct scene s;
-    struct record old, young, next;
+    struct fixture s;
+    struct record old, recent, next;
     (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, true);
     send_at(&s, p, &old, 100);
-    send_at(&s, p, &young, 200);
+    send_at(&s, p, &recent, 200);
     send_at(&s, p, &next, 200);
     deliver(&s, &old, 0, 0);
-    deliver(&s, &young, 0, 1);
+    deliver(&s, &recent, 0, 1);
     deliver(&s, &next, 0, 2);
     history_first_from_time(&s.history, "a reader", 0, 0, 1, 150);
-    assert_right(&s);
+    assert_no_violation(&s);
     history_first_from_time(&s.history, "a reader", 0, 0, 2, 150);
-    assert_noticed(&s, "offset 1 is as young");
+    assert_violation(&s, "offset 1 is not older than that time");
     history_close(&s.history);
 }
 
-static void test_a_denied_topic_is_noticed(void **state)
+static void test_unknown_topic_error_for_existing_topic_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a;
     (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, ERR_UNKNOWN_TOPIC, -1);
-    assert_noticed(&s, "does not exist");
+    assert_violation(&s, "does not exist");
     history_close(&s.history);
 }
 
-static void test_ack_without_offset_unread_is_lost(void **state)
+static void test_lost_record_acked_without_offset_is_detected(void **state)
 {
-    struct scene s;
+    struct fixture s;
     struct record a, b;
     (void)state;
     begin(&s);
@@ -285,33 +285,33 @@ static void test_ack_without_offset_unread_is_lost(void **state)
     deliver(&s, &a, 0, -1);
     read_at(&s, &a, 0);
     history_check_complete(&s.history, 0, 0, 1);
-    assert_right(&s);
+    assert_no_violation(&s);
 
     send(&s, producer, &b);
     deliver(&s, &b, 0, -1);
     history_check_complete(&s.history, 0, 0, 1);
-    assert_noticed(&s, "lost: record 1");
+    assert_violation(&s, "lost: record 1");
     history_close(&s.history);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_right_histories_pass),
-        cmocka_unit_test(test_a_lost_record_is_noticed),
-        cmocka_unit_test(test_a_lost_end_is_noticed),
-        cmocka_unit_test(test_another_record_at_an_offset_is_noticed),
-        cmocka_unit_test(test_a_duplicate_is_noticed),
-        cmocka_unit_test(test_an_offset_that_moved_is_noticed),
-        cmocka_unit_test(test_an_altered_record_is_noticed),
-        cmocka_unit_test(test_an_invented_record_is_noticed),
-        cmocka_unit_test(test_a_certain_failure_that_is_read_is_noticed),
-        cmocka_unit_test(test_wrong_order_is_noticed),
-        cmocka_unit_test(test_a_second_report_is_noticed),
-        cmocka_unit_test(test_an_end_before_the_end_is_noticed),
-        cmocka_unit_test(test_a_record_that_is_young_enough_and_passed_over_is_noticed),
-        cmocka_unit_test(test_a_denied_topic_is_noticed),
-        cmocka_unit_test(test_ack_without_offset_unread_is_lost),
+        cmocka_unit_test(test_valid_history_is_accepted),
+        cmocka_unit_test(test_lost_record_is_detected),
+        cmocka_unit_test(test_lost_log_suffix_is_detected),
+        cmocka_unit_test(test_different_record_at_same_offset_is_detected),
+        cmocka_unit_test(test_duplicate_record_is_detected),
+        cmocka_unit_test(test_record_read_at_other_than_acked_offset_is_detected),
+        cmocka_unit_test(test_modified_record_is_detected),
+        cmocka_unit_test(test_read_of_unsent_record_is_detected),
+        cmocka_unit_test(test_read_of_rejected_record_is_detected),
+        cmocka_unit_test(test_reordered_records_are_detected),
+        cmocka_unit_test(test_second_delivery_report_is_detected),
+        cmocka_unit_test(test_stale_end_offset_is_detected),
+        cmocka_unit_test(test_record_skipped_by_timestamp_seek_is_detected),
+        cmocka_unit_test(test_unknown_topic_error_for_existing_topic_is_detected),
+        cmocka_unit_test(test_lost_record_acked_without_offset_is_detected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+/* Tests the simulated network, including its faults and its determinism. */
 #include "node/base/memory.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
@@ -43,7 +44,7 @@ static void connect_pair(struct pair *p)
     assert_non_null(p->b.in);
 }
 
-static void bytes_echo_with_latency(void **state)
+static void test_echoed_bytes_arrive_after_network_latency(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -62,7 +63,7 @@ static void bytes_echo_with_latency(void **state)
     assert_false(env_stream_is_loopback(p->a.out));
 }
 
-static void a_reader_that_stops_holds_the_writer(void **state)
+static void test_write_to_paused_reader_blocks(void **state)
 {
     enum { SIZE = 2 * 1024 * 1024 };
     struct pair *p = *state;
@@ -83,7 +84,7 @@ static void a_reader_that_stops_holds_the_writer(void **state)
     assert_true(p->b.checksum == checksum);
 }
 
-static void nobody_there_is_refused(void **state)
+static void test_connect_to_dead_or_unknown_host_fails(void **state)
 {
     struct pair *p = *state;
     sim_host_kill(p->host_b);
@@ -100,7 +101,7 @@ static void nobody_there_is_refused(void **state)
     connect_pair(p);
 }
 
-static void cut_links_let_connects_time_out(void **state)
+static void test_connect_over_cut_link_times_out(void **state)
 {
     struct pair *p = *state;
     for (int way = 0; way < 2; way++) {
@@ -117,7 +118,7 @@ static void cut_links_let_connects_time_out(void **state)
     }
 }
 
-static void a_one_way_cut_stalls_one_way(void **state)
+static void test_one_way_cut_stalls_only_that_direction(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -132,7 +133,7 @@ static void a_one_way_cut_stalls_one_way(void **state)
     assert_int_equal(p->b.received, 100);
 }
 
-static void a_killed_process_closes_its_connections(void **state)
+static void test_process_kill_closes_its_connections(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -140,12 +141,12 @@ static void a_killed_process_closes_its_connections(void **state)
     assert_null(sim_host_env(p->host_b));
     sim_run_for(p->sim, MS);
     assert_int_equal(p->a.out_status, ERR_CLOSED);
-    /* calls on the dead process are harmless */
+    /* Calls on a dead process are harmless. */
     env_stream_close(p->b.in, NULL, NULL);
     env_listener_close(p->b.listener);
 }
 
-static void a_power_loss_is_noticed_only_when_sending(void **state)
+static void test_peer_power_loss_is_detected_only_on_send(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -160,7 +161,7 @@ static void a_power_loss_is_noticed_only_when_sending(void **state)
     assert_int_equal(p->a.write_status, ERR_CONNECTION_LOST);
 }
 
-static void a_reset_breaks_both_ends(void **state)
+static void test_link_reset_fails_both_ends(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -176,7 +177,7 @@ static void a_reset_breaks_both_ends(void **state)
     assert_int_equal(p->b.in_status, ERR_CONNECTION_LOST);
 }
 
-static void a_frozen_process_does_nothing_and_goes_on(void **state)
+static void test_frozen_process_receives_data_after_thaw(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -190,7 +191,7 @@ static void a_frozen_process_does_nothing_and_goes_on(void **state)
     assert_int_equal(p->b.received, 100);
 }
 
-static void an_env_ends_in_good_order(void **state)
+static void test_env_destroy_closes_connections_gracefully(void **state)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -202,7 +203,7 @@ static void an_env_ends_in_good_order(void **state)
     assert_int_equal(p->a.out_status, ERR_CLOSED);
 }
 
-static void closing_cancels_writes_and_connects(void **state)
+static void test_close_cancels_pending_writes_and_connects(void **state)
 {
     struct pair *p = *state;
     talker_connect(&p->a, "b");
@@ -222,10 +223,10 @@ static void closing_cancels_writes_and_connects(void **state)
     assert_int_equal(p->a.write_status, ERR_CANCELED);
 }
 
-/* ---- the same seed gives the same run ---- */
+/* ---- determinism ---- */
 
-/* Traffic, faults and restarts, all decided by the seed. */
-static uint64_t eventful_run(uint64_t seed, size_t *received)
+/* Runs random traffic, faults and restarts derived from the seed, and returns the event hash. */
+static uint64_t run_with_random_faults(uint64_t seed, size_t *received)
 {
     struct pair p;
     pair_create(&p, seed);
@@ -266,7 +267,7 @@ static uint64_t eventful_run(uint64_t seed, size_t *received)
     return hash;
 }
 
-static void the_same_seed_gives_the_same_hash(void **state)
+static void test_runs_with_same_seed_have_same_hash(void **state)
 {
     (void)state;
     uint64_t previous = 0;
@@ -274,14 +275,14 @@ static void the_same_seed_gives_the_same_hash(void **state)
     for (uint64_t seed = 1; seed <= 40; seed++) {
         size_t first;
         size_t second;
-        uint64_t hash = eventful_run(seed, &first);
-        assert_true(hash == eventful_run(seed, &second));
+        uint64_t hash = run_with_random_faults(seed, &first);
+        assert_true(hash == run_with_random_faults(seed, &second));
         assert_int_equal(first, second);
         assert_true(hash != previous);
         previous = hash;
         total += first;
     }
-    assert_true(total > 100000); /* something did happen */
+    assert_true(total > 100000); /* The runs did transfer data. */
 }
 
 #define WITH_PAIR(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
@@ -289,18 +290,18 @@ static void the_same_seed_gives_the_same_hash(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_PAIR(bytes_echo_with_latency),
-        WITH_PAIR(a_reader_that_stops_holds_the_writer),
-        WITH_PAIR(nobody_there_is_refused),
-        WITH_PAIR(cut_links_let_connects_time_out),
-        WITH_PAIR(a_one_way_cut_stalls_one_way),
-        WITH_PAIR(a_killed_process_closes_its_connections),
-        WITH_PAIR(a_power_loss_is_noticed_only_when_sending),
-        WITH_PAIR(a_reset_breaks_both_ends),
-        WITH_PAIR(a_frozen_process_does_nothing_and_goes_on),
-        WITH_PAIR(an_env_ends_in_good_order),
-        WITH_PAIR(closing_cancels_writes_and_connects),
-        cmocka_unit_test(the_same_seed_gives_the_same_hash),
+        WITH_PAIR(test_echoed_bytes_arrive_after_network_latency),
+        WITH_PAIR(test_write_to_paused_reader_blocks),
+        WITH_PAIR(test_connect_to_dead_or_unknown_host_fails),
+        WITH_PAIR(test_connect_over_cut_link_times_out),
+        WITH_PAIR(test_one_way_cut_stalls_only_that_direction),
+        WITH_PAIR(test_process_kill_closes_its_connections),
+        WITH_PAIR(test_peer_power_loss_is_detected_only_on_send),
+        WITH_PAIR(test_link_reset_fails_both_ends),
+        WITH_PAIR(test_frozen_process_receives_data_after_thaw),
+        WITH_PAIR(test_env_destroy_closes_connections_gracefully),
+        WITH_PAIR(test_close_cancels_pending_writes_and_connects),
+        cmocka_unit_test(test_runs_with_same_seed_have_same_hash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,8 @@
-/* Plots do what scenario.h says, in that order, and leave nothing behind. */
+/* Tests that each fault scenario injects the faults described in scenario.h in order, and heals them
+ * afterwards. */
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_internal.h"
-#include "tests/unit/sim/ground.h"
+#include "tests/unit/sim/cluster_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,47 +11,47 @@
 
 #define F(name) (1u << FAULT_##name)
 
-static struct ground ground;
+static struct cluster_fixture fixture;
 
-static void test_names(void **state)
+static void test_scenario_names_round_trip(void **state)
 {
-    unsigned kind = PLOTS;
+    unsigned kind = SCENARIOS;
     (void)state;
-    for (unsigned k = 0; k < PLOTS; k++) {
-        assert_true(plot_parse(plot_name((enum plot_kind)k), &kind));
+    for (unsigned k = 0; k < SCENARIOS; k++) {
+        assert_true(scenario_parse(scenario_name((enum scenario_kind)k), &kind));
         assert_int_equal(kind, k);
     }
-    assert_false(plot_parse("comedy", &kind));
+    assert_false(scenario_parse("unknown", &kind));
 }
 
-static void test_only_what_may_occur(void **state)
+static void test_scenario_with_disallowed_faults_is_not_chosen(void **state)
 {
-    unsigned drawn[PLOTS] = {0};
+    unsigned drawn[SCENARIOS] = {0};
     (void)state;
     struct sim *sim = sim_create(7);
-    assert_int_equal(plot_choose(sim, F(ISOLATE), PLOT_DEPOSED), PLOT_DEPOSED);
-    assert_int_equal(plot_choose(sim, F(ISOLATE), PLOT_AMNESIA), NO_PLOT);
-    assert_int_equal(plot_choose(sim, F(CUT), PLOT_AMNESIA), NO_PLOT);
-    assert_int_equal(plot_choose(sim, F(CUT) | F(KILL), PLOT_AMNESIA), PLOT_AMNESIA);
-    assert_int_equal(plot_choose(sim, FAULTS_ALL, NO_PLOT), NO_PLOT);
+    assert_int_equal(scenario_choose(sim, F(ISOLATE), SCENARIO_DEPOSED_LEADER), SCENARIO_DEPOSED_LEADER);
+    assert_int_equal(scenario_choose(sim, F(ISOLATE), SCENARIO_LOST_ACKS), NO_SCENARIO);
+    assert_int_equal(scenario_choose(sim, F(CUT), SCENARIO_LOST_ACKS), NO_SCENARIO);
+    assert_int_equal(scenario_choose(sim, F(CUT) | F(KILL), SCENARIO_LOST_ACKS), SCENARIO_LOST_ACKS);
+    assert_int_equal(scenario_choose(sim, FAULTS_ALL, NO_SCENARIO), NO_SCENARIO);
     for (unsigned i = 0; i < 200; i++) {
-        drawn[plot_choose(sim, FAULTS_ALL, PLOT_OF_SEED)]++;
-        assert_int_equal(plot_choose(sim, 0, PLOT_OF_SEED), NO_PLOT);
+        drawn[scenario_choose(sim, FAULTS_ALL, SCENARIO_OF_SEED)]++;
+        assert_int_equal(scenario_choose(sim, 0, SCENARIO_OF_SEED), NO_SCENARIO);
     }
-    assert_int_equal(drawn[PLOT_OF_SEED], 0);
-    for (unsigned k = NO_PLOT; k < PLOTS; k++)
+    assert_int_equal(drawn[SCENARIO_OF_SEED], 0);
+    for (unsigned k = NO_SCENARIO; k < SCENARIOS; k++)
         assert_true(drawn[k] > 0);
     sim_destroy(sim);
 }
 
-static bool is_under_way(struct ground *g)
+static bool is_in_progress(struct cluster_fixture *g)
 {
-    return g->nemesis.plot.phase > 0;
+    return g->nemesis.scenario.phase > 0;
 }
 
-static bool is_over(struct ground *g)
+static bool is_over(struct cluster_fixture *g)
 {
-    return g->nemesis.plot.phase == 0;
+    return g->nemesis.scenario.phase == 0;
 }
 
 static bool is_cut(const struct sim_host *a, const struct sim_host *b)
@@ -58,109 +59,115 @@ static bool is_cut(const struct sim_host *a, const struct sim_host *b)
     return a->sim->cut[a->index][b->index] && b->sim->cut[b->index][a->index];
 }
 
-static void assert_mended(const struct ground *g)
+static void assert_healed(const struct cluster_fixture *g)
 {
     for (unsigned i = 0; i < g->sim->host_count; i++) {
         assert_int_equal(g->sim->hosts[i]->drift_ppm, 0);
         for (unsigned k = 0; k < g->sim->host_count; k++)
             assert_false(g->sim->cut[i][k]);
     }
-    for (unsigned i = 0; i < GROUND_NODES; i++)
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
         assert_false(g->cluster.nodes[i].frozen);
 }
 
-/* With users: what is led, and by whom, is theirs. */
-static void begin_seed(uint64_t seed, unsigned faults, enum plot_kind plot)
+/* Starts the cluster, the workload and the scenario. Scenarios choose their targets among the workload's
+ * partitions and producers. */
+static void begin_seed(uint64_t seed, unsigned faults, enum scenario_kind scenario)
 {
-    ground_begin(&ground, seed, 0, 0);
-    workload_start(&ground.workload);
-    ground_run(&ground, 500);
-    ground_plot(&ground, faults, plot);
+    fixture_start(&fixture, seed, 0, 0);
+    workload_start(&fixture.workload);
+    fixture_run(&fixture, 500);
+    fixture_start_scenario(&fixture, faults, scenario);
 }
 
-static void begin(unsigned faults, enum plot_kind plot)
+static void begin(unsigned faults, enum scenario_kind scenario)
 {
-    begin_seed(3, faults, plot);
+    begin_seed(3, faults, scenario);
 }
 
-static void test_deposed(void **state)
+static void test_deposed_leader_scenario_isolates_leader_and_heals(void **state)
 {
     (void)state;
-    begin(F(ISOLATE), PLOT_DEPOSED);
-    assert_true(ground_run_until(&ground, 5000, is_under_way));
-    const struct sim_node *leader = ground.nemesis.plot.node;
-    for (unsigned i = 0; i < GROUND_NODES; i++)
-        if (&ground.cluster.nodes[i] != leader)
-            assert_true(is_cut(leader->host, ground.cluster.nodes[i].host));
-    assert_false(is_cut(leader->host, ground.workload.admin_host));
+    begin(F(ISOLATE), SCENARIO_DEPOSED_LEADER);
+    assert_true(fixture_run_until(&fixture, 5000, is_in_progress));
+    const struct sim_node *leader = fixture.nemesis.scenario.node;
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        if (&fixture.cluster.nodes[i] != leader)
+            assert_true(is_cut(leader->host, fixture.cluster.nodes[i].host));
+    assert_false(is_cut(leader->host, fixture.workload.admin_host));
     for (unsigned i = 0; i < WORKLOAD_MACHINES; i++) {
-        bool believes = (ground.nemesis.plot.believers >> i & 1) != 0;
-        assert_int_equal(is_cut(leader->host, ground.workload.machines[i].host), !believes);
+        bool is_stale = (fixture.nemesis.scenario.stale_clients >> i & 1) != 0;
+        assert_int_equal(is_cut(leader->host, fixture.workload.machines[i].host), !is_stale);
     }
     assert_true(leader->host->drift_ppm < 0);
-    assert_true(ground_run_until(&ground, 10000, is_over));
-    assert_int_equal(counters_get(&ground.counters, "plot deposed"), 1);
-    assert_mended(&ground);
+    assert_true(fixture_run_until(&fixture, 10000, is_over));
+    assert_int_equal(counters_get(&fixture.counters, "scenario deposed-leader"), 1);
+    assert_healed(&fixture);
 }
 
-static bool a_voter_was_betrayed(struct ground *g)
+static bool voter_was_crashed(struct cluster_fixture *g)
 {
-    return counters_get(&g->counters, "voters_betrayed") > 0;
+    return counters_get(&g->counters, "voters_crashed") > 0;
 }
 
-static void test_betrayed(void **state)
+static void test_voter_crash_scenario_crashes_voter_after_election(void **state)
 {
     (void)state;
-    begin(F(CRASH) | F(SPLIT), PLOT_BETRAYED);
-    assert_true(ground_run_until(&ground, 5000, is_under_way));
-    const struct sim_node *voter = ground.nemesis.plot.node;
-    unsigned life = voter->life;
-    for (unsigned i = 0; i < GROUND_NODES; i++) /* its candidates do not see each other */
-        for (unsigned k = 0; k < GROUND_NODES; k++) {
-            const struct sim_node *a = &ground.cluster.nodes[i], *b = &ground.cluster.nodes[k];
+    begin(F(CRASH) | F(SPLIT), SCENARIO_VOTER_CRASH);
+    assert_true(fixture_run_until(&fixture, 5000, is_in_progress));
+    const struct sim_node *voter = fixture.nemesis.scenario.node;
+    unsigned incarnation = voter->incarnation;
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) /* Only the voter's links are intact. */
+        for (unsigned k = 0; k < FIXTURE_NODES; k++) {
+            const struct sim_node *a = &fixture.cluster.nodes[i], *b = &fixture.cluster.nodes[k];
             assert_int_equal(is_cut(a->host, b->host), a != b && a != voter && b != voter);
         }
-    assert_true(ground_run_until(&ground, 20000, a_voter_was_betrayed));
-    assert_true(voter->node == NULL || voter->life > life); /* it may be back at once */
-    assert_true(ground_run_until(&ground, 10000, is_over));
-    assert_mended(&ground);
+    assert_true(fixture_run_until(&fixture, 20000, voter_was_crashed));
+    assert_true(voter->node == NULL ||
+                voter->incarnation > incarnation); /* The voter may have restarted already. */
+    assert_true(fixture_run_until(&fixture, 10000, is_over));
+    assert_healed(&fixture);
 }
 
-static bool all_was_forgotten(struct ground *g)
+static bool snapshots_were_taken(struct cluster_fixture *g)
 {
-    return counters_get(&g->counters, "plot amnesia complete") > 0;
+    return counters_get(&g->counters, "scenario lost-acks complete") > 0;
 }
 
-static void test_amnesia(void **state)
+static void test_lost_acks_scenario_drops_responses_and_restarts_nodes(void **state)
 {
-    unsigned lives[GROUND_NODES];
+    unsigned incarnations[FIXTURE_NODES];
     (void)state;
-    /* It takes an idempotent producer that is not alone, and which users there are is drawn from the seed. */
+    /* The scenario needs an idempotent producer that shares its topic with another producer, so try seeds
+     * until the workload has one. */
     uint64_t seed = 1;
-    for (begin_seed(seed, F(CUT) | F(KILL), PLOT_AMNESIA); !ground_run_until(&ground, 1000, is_under_way);) {
+    for (begin_seed(seed, F(CUT) | F(KILL), SCENARIO_LOST_ACKS);
+         !fixture_run_until(&fixture, 1000, is_in_progress);) {
         assert_true(seed < 20);
-        begin_seed(++seed, F(CUT) | F(KILL), PLOT_AMNESIA);
+        begin_seed(++seed, F(CUT) | F(KILL), SCENARIO_LOST_ACKS);
     }
-    const struct sim_host *deaf = ground.workload.machines[ground.nemesis.plot.machine].host;
-    for (unsigned i = 0; i < GROUND_NODES; i++) {
-        const struct sim_host *node = ground.cluster.nodes[i].host;
-        assert_true(ground.sim->cut[node->index][deaf->index]);
-        assert_false(ground.sim->cut[deaf->index][node->index]);
-        lives[i] = ground.cluster.nodes[i].life;
+    const struct sim_host *producer = fixture.workload.machines[fixture.nemesis.scenario.machine].host;
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
+        const struct sim_host *node = fixture.cluster.nodes[i].host;
+        assert_true(fixture.sim->cut[node->index][producer->index]);
+        assert_false(fixture.sim->cut[producer->index][node->index]);
+        incarnations[i] = fixture.cluster.nodes[i].incarnation;
     }
-    assert_true(ground_run_until(&ground, 60000, all_was_forgotten));
-    assert_true(ground_run_until(&ground, 10000, is_over));
-    for (unsigned i = 0; i < GROUND_NODES; i++)
-        assert_true(ground.cluster.nodes[i].life > lives[i]);
-    assert_mended(&ground);
+    assert_true(fixture_run_until(&fixture, 60000, snapshots_were_taken));
+    assert_true(fixture_run_until(&fixture, 10000, is_over));
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        assert_true(fixture.cluster.nodes[i].incarnation > incarnations[i]);
+    assert_healed(&fixture);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names),   cmocka_unit_test(test_only_what_may_occur),
-        cmocka_unit_test(test_deposed), cmocka_unit_test(test_betrayed),
-        cmocka_unit_test(test_amnesia),
+        cmocka_unit_test(test_scenario_names_round_trip),
+        cmocka_unit_test(test_scenario_with_disallowed_faults_is_not_chosen),
+        cmocka_unit_test(test_deposed_leader_scenario_isolates_leader_and_heals),
+        cmocka_unit_test(test_voter_crash_scenario_crashes_voter_after_election),
+        cmocka_unit_test(test_lost_acks_scenario_drops_responses_and_restarts_nodes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

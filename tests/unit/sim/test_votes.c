@@ -1,10 +1,9 @@
-/* The judge of votes is judged: a counted vote that is forgotten must be noticed, and one that is kept must
- * not. */
-#include "ground.h"
+/* Tests the vote checker: it must detect the loss of a counted vote, and accept a vote that is kept. */
 #include "node/cluster/internal.h"
 #include "node/consensus/consensus.h"
 #include "node/env/sabotage.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/unit/sim/cluster_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,31 +11,32 @@
 
 #include <cmocka.h>
 
-enum { MS = GROUND_MS };
+enum { MS = FIXTURE_MS };
 
-static struct ground ground;
+static struct cluster_fixture fixture;
 
 static struct sim_node *deposed;
 
-static bool is_replaced(struct ground *g)
+static bool is_replaced(struct cluster_fixture *g)
 {
-    for (unsigned i = 0; i < GROUND_NODES; i++) {
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
         const struct sim_node *n = &g->cluster.nodes[i];
-        if (n != deposed && cluster_node_works(n) && n->node->cluster != NULL &&
+        if (n != deposed && cluster_node_is_up(n) && n->node->cluster != NULL &&
             n->node->cluster->group0.is_ready)
             return true;
     }
     return false;
 }
 
-/* Two of three elect a leader: both votes were needed. Returns the one that follows. */
-static struct sim_node *elect_without_the_leader(struct ground *g)
+/* Isolates the leader, so the two other nodes must both vote to elect a new one. Returns the one that becomes
+ * the follower. */
+static struct sim_node *elect_without_the_leader(struct cluster_fixture *g)
 {
-    deposed = ground_controller(g);
-    ground_isolate_from_nodes(g, deposed);
-    assert_true(ground_run_until(g, 10000, is_replaced));
+    deposed = fixture_controller(g);
+    fixture_isolate_from_nodes(g, deposed);
+    assert_true(fixture_run_until(g, 10000, is_replaced));
     assert_true(counters_get(&g->counters, "votes_counted") > 0);
-    for (unsigned i = 0; i < GROUND_NODES; i++) {
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
         struct sim_node *n = &g->cluster.nodes[i];
         if (n != deposed && !n->node->cluster->group0.is_ready)
             return n;
@@ -44,75 +44,75 @@ static struct sim_node *elect_without_the_leader(struct ground *g)
     return NULL;
 }
 
-static void test_a_vote_that_is_kept(void **state)
+static void test_vote_kept_after_crash_is_accepted(void **state)
 {
     (void)state;
-    ground_begin(&ground, 1, 0, 0);
-    struct sim_node *voter = elect_without_the_leader(&ground);
+    fixture_start(&fixture, 1, 0, 0);
+    struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);
-    ground_run(&ground, 1000);
-    assert_true(voter->life > 1);
-    assert_string_equal(ground.history.violation, "");
+    fixture_run(&fixture, 1000);
+    assert_true(voter->incarnation > 1);
+    assert_string_equal(fixture.history.violation, "");
 }
 
-static void test_a_vote_that_is_forgotten(void **state)
+static void test_vote_lost_after_crash_is_detected(void **state)
 {
     (void)state;
-    ground_begin(&ground, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
-    struct sim_node *voter = elect_without_the_leader(&ground);
+    fixture_start(&fixture, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
+    struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);
-    ground_run(&ground, 1000);
-    assert_non_null(strstr(ground.history.violation, "has forgotten it"));
+    fixture_run(&fixture, 1000);
+    assert_non_null(strstr(fixture.history.violation, "has lost that vote"));
 }
 
-/* Who has lost its disk has an excuse. */
-static void test_an_excuse(void **state)
+/* The checker exempts a node whose disk may have lost synced data. */
+static void test_vote_lost_by_exempt_node_is_accepted(void **state)
 {
     (void)state;
-    ground_begin(&ground, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
-    struct sim_node *voter = elect_without_the_leader(&ground);
+    fixture_start(&fixture, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
+    struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);
     for (unsigned ms = 0; ms < 1000; ms++) {
-        sim_run_for(ground.sim, MS);
-        cluster_step(&ground.cluster);
-        votes_step(&ground.votes, voter);
+        sim_run_for(fixture.sim, MS);
+        cluster_step(&fixture.cluster);
+        votes_step(&fixture.votes, voter);
     }
-    assert_string_equal(ground.history.violation, "");
+    assert_string_equal(fixture.history.violation, "");
 }
 
-static bool is_unsure(struct ground *g)
+static bool has_unsynced_voter(struct cluster_fixture *g)
 {
-    return g->votes.unsure != NULL;
+    return g->votes.unsynced_voter != NULL;
 }
 
-static bool meets_the_unsure(unsigned guards_off)
+static bool finds_unsynced_voter(unsigned guards_off)
 {
-    ground_begin(&ground, 1, 0, guards_off);
-    deposed = ground_controller(&ground);
-    for (unsigned i = 0; i < GROUND_NODES; i++)
-        sim_disk_latency(ground.cluster.nodes[i].host, 50 * MS, 60 * MS);
-    ground_isolate_from_nodes(&ground, deposed);
-    return ground_run_until(&ground, 3000, is_unsure);
+    fixture_start(&fixture, 1, 0, guards_off);
+    deposed = fixture_controller(&fixture);
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        sim_disk_latency(fixture.cluster.nodes[i].host, 50 * MS, 60 * MS);
+    fixture_isolate_from_nodes(&fixture, deposed);
+    return fixture_run_until(&fixture, 3000, has_unsynced_voter);
 }
 
-static void test_a_vote_that_is_not_on_disk_yet(void **state)
+static void test_unsynced_vote_is_counted_only_with_guard_disabled(void **state)
 {
     (void)state;
-    assert_true(meets_the_unsure(GUARD_HOLD_UNTIL_DURABLE));
-    assert_false(meets_the_unsure(0));
-    assert_true(counters_get(&ground.counters, "votes_counted") > 0);
+    assert_true(finds_unsynced_voter(GUARD_HOLD_UNTIL_DURABLE));
+    assert_false(finds_unsynced_voter(0));
+    assert_true(counters_get(&fixture.counters, "votes_counted") > 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_vote_that_is_kept),
-        cmocka_unit_test(test_a_vote_that_is_forgotten),
-        cmocka_unit_test(test_an_excuse),
-        cmocka_unit_test(test_a_vote_that_is_not_on_disk_yet),
+        cmocka_unit_test(test_vote_kept_after_crash_is_accepted),
+        cmocka_unit_test(test_vote_lost_after_crash_is_detected),
+        cmocka_unit_test(test_vote_lost_by_exempt_node_is_accepted),
+        cmocka_unit_test(test_unsynced_vote_is_counted_only_with_guard_disabled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

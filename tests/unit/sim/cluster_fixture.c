@@ -1,4 +1,5 @@
-#include "ground.h"
+/* Sets up and steps the three-node cluster that the simulator's unit tests use. */
+#include "tests/unit/sim/cluster_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,9 +7,9 @@
 
 #include <cmocka.h>
 
-void ground_step(struct ground *g)
+void fixture_step(struct cluster_fixture *g)
 {
-    sim_run_for(g->sim, GROUND_MS);
+    sim_run_for(g->sim, FIXTURE_MS);
     cluster_step(&g->cluster);
     workload_step(&g->workload);
     votes_step(&g->votes, NULL);
@@ -16,35 +17,35 @@ void ground_step(struct ground *g)
         nemesis_step(&g->nemesis);
 }
 
-bool ground_run_until(struct ground *g, uint64_t ms, bool (*done)(struct ground *g))
+bool fixture_run_until(struct cluster_fixture *g, uint64_t ms, bool (*done)(struct cluster_fixture *g))
 {
     for (; ms > 0; ms--) {
         if (done(g))
             return true;
-        ground_step(g);
+        fixture_step(g);
     }
     return false;
 }
 
-static bool never(struct ground *g)
+static bool never(struct cluster_fixture *g)
 {
     (void)g;
     return false;
 }
 
-void ground_run(struct ground *g, uint64_t ms)
+void fixture_run(struct cluster_fixture *g, uint64_t ms)
 {
-    ground_run_until(g, ms, never);
+    fixture_run_until(g, ms, never);
 }
 
-static bool has_topics(struct ground *g)
+static bool has_topics(struct cluster_fixture *g)
 {
     return workload_has_topics(&g->workload);
 }
 
-void ground_begin(struct ground *g, uint64_t seed, uint64_t sabotage, unsigned guards_off)
+void fixture_start(struct cluster_fixture *g, uint64_t seed, uint64_t sabotage, unsigned guards_off)
 {
-    const struct sim_cluster_options options = {.count = GROUND_NODES,
+    const struct sim_cluster_options options = {.count = FIXTURE_NODES,
                                                 .heartbeat_ms = 20,
                                                 .election_timeout_ms = 100,
                                                 .entry_memory_bytes = 16 * 1024,
@@ -58,31 +59,31 @@ void ground_begin(struct ground *g, uint64_t seed, uint64_t sabotage, unsigned g
     history_init(&g->history, &g->counters);
     cluster_init(&g->cluster, g->sim, &options, &g->counters);
     votes_init(&g->votes, &g->cluster, &g->history);
-    workload_init(&g->workload, g->sim, &g->history, GROUND_NODES);
-    assert_true(ground_run_until(g, 20000, has_topics));
+    workload_init(&g->workload, g->sim, &g->history, FIXTURE_NODES);
+    assert_true(fixture_run_until(g, 20000, has_topics));
 }
 
-void ground_plot(struct ground *g, unsigned faults, enum plot_kind plot)
+void fixture_start_scenario(struct cluster_fixture *g, unsigned faults, enum scenario_kind scenario)
 {
-    nemesis_init(&g->nemesis, &g->cluster, &g->workload, faults, 1, plot);
+    nemesis_init(&g->nemesis, &g->cluster, &g->workload, faults, 1, scenario);
     g->nemesis.next_ns = UINT64_MAX;
     g->with_nemesis = true;
 }
 
-static bool has_controller(struct ground *g)
+static bool has_controller(struct cluster_fixture *g)
 {
     return cluster_controller_node(&g->cluster) != NULL;
 }
 
-struct sim_node *ground_controller(struct ground *g)
+struct sim_node *fixture_controller(struct cluster_fixture *g)
 {
-    assert_true(ground_run_until(g, 10000, has_controller));
+    assert_true(fixture_run_until(g, 10000, has_controller));
     return cluster_controller_node(&g->cluster);
 }
 
-void ground_isolate_from_nodes(struct ground *g, struct sim_node *n)
+void fixture_isolate_from_nodes(struct cluster_fixture *g, struct sim_node *n)
 {
-    for (unsigned i = 0; i < GROUND_NODES; i++) {
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
         if (&g->cluster.nodes[i] == n)
             continue;
         sim_link_cut(n->host, g->cluster.nodes[i].host);
