@@ -1,6 +1,6 @@
 /* Checks the cluster metadata of all nodes between events:
  *
- * - Replicas that have applied the same index have identical metadata, whatever binary they run.
+ * - Replicas that have applied the same index have identical metadata, even with different binaries.
  * - The feature level is never above the maximum of a running node.
  * - No metadata log is trimmed before the level allows it. */
 #ifndef SIM_CHECKERS_METADATA_CHECKS_H

@@ -58,7 +58,7 @@ static const unsigned FAULTS_ALL = (unsigned)((UINT64_C(1) << FAULTS) - 1);
 
 struct nemesis_profile;
 
-/* A corruption that is waiting to be injected into a log. The nemesis waits until the journal durably records
+/* A corruption that is waiting to be injected into a log. The nemesis waits until the journal on disk records
  * the target bytes as durable. Before that, a node cannot distinguish corruption from the torn tail of a
  * power loss. */
 struct pending_corruption {

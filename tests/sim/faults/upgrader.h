@@ -1,4 +1,4 @@
-/* The simulated operator who upgrades the cluster. In an upgrade run some nodes start with a binary of
+/* Simulates an operator upgrading the cluster. In an upgrade run some nodes start with a binary of
  * feature level 1. While the nemesis injects faults, the operator replaces binaries, rolls nodes back (above
  * all just after requesting an upgrade), and requests upgrades whether or not they can succeed. Every run
  * must end at the highest level. */
