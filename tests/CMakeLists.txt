@@ -56,6 +56,8 @@ set_tests_properties(sim/cluster PROPERTIES LABELS long) # also runs new seeds, 
 add_test(NAME sim/cluster_sample COMMAND sim --seeds 1..40 --jobs 2)
 set_tests_properties(sim/cluster sim/cluster_sample PROPERTIES TIMEOUT 900 PROCESSORS 2
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
+add_test(NAME sim/unknown_sabotage_is_rejected COMMAND sim --sabotage --only no_such_sabotage)
+set_tests_properties(sim/unknown_sabotage_is_rejected PROPERTIES WILL_FAIL TRUE)
 if(NOT FLOTILLA_SANITIZE) # sabotage tests the checkers, so sanitizers add nothing
   add_test(NAME sim/cluster_sabotage COMMAND sim --sabotage --runs 200 --jobs 2)
   set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS long)

@@ -26,7 +26,7 @@ static bool name_is(const char *upper, const char *text, size_t size)
 {
     size_t i = 0;
     for (; i < size && upper[i] != '\0'; i++)
-        if (tolower((unsigned char)upper[i]) != text[i])
+        if (upper[i] != toupper((unsigned char)text[i]))
             return false;
     return i == size && upper[i] == '\0';
 }
@@ -178,7 +178,7 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_SCENARIO, 0},
     };
-    unsigned missed = 0;
+    unsigned tested = 0, missed = 0;
     for (size_t i = 0; i < sizeof(tests) / sizeof(tests[0]); i++) {
         char violation[VIOLATION_SIZE];
         const char *name = table[tests[i].sabotage].name;
@@ -190,7 +190,14 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         else
             printf("%-22s NOT caught in %" PRIu64 " seeds\n", name, o->runs);
         fflush(stdout);
+        tested++;
         missed += seeds <= 0;
+    }
+    if (tested == 0) {
+        fprintf(stderr, "sim: --only %s matches no sabotage that --sabotage tests; use one of:\n", only);
+        for (size_t i = 0; i < sizeof(tests) / sizeof(tests[0]); i++)
+            fprintf(stderr, "  %s\n", table[tests[i].sabotage].name);
+        return 2;
     }
     return missed != 0;
 }
