@@ -198,7 +198,7 @@ fuzz_target(segment fuzz/corpus/segment 2000 storage fuzz/scratch.c)
 fuzz_target(journal fuzz/corpus/journal 20000 storage fuzz/scratch.c)
 fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
-fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/invent.c)
+fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 
 # tests/bench/bench_<name>.c; its test checks only that the benchmark still runs.
 add_executable(bench_proto bench/bench_proto.c)

@@ -20,7 +20,7 @@ enum { MEMBERS_MAX = 100, IN_FLIGHT = 8, WAIT_MS = 30000 };
 
 #define GROUP "bench"
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
 static double seconds = 5;
 static unsigned member_count = MEMBERS_MAX;
@@ -77,7 +77,7 @@ static void send_commit(struct member *m)
     request.member_epoch = m->epoch;
     request.offsets = &list;
     request.n_offsets = 1;
-    m->sent_ns[(m->first + m->in_flight++) % IN_FLIGHT] = env_clock_ns(fleet.env);
+    m->sent_ns[(m->first + m->in_flight++) % IN_FLIGHT] = env_clock_ns(cluster.env);
     client_send(&m->client, FRAME_COMMIT_OFFSETS, &request.base, NULL, 0);
 }
 
@@ -99,7 +99,7 @@ static void handle_commit(struct member *m, const struct received *r)
         received_unpack(r, &flotilla__commit_offsets_response__descriptor);
     assert_int_equal(response->status->error, 0);
     flotilla__commit_offsets_response__free_unpacked(response, NULL);
-    histogram_record(&latency, env_clock_ns(fleet.env) - m->sent_ns[m->first]);
+    histogram_record(&latency, env_clock_ns(cluster.env) - m->sent_ns[m->first]);
     m->first = (m->first + 1) % IN_FLIGHT;
     m->in_flight--;
     commits++;
@@ -137,22 +137,22 @@ static void start_members(uint16_t port)
 {
     for (unsigned i = 0; i < member_count; i++) {
         snprintf(members[i].id, sizeof(members[i].id), "member-%u", i);
-        client_start(&members[i].client, fleet.env, port);
+        client_start(&members[i].client, cluster.env, port);
     }
-    uint64_t from_ns = env_clock_ns(fleet.env);
+    uint64_t from_ns = env_clock_ns(cluster.env);
     for (unsigned i = 0; i < member_count; i++)
         send_join(&members[i]);
-    run_until(fleet.env, all_members_assigned, NULL, WAIT_MS);
+    run_until(cluster.env, all_members_assigned, NULL, WAIT_MS);
     printf("%u members of %u partitions joined concurrently: stable after %.0f ms\n", member_count,
-           partition_count, (double)(env_clock_ns(fleet.env) - from_ns) / 1e6);
+           partition_count, (double)(env_clock_ns(cluster.env) - from_ns) / 1e6);
 }
 
 static void measure_commits(void)
 {
-    uint64_t from_ns = env_clock_ns(fleet.env), end_ns = from_ns + (uint64_t)(seconds * 1e9);
+    uint64_t from_ns = env_clock_ns(cluster.env), end_ns = from_ns + (uint64_t)(seconds * 1e9);
     bool busy = true;
     while (busy) {
-        bool more = env_clock_ns(fleet.env) < end_ns;
+        bool more = env_clock_ns(cluster.env) < end_ns;
         busy = more;
         for (unsigned i = 0; i < member_count; i++) {
             struct member *m = &members[i];
@@ -161,9 +161,9 @@ static void measure_commits(void)
                 send_commit(m);
             busy |= m->in_flight > 0;
         }
-        env_run_once(fleet.env, busy);
+        env_run_once(cluster.env, busy);
     }
-    double elapsed = (double)(env_clock_ns(fleet.env) - from_ns) / 1e9;
+    double elapsed = (double)(env_clock_ns(cluster.env) - from_ns) / 1e9;
     printf("%llu commits by %u members in %.1f s: %.0f/s, p50 %.1f ms, p99 %.1f ms\n",
            (unsigned long long)commits, member_count, elapsed, (double)commits / elapsed,
            (double)histogram_quantile(&latency, 0.5) / 1e6, (double)histogram_quantile(&latency, 0.99) / 1e6);
@@ -193,23 +193,23 @@ static void test_concurrent_commits_all_succeed(void **state)
 {
     (void)state;
     struct client c;
-    fleet_open(&fleet, 3, NULL);
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_open(&cluster, 3, NULL);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, "orders", partition_count, 3, topic_id);
-    uint32_t partition = crc32c(0, GROUP, strlen(GROUP)) % fleet.configs[0].offsets_partitions;
+    uint32_t partition = crc32c(0, GROUP, strlen(GROUP)) % cluster.configs[0].offsets_partitions;
     uint32_t leader = find_leader(&c, "__consumer_offsets", partition, 0);
     client_close(&c);
-    start_members(node_client_port(fleet.nodes[leader - 1]));
+    start_members(node_client_port(cluster.nodes[leader - 1]));
     for (unsigned i = 0; i < 3; i++)
         printf("node %u: %.1f MiB on disk before\n", i + 1,
-               (double)disk_usage_bytes(fleet.configs[i].data_dir) / (1 << 20));
+               (double)disk_usage_bytes(cluster.configs[i].data_dir) / (1 << 20));
     measure_commits();
     for (unsigned i = 0; i < 3; i++)
         printf("node %u: %.1f MiB on disk\n", i + 1,
-               (double)disk_usage_bytes(fleet.configs[i].data_dir) / (1 << 20));
+               (double)disk_usage_bytes(cluster.configs[i].data_dir) / (1 << 20));
     for (unsigned i = 0; i < member_count; i++)
         client_close(&members[i].client);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
 int main(int argc, char **argv)

@@ -1,4 +1,4 @@
-/* Record batches from the network: whatever the bytes, they are refused or consistent. */
+/* Fuzzes record batches from the network. Any input must either be rejected or be self-consistent. */
 #include "node/base/assert.h"
 #include "node/partition/validation.h"
 #include "proto/batch.h"
@@ -9,7 +9,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { MAX_UNCOMPRESSED = 1024 * 1024, LENGTH_AT = 8, MAGIC_AT = 16, CRC_AT = 17, ATTRIBUTES_AT = 21 };
 
-/* Reads each byte that the record points to, for the sanitizer to judge. */
+/* Reads every byte that the record points to, so the sanitizer detects invalid pointers. Returns a checksum
+ * of these bytes. */
 static uint32_t record_touch(const struct record *r)
 {
     uint32_t sum = crc32c(crc32c(0, r->key, r->key_size), r->value, r->value_size);
@@ -20,7 +21,7 @@ static uint32_t record_touch(const struct record *r)
     return sum;
 }
 
-/* Returns the number of records, or an error. What was read is added to `copy` unless that is NULL. */
+/* Reads all records and returns their number, or an error. Adds the records to `copy` unless that is NULL. */
 static int batch_walk(const uint8_t *data, size_t size, size_t max_uncompressed, struct batch_builder *copy,
                       uint32_t *sum)
 {
@@ -46,7 +47,7 @@ static int batch_walk(const uint8_t *data, size_t size, size_t max_uncompressed,
     return rc == 0 ? count : rc;
 }
 
-/* What could be read can be written anew with another codec, and reads the same. */
+/* Checks that the records are unchanged after they are encoded with a pseudo-random codec and read again. */
 static void check_rebuild(struct batch_builder *b, int count, uint32_t sum)
 {
     struct batch_options options = {.codec = (enum batch_codec)(sum % 5), .producer_id = -1};
@@ -62,7 +63,8 @@ static void check_rebuild(struct batch_builder *b, int count, uint32_t sum)
     bytes_close(&out);
 }
 
-/* Whatever a broker accepts can be read in full, and its header agrees with its records. */
+/* Checks that a batch that passed validation can be read completely, and that its header matches its
+ * records. */
 static void check_stored(const struct slice *batch, const struct batch_header *header)
 {
     struct batch_reader r;
@@ -125,7 +127,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < BATCH_HEADER_SIZE)
         return 0;
 
-    /* Once more with what a fuzzer cannot guess put right, so that it gets to the records. */
+    /* Repeat with a correct length, magic and CRC. A fuzzer cannot guess these, and would never reach the
+     * records. */
     bytes_init(&copy);
     bytes_append(&copy, data, size);
     store_be32(copy.data + LENGTH_AT, (uint32_t)(size - BATCH_LENGTH_OFFSET));

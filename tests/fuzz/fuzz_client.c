@@ -1,7 +1,9 @@
-/* A node that says anything at all to libflotilla's core: a consumer that is a member of a group, and its
- * calls. The input is a script: answers, good ones and such as the input brings, pushes, frames, bare bytes,
- * cuts, time, and what the application does meanwhile. Whatever is said, nothing crashes, nothing is leaked,
- * every call ends once, and what the application gets lies within what was sent. */
+/* Fuzzes the client core of libflotilla with arbitrary input from a node, while a consumer is a member of a
+ * group.
+ *
+ * The input is a script of valid and malformed responses, pushes, raw frames and bytes, disconnects, clock
+ * advances and application calls. The client must not crash or leak, every call must complete exactly once,
+ * and records passed to the application must lie within the received data. */
 #include "client/core/consumer/inbox.h"
 #include "client/core/core.h"
 #include "node/base/assert.h"
@@ -14,14 +16,14 @@ enum { NODE_ID = 1, PORT = 9192, VIEW = 5 };
 #define MS UINT64_C(1000000)
 
 enum step {
-    STEP_ANSWER,     /* the oldest request, well */
-    STEP_BAD_ANSWER, /* the oldest request, with what follows as its header */
-    STEP_ASSIGN,     /* partitions to the member */
-    STEP_RECORDS,    /* to the last subscription */
+    STEP_RESPONSE,     /* Sends a valid response to the oldest request. */
+    STEP_BAD_RESPONSE, /* Responds to the oldest request with a header taken from the input. */
+    STEP_ASSIGN,       /* Pushes an assignment to the member. */
+    STEP_RECORDS,      /* Pushes records to the latest subscription. */
     STEP_FRAME,
     STEP_BYTES,
     STEP_TIME,
-    STEP_CUT,
+    STEP_DISCONNECT,
     STEP_POLL,
     STEP_CALL,
     STEPS
@@ -49,16 +51,16 @@ static struct input take_some(struct input *in)
     return some;
 }
 
-/* ---- the node: one connection at a time is enough ---- */
+/* ---- a fake node that serves one connection at a time ---- */
 
-struct scene {
+struct scenario {
     struct core *core;
     struct inbox *inbox;
     struct core_consumer *consumer;
     struct client_settings settings;
     uint64_t now;
     enum { LINK_NONE, LINK_WANTED, LINK_UP, LINK_ENDING } links[CORE_MAX_CONNECTIONS];
-    uint32_t up; /* the connection that speaks; CORE_MAX_CONNECTIONS: none */
+    uint32_t up; /* The active connection, or CORE_MAX_CONNECTIONS if there is none. */
     struct bytes sent;
     struct pending {
         uint16_t type;
@@ -66,11 +68,11 @@ struct scene {
     } pending[PENDING_MAX];
     size_t pending_count;
     char member_id[CORE_MEMBER_ID_SIZE];
-    char topics[8][CORE_TOPIC_SIZE]; /* that metadata was last asked for */
+    char topics[8][CORE_TOPIC_SIZE]; /* Topics of the last metadata request. */
     size_t topic_count;
     uint64_t known_view;
     uint64_t subscription;
-    struct bytes batch; /* a good one */
+    struct bytes batch; /* A valid batch. */
     int64_t next_offset;
     int open_calls;
     bool woken;
@@ -78,7 +80,7 @@ struct scene {
 
 static void on_connect(void *data, uint32_t connection, const char *host, uint16_t port)
 {
-    struct scene *s = data;
+    struct scenario *s = data;
     (void)host, (void)port;
     ASSERT(s->links[connection] == LINK_NONE);
     s->links[connection] = LINK_WANTED;
@@ -86,24 +88,24 @@ static void on_connect(void *data, uint32_t connection, const char *host, uint16
 
 static void on_output(void *data, uint32_t connection)
 {
-    (void)data, (void)connection; /* everything is looked at after each step */
+    (void)data, (void)connection; /* serve_links collects the output after each step. */
 }
 
 static void on_close(void *data, uint32_t connection)
 {
-    struct scene *s = data;
+    struct scenario *s = data;
     ASSERT(s->links[connection] != LINK_NONE);
     s->links[connection] = LINK_ENDING;
 }
 
 static void wake(void *data)
 {
-    ((struct scene *)data)->woken = true;
+    ((struct scenario *)data)->woken = true;
 }
 
-/* ---- what the client says ---- */
+/* ---- requests from the client ---- */
 
-static void note_request(struct scene *s, const struct frame_head *head, const uint8_t *header)
+static void note_request(struct scenario *s, const struct frame_head *head, const uint8_t *header)
 {
     size_t size = head->header_length;
     if (head->type == FRAME_JOIN_GROUP) {
@@ -129,8 +131,8 @@ static void note_request(struct scene *s, const struct frame_head *head, const u
         s->pending[s->pending_count++] = (struct pending){head->type, head->correlation};
 }
 
-/* The client's own frames are always good. */
-static void read_requests(struct scene *s)
+/* Parses the complete frames that the client has sent. They must always be valid. */
+static void read_requests(struct scenario *s)
 {
     struct frame_head head;
     size_t at = 0;
@@ -147,7 +149,7 @@ static void read_requests(struct scene *s)
     s->sent.size -= at;
 }
 
-static void collect(struct scene *s)
+static void collect(struct scenario *s)
 {
     struct core_slice slices[8];
     size_t count;
@@ -164,7 +166,7 @@ static void collect(struct scene *s)
 
 /* ---- connections ---- */
 
-static void disconnect(struct scene *s, uint32_t connection, int reason)
+static void disconnect(struct scenario *s, uint32_t connection, int reason)
 {
     s->links[connection] = LINK_NONE;
     if (connection == s->up) {
@@ -174,8 +176,9 @@ static void disconnect(struct scene *s, uint32_t connection, int reason)
     core_disconnected(s->core, connection, reason);
 }
 
-/* The first that is wanted comes up; others wait. */
-static void serve_links(struct scene *s)
+/* Completes pending closes, accepts the first pending connection if none is active, and collects the client's
+ * output. */
+static void serve_links(struct scenario *s)
 {
     for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++) {
         if (s->links[i] == LINK_ENDING)
@@ -193,14 +196,14 @@ static void serve_links(struct scene *s)
     collect(s);
 }
 
-static void hear(struct scene *s, const uint8_t *data, size_t size)
+static void deliver_bytes(struct scenario *s, const uint8_t *data, size_t size)
 {
     while (size > 0 && s->up < CORE_MAX_CONNECTIONS && s->links[s->up] == LINK_UP) {
         unsigned char *into;
-        size_t room;
-        core_receive_buffer(s->core, s->up, &into, &room);
-        ASSERT(room > 0);
-        size_t part = room < size ? room : size;
+        size_t space;
+        core_receive_buffer(s->core, s->up, &into, &space);
+        ASSERT(space > 0);
+        size_t part = space < size ? space : size;
         memcpy(into, data, part);
         core_received(s->core, s->up, part);
         data += part;
@@ -208,8 +211,8 @@ static void hear(struct scene *s, const uint8_t *data, size_t size)
     }
 }
 
-static void say(struct scene *s, uint16_t type, uint16_t flags, uint64_t correlation, struct input header,
-                struct input payload)
+static void send_frame(struct scenario *s, uint16_t type, uint16_t flags, uint64_t correlation,
+                       struct input header, struct input payload)
 {
     struct bytes frame;
     bytes_init(&frame);
@@ -217,32 +220,32 @@ static void say(struct scene *s, uint16_t type, uint16_t flags, uint64_t correla
                       payload.size);
     bytes_append(&frame, header.data, header.size);
     bytes_append(&frame, payload.data, payload.size);
-    hear(s, frame.data, frame.size);
+    deliver_bytes(s, frame.data, frame.size);
     bytes_close(&frame);
 }
 
-static void say_message(struct scene *s, uint16_t type, uint16_t flags, uint64_t correlation,
-                        const ProtobufCMessage *m, struct input payload)
+static void send_message(struct scenario *s, uint16_t type, uint16_t flags, uint64_t correlation,
+                         const ProtobufCMessage *m, struct input payload)
 {
     struct bytes header;
     bytes_init(&header);
     bytes_reserve(&header, 1);
     protobuf_c_message_pack(m, bytes_extend(&header, protobuf_c_message_get_packed_size(m)));
-    say(s, type, flags, correlation, (struct input){header.data, header.size}, payload);
+    send_frame(s, type, flags, correlation, (struct input){header.data, header.size}, payload);
     bytes_close(&header);
 }
 
-/* ---- good answers ---- */
+/* ---- valid responses ---- */
 
-/* The member's topic has the first. */
+/* The first id belongs to the member's topic, and the second to all other topics. */
 static uint8_t topic_ids[][CORE_TOPIC_ID_SIZE] = {{7}, {8}};
 
-static void answer(struct scene *s, const struct pending *p, const ProtobufCMessage *m)
+static void respond(struct scenario *s, const struct pending *p, const ProtobufCMessage *m)
 {
-    say_message(s, p->type, FRAME_RESPONSE, p->correlation, m, (struct input){NULL, 0});
+    send_message(s, p->type, FRAME_RESPONSE, p->correlation, m, (struct input){NULL, 0});
 }
 
-static void answer_metadata(struct scene *s, const struct pending *p)
+static void respond_to_metadata(struct scenario *s, const struct pending *p)
 {
     Flotilla__MetadataResponse m = FLOTILLA__METADATA_RESPONSE__INIT;
     Flotilla__NodeInfo node = FLOTILLA__NODE_INFO__INIT, *nodes[] = {&node};
@@ -276,34 +279,34 @@ static void answer_metadata(struct scene *s, const struct pending *p)
     m.n_nodes = 1;
     m.topics = topic_list;
     m.n_topics = s->topic_count;
-    answer(s, p, &m.base);
+    respond(s, p, &m.base);
 }
 
-static void answer_well(struct scene *s, const struct pending *p)
+static void send_valid_response(struct scenario *s, const struct pending *p)
 {
     Flotilla__HelloResponse hello = FLOTILLA__HELLO_RESPONSE__INIT;
     Flotilla__JoinGroupResponse join = FLOTILLA__JOIN_GROUP_RESPONSE__INIT;
     Flotilla__SubscribeResponse subscribe = FLOTILLA__SUBSCRIBE_RESPONSE__INIT;
     Flotilla__PingResponse other = FLOTILLA__PING_RESPONSE__INIT;
     if (p->type == FRAME_METADATA) {
-        answer_metadata(s, p);
+        respond_to_metadata(s, p);
     } else if (p->type == FRAME_HELLO) {
         hello.version = FRAME_PROTOCOL_MAX;
         hello.node_id = NODE_ID;
-        answer(s, p, &hello.base);
+        respond(s, p, &hello.base);
     } else if (p->type == FRAME_JOIN_GROUP) {
         join.member_epoch = 1;
         join.heartbeat_interval_ms = 100;
-        answer(s, p, &join.base);
+        respond(s, p, &join.base);
     } else if (p->type == FRAME_SUBSCRIBE) {
         subscribe.high_watermark = s->next_offset + RECORDS;
-        answer(s, p, &subscribe.base);
+        respond(s, p, &subscribe.base);
     } else {
-        answer(s, p, &other.base);
+        respond(s, p, &other.base);
     }
 }
 
-static bool take_pending(struct scene *s, struct pending *out)
+static bool take_pending(struct scenario *s, struct pending *out)
 {
     if (s->pending_count == 0)
         return false;
@@ -315,7 +318,7 @@ static bool take_pending(struct scene *s, struct pending *out)
 
 /* ---- pushes ---- */
 
-static void assign(struct scene *s, uint8_t bits)
+static void assign(struct scenario *s, uint8_t bits)
 {
     Flotilla__GroupAssignment m = FLOTILLA__GROUP_ASSIGNMENT__INIT;
     Flotilla__GroupPartitions list = FLOTILLA__GROUP_PARTITIONS__INIT, *lists[] = {&list};
@@ -333,38 +336,38 @@ static void assign(struct scene *s, uint8_t bits)
     m.assigned = lists;
     m.n_assigned = 1;
     m.stable = true;
-    say_message(s, FRAME_GROUP_ASSIGNMENT, 0, 0, &m.base, (struct input){NULL, 0});
+    send_message(s, FRAME_GROUP_ASSIGNMENT, 0, 0, &m.base, (struct input){NULL, 0});
 }
 
-/* A bit of every fourth batch flips. */
-static void push_records(struct scene *s, uint8_t how)
+/* Pushes one batch. For a quarter of the values of `choice`, one bit of the batch is flipped. */
+static void push_records(struct scenario *s, uint8_t choice)
 {
     Flotilla__Push m = FLOTILLA__PUSH__INIT;
     struct bytes batch;
     bytes_init(&batch);
     bytes_append(&batch, s->batch.data, s->batch.size);
     batch_stamp(batch.data, s->next_offset, 1);
-    if (how % 4 == 3)
-        batch.data[how * 131u % batch.size] ^= (uint8_t)(1u << how % 8);
+    if (choice % 4 == 3)
+        batch.data[choice * 131u % batch.size] ^= (uint8_t)(1u << choice % 8);
     s->next_offset += RECORDS;
     m.subscription = s->subscription;
     m.high_watermark = m.next_offset = s->next_offset;
-    say_message(s, FRAME_PUSH, 0, 0, &m.base, (struct input){batch.data, batch.size});
+    send_message(s, FRAME_PUSH, 0, 0, &m.base, (struct input){batch.data, batch.size});
     bytes_close(&batch);
 }
 
-static void say_frame(struct scene *s, struct input *in)
+static void send_arbitrary_frame(struct scenario *s, struct input *in)
 {
     uint16_t type = take(in) % 40;
     uint16_t flags = take(in) % 4;
     uint64_t correlation = take(in);
     struct input header = take_some(in), payload = take_some(in);
-    say(s, type, flags, correlation, header, payload);
+    send_frame(s, type, flags, correlation, header, payload);
 }
 
 /* ---- the application ---- */
 
-static void poll_all(struct scene *s)
+static void poll_all(struct scenario *s)
 {
     struct flotilla_batch *batch;
     struct inbox_rebalance *r;
@@ -383,13 +386,13 @@ static void poll_all(struct scene *s)
 
 static void on_end(void *data, int status, const char *message)
 {
-    struct scene *s = data;
+    struct scenario *s = data;
     (void)status;
     ASSERT(s->open_calls > 0 && message != NULL);
     s->open_calls--;
 }
 
-static void join(struct scene *s, const char *pattern)
+static void join(struct scenario *s, const char *pattern)
 {
     static const char *const topics[] = {"orders"};
     const struct core_join how = {
@@ -397,7 +400,7 @@ static void join(struct scene *s, const char *pattern)
     core_consumer_join(s->consumer, &how);
 }
 
-static void call(struct scene *s, uint8_t which)
+static void call(struct scenario *s, uint8_t which)
 {
     const struct core_commit all = {.timeout_ns = 1000 * MS, .cb = on_end, .data = s};
     struct core_commit one = {.topic = "orders", .partition = which % 8, .offset = which};
@@ -426,7 +429,7 @@ static void call(struct scene *s, uint8_t which)
     }
 }
 
-/* ---- a run ---- */
+/* ---- running a script ---- */
 
 static void make_batch(struct bytes *out)
 {
@@ -440,7 +443,7 @@ static void make_batch(struct bytes *out)
     batch_builder_close(&builder);
 }
 
-static void scene_open(struct scene *s)
+static void scenario_open(struct scenario *s)
 {
     const struct core_io io = {.data = s, .connect = on_connect, .output = on_output, .close = on_close};
     const struct inbox_hooks hooks = {.data = s, .wake = wake};
@@ -458,7 +461,7 @@ static void scene_open(struct scene *s)
     join(s, NULL);
 }
 
-static void scene_close(struct scene *s)
+static void scenario_close(struct scenario *s)
 {
     core_consumer_destroy(s->consumer);
     core_stop(s->core);
@@ -473,21 +476,21 @@ static void scene_close(struct scene *s)
     bytes_close(&s->batch);
 }
 
-static void step(struct scene *s, struct input *in)
+static void step(struct scenario *s, struct input *in)
 {
-    enum step what = take(in) % STEPS;
+    enum step kind = take(in) % STEPS;
     struct pending p;
     struct input some;
     uint64_t ms;
-    switch (what) {
-    case STEP_ANSWER:
+    switch (kind) {
+    case STEP_RESPONSE:
         if (take_pending(s, &p))
-            answer_well(s, &p);
+            send_valid_response(s, &p);
         break;
-    case STEP_BAD_ANSWER:
+    case STEP_BAD_RESPONSE:
         some = take_some(in);
         if (take_pending(s, &p))
-            say(s, p.type, FRAME_RESPONSE, p.correlation, some, (struct input){NULL, 0});
+            send_frame(s, p.type, FRAME_RESPONSE, p.correlation, some, (struct input){NULL, 0});
         break;
     case STEP_ASSIGN:
         assign(s, take(in));
@@ -496,18 +499,18 @@ static void step(struct scene *s, struct input *in)
         push_records(s, take(in));
         break;
     case STEP_FRAME:
-        say_frame(s, in);
+        send_arbitrary_frame(s, in);
         break;
     case STEP_BYTES:
         some = take_some(in);
-        hear(s, some.data, some.size);
+        deliver_bytes(s, some.data, some.size);
         break;
     case STEP_TIME:
         ms = take(in);
         s->now += ms * ms * MS;
         core_advance(s->core, s->now);
         break;
-    case STEP_CUT:
+    case STEP_DISCONNECT:
         if (s->up < CORE_MAX_CONNECTIONS)
             disconnect(s, s->up, ERR_CONNECTION_LOST);
         break;
@@ -523,15 +526,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct scene *s = malloc(sizeof(*s));
+    struct scenario *s = malloc(sizeof(*s));
     struct input in = {data, size};
     ASSERT(s != NULL);
-    scene_open(s);
+    scenario_open(s);
     for (int i = 0; i < STEPS_MAX && in.size > 0; i++) {
         step(s, &in);
         serve_links(s);
     }
-    scene_close(s);
+    scenario_close(s);
     free(s);
     return 0;
 }

@@ -1,4 +1,4 @@
-/* A configuration file with anything in it: it is taken, or refused with a reason. */
+/* Fuzzes the configuration file. Any input must either load or be rejected with a message. */
 #include "node/base/assert.h"
 #include "node/config/config.h"
 #include "tests/fuzz/scratch.h"

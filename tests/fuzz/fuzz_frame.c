@@ -1,4 +1,4 @@
-/* Frames from the network: the head, and the protobuf header that it announces. */
+/* Fuzzes frames from the network: the fixed-size head and the protobuf header that follows it. */
 #include "node/base/assert.h"
 #include "proto/arena.h"
 #include "proto/client.pb-c.h"
@@ -73,7 +73,7 @@ static void check_head(const struct frame_head *head, const uint8_t *data, size_
     frame_head_encode(again, head->type, head->flags, head->correlation, head->header_length,
                       frame_payload_size(head));
     ASSERT(memcmp(again, data, 12) == 0 &&
-           memcmp(again + 16, data + 16, 8) == 0); /* but for the reserved field */
+           memcmp(again + 16, data + 16, 8) == 0); /* The reserved field is not compared. */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -92,7 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (head.header_length <= size - FRAME_HEAD_SIZE)
             check_header(&head, data + FRAME_HEAD_SIZE);
     }
-    if (frame_head_decode(data, size, &head) == 0) /* a node with a small maximum */
+    if (frame_head_decode(data, size, &head) == 0) /* Repeat with a small frame size limit. */
         check_head(&head, data, size);
     return 0;
 }

@@ -1,5 +1,5 @@
-/* The journal of votes and snapshots from a disk that may have done anything to it: it is opened or refused
- * with a reason, and what was opened once opens again. */
+/* Fuzzes the journal of votes and snapshots. Any file must either open or be rejected with a message, and a
+ * file that opened once must open again. */
 #include "node/base/assert.h"
 #include "node/storage/journal/journal.h"
 #include "tests/fuzz/scratch.h"

@@ -1,6 +1,6 @@
-/* Kafka requests from the network (and responses, which a tool of ours may read): the header, and the body
- * that it announces. What can be decoded must encode, and decode again to the same bytes. The same input
- * is also read as a subscription and as an assignment of the consumer protocol. */
+/* Fuzzes the Kafka codec. It decodes the input as a request header, followed by a request or a response body.
+ * Every decoded message must encode, and a second round trip must give the same bytes. The input is also
+ * parsed as a subscription and as an assignment of the consumer protocol. */
 #include "node/base/assert.h"
 #include "proto/error.h"
 #include "proto/kafka/codec.h"
@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { ARENA_LIMIT = 1024 * 1024 };
 
-/* Encodes what was decoded of `key` and `version`. False if it cannot be. */
+/* Encodes a decoded message, which must succeed. Returns true on success. */
 static bool encode(enum kafka_direction direction, int16_t key, int16_t version, const void *message,
                    struct bytes *out)
 {
@@ -29,13 +29,14 @@ static void check_body(enum kafka_direction direction, int16_t key, int16_t vers
     arena_init(&arena, ARENA_LIMIT);
     bytes_init(&first);
     bytes_init(&second);
-    bytes_reserve(&first, size + 1); /* an empty message has an address too */
+    bytes_reserve(&first, size + 1); /* Even an empty message needs a non-null buffer. */
     void *message = arena_alloc(&arena, kafka_message_size(direction, key));
     int rc = kafka_decode(direction, key, version, data, size, &arena, message);
     ASSERT(rc == 0 || rc == ERR_PROTOCOL || rc == ERR_TOO_LARGE);
     ASSERT(arena.allocated_bytes <= ARENA_LIMIT);
     if (rc == 0 && encode(direction, key, version, message, &first)) {
-        ASSERT(first.size <= size); /* unknown tags and bytes after the end are dropped, nothing is added */
+        /* Unknown tags and trailing bytes are dropped, and nothing is added. */
+        ASSERT(first.size <= size);
         arena_reset(&arena);
         message = arena_alloc(&arena, kafka_message_size(direction, key));
         ASSERT(kafka_decode(direction, key, version, first.data, first.size, &arena, message) == 0);
@@ -48,7 +49,8 @@ static void check_body(enum kafka_direction direction, int16_t key, int16_t vers
     arena_close(&arena);
 }
 
-/* Everything that a reader reports lies within the input, which ends at `data`. */
+/* Checks that the parsed topic lies within the input, which ends at `data`. Returns true to continue
+ * parsing. */
 static bool check_topic(void *data, const struct consumer_topic *topic)
 {
     const char *end = data;

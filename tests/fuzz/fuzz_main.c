@@ -1,10 +1,10 @@
-/* Runs a fuzz target without libFuzzer, so that it is an ordinary test everywhere: replays every file of a
- * corpus, then random mutations of them.
+/* Runs a fuzz target without libFuzzer, so it works as an ordinary test with any compiler. It replays every
+ * file of a corpus, and then random mutations of these files.
  *
  *     fuzz_batch CORPUS_DIRECTORY [MUTATIONS]        SEED=<number> in the environment replays a run
  *
- * On a crash, the input stands in the file that is named at start; give its directory as corpus to replay it.
- */
+ * After a crash, the failing input is in the file whose path is printed at startup. To replay it, copy the
+ * file into a directory and pass that directory as the corpus. */
 #include "node/base/prng.h"
 #include <dirent.h>
 #include <stdbool.h>
@@ -30,9 +30,9 @@ struct corpus {
     size_t count;
 };
 
-static void fail(const char *what, const char *name)
+static void fail(const char *problem, const char *name)
 {
-    fprintf(stderr, "fuzz: %s: %s\n", what, name);
+    fprintf(stderr, "fuzz: %s: %s\n", problem, name);
     exit(2);
 }
 
@@ -100,7 +100,7 @@ static void mutate_remove(struct input *in, struct prng *p)
     in->size -= size;
 }
 
-/* A piece of a corpus file, put in or written over. */
+/* Inserts a random part of a corpus file into the input. */
 static void mutate_splice(struct input *in, struct prng *p, const struct corpus *c)
 {
     const struct input *other = &c->files[prng_below(p, c->count)];
@@ -143,8 +143,8 @@ static void mutate(struct input *in, struct prng *p, const struct corpus *c)
     }
 }
 
-/* Each input is run from memory of its own size, so that a sanitizer sees the first byte read too far. The
- * file that `crash` maps keeps it if the target dies. */
+/* Runs one input from an allocation that ends with the input, so a sanitizer detects any read past the end.
+ * The input is also copied to the mapped file `crash`, which survives if the target crashes. */
 static void run_one(const struct input *in, uint8_t *crash, int crash_fd)
 {
     uint8_t *copy = malloc(in->size + 1);
@@ -152,7 +152,7 @@ static void run_one(const struct input *in, uint8_t *crash, int crash_fd)
     if (copy == NULL || ftruncate(crash_fd, (off_t)in->size) != 0)
         fail("cannot prepare", "an input");
     memcpy(crash, in->data, in->size);
-    memcpy(copy + 1, in->data, in->size); /* unaligned on purpose */
+    memcpy(copy + 1, in->data, in->size); /* The input is deliberately unaligned. */
     LLVMFuzzerTestOneInput(copy + 1, in->size);
     free(copy);
 }

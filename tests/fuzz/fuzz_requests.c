@@ -1,11 +1,13 @@
-/* What is behind the decoders: a whole node on a simulated host gets well-formed requests of every type,
- * native and Kafka's, with any values in any order, while time passes and connections end. Its answers must
- * decode, it must hold nothing for clients that are gone, start again from what it has stored, and have kept
- * a bystander's records. */
+/* Fuzzes the request handlers behind the decoders. A node on a simulated host receives well-formed native and
+ * Kafka requests of every type, with arbitrary values and in any order, while time passes and connections
+ * close.
+ *
+ * The responses must decode, and the node must release all memory of disconnected clients. It must then
+ * restart from its stored data and still have the records of an unrelated topic. */
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
-#include "tests/fuzz/invent.h"
+#include "tests/fuzz/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include <stdio.h>
@@ -19,7 +21,7 @@ enum {
     RECORDS = 3,
     ARENA_LIMIT = 64 * 1024 * 1024,
     VERSIONS = 256,
-    PATIENCE_MS = 120000
+    RELEASE_TIMEOUT_MS = 120000
 };
 
 static const uint64_t NS_PER_MS = 1000000;
@@ -27,25 +29,25 @@ static const uint64_t NS_PER_MS = 1000000;
 struct caller {
     struct client native;
     struct kafka_client kafka;
-    struct inventor inventor;
+    struct generator generator;
 };
 
-struct stage {
-    struct fleet fleet;
+struct scenario {
+    struct local_nodes cluster;
     struct caller callers[CALLERS];
-    uint8_t bystander_id[16];
+    uint8_t unrelated_topic_id[16];
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void hear_native(struct caller *c)
+static void receive_native(struct caller *c)
 {
     while (!queue_empty(&c->native.received)) {
         struct received *r = QUEUE_ENTRY(queue_first(&c->native.received), struct received, node);
         if (r->head.type == FRAME_GROUP_ASSIGNMENT) {
             Flotilla__GroupAssignment *m = received_unpack(r, &flotilla__group_assignment__descriptor);
-            snprintf(c->inventor.member_id, sizeof(c->inventor.member_id), "%s", m->member_id);
-            c->inventor.member_epoch = m->member_epoch;
+            snprintf(c->generator.member_id, sizeof(c->generator.member_id), "%s", m->member_id);
+            c->generator.member_epoch = m->member_epoch;
             flotilla__group_assignment__free_unpacked(m, NULL);
         }
         queue_remove(&r->node);
@@ -53,20 +55,20 @@ static void hear_native(struct caller *c)
     }
 }
 
-static void hear_kafka(struct caller *c)
+static void receive_kafka(struct caller *c)
 {
     const struct bytes *input = &c->kafka.input;
-    struct inventor *v = &c->inventor;
+    struct generator *g = &c->generator;
     while (!c->kafka.wire.ended && input->size >= 4 && input->size - 4 >= load_be32(input->data)) {
         int32_t correlation = (int32_t)load_be32(input->data + 4);
         int16_t key = (int16_t)(correlation / VERSIONS);
-        void *response = arena_alloc(&v->arena, kafka_message_size(KAFKA_RESPONSE, key));
+        void *response = arena_alloc(&g->arena, kafka_message_size(KAFKA_RESPONSE, key));
         kafka_client_wait(&c->kafka, correlation, key, (int16_t)(correlation % VERSIONS), response);
         const struct kafka_join_group_response *joined = key == KAFKA_API_JOIN_GROUP ? response : NULL;
         if (joined != NULL && joined->member_id.size > 0) {
-            snprintf(v->member_id, sizeof(v->member_id), "%.*s", joined->member_id.size,
+            snprintf(g->member_id, sizeof(g->member_id), "%.*s", joined->member_id.size,
                      joined->member_id.data);
-            v->member_epoch = joined->generation_id;
+            g->member_epoch = joined->generation_id;
         }
     }
 }
@@ -79,9 +81,9 @@ static void send_native(struct caller *c, uint8_t choice)
     const ProtobufCMessageDescriptor *descriptor = dispatch_request_descriptor(type);
     if (descriptor == NULL)
         return;
-    ProtobufCMessage *request = invent_native(&c->inventor, descriptor);
+    ProtobufCMessage *request = generate_native(&c->generator, descriptor);
     struct kafka_bytes batch =
-        type == FRAME_PRODUCE ? invent_batch(&c->inventor) : (struct kafka_bytes){NULL, 0};
+        type == FRAME_PRODUCE ? generate_batch(&c->generator) : (struct kafka_bytes){NULL, 0};
     client_send(&c->native, type, request, batch.data, (size_t)batch.size);
 }
 
@@ -89,44 +91,46 @@ static void send_kafka(struct caller *c, uint8_t choice)
 {
     const struct kafka_api *api = kafka_api_at(choice % kafka_api_count());
     int versions = api->newest_version - api->oldest_version + 1;
-    int16_t version = (int16_t)(api->newest_version - reader_u8(&c->inventor.input) % versions);
-    c->kafka.correlation = api->key * VERSIONS + version - 1; /* so that the answer says how it is read */
-    kafka_client_send(&c->kafka, api->key, version, invent_kafka(&c->inventor, api->request_type()));
+    int16_t version = (int16_t)(api->newest_version - reader_u8(&c->generator.input) % versions);
+    /* The correlation id encodes the API key and version, which are needed to decode the response. */
+    c->kafka.correlation = api->key * VERSIONS + version - 1;
+    kafka_client_send(&c->kafka, api->key, version, generate_kafka(&c->generator, api->request_type()));
 }
 
-static void dial(struct stage *s, struct caller *c)
+static void connect_caller(struct scenario *s, struct caller *c)
 {
-    fleet_connect(&s->fleet, 0, &c->native);
-    kafka_client_open(&c->kafka, s->fleet.env, node_kafka_port(s->fleet.nodes[0]));
+    local_nodes_connect(&s->cluster, 0, &c->native);
+    kafka_client_open(&c->kafka, s->cluster.env, node_kafka_port(s->cluster.nodes[0]));
 }
 
-static void hang_up(struct caller *c)
+static void disconnect_caller(struct caller *c)
 {
     client_close(&c->native);
     kafka_client_close(&c->kafka);
 }
 
-/* Four bytes: who, what, which request, and the pause behind it; then the request's. */
-static void step(struct stage *s, struct reader *input)
+/* Sends one request. Four input bytes select the client, the action, the request type and the pause
+ * afterwards. The following bytes supply the request's fields. */
+static void step(struct scenario *s, struct reader *input)
 {
     static const uint64_t pauses_ms[16] = {20, 20, 20, 20, 20, 20, 20, 0, 0, 0, 0, 1, 3, 200, 3500, 11000};
     struct caller *c = &s->callers[reader_u8(input) % CALLERS];
-    uint8_t what = reader_u8(input), choice = reader_u8(input), pause = reader_u8(input) % 16;
-    if (what >= 240 || c->native.wire.ended || c->kafka.wire.ended) {
-        hang_up(c);
-        dial(s, c);
+    uint8_t action = reader_u8(input), choice = reader_u8(input), pause = reader_u8(input) % 16;
+    if (action >= 240 || c->native.wire.ended || c->kafka.wire.ended) {
+        disconnect_caller(c);
+        connect_caller(s, c);
     }
-    hear_native(c);
-    hear_kafka(c);
-    arena_reset(&c->inventor.arena);
-    c->inventor.now_ms = env_wall_ms(s->fleet.env);
-    c->inventor.input = *input;
-    (what % 2 == 0 ? send_native : send_kafka)(c, choice);
-    *input = c->inventor.input;
-    sim_run_for(s->fleet.sim, pauses_ms[pause] * NS_PER_MS);
+    receive_native(c);
+    receive_kafka(c);
+    arena_reset(&c->generator.arena);
+    c->generator.now_ms = env_wall_ms(s->cluster.env);
+    c->generator.input = *input;
+    (action % 2 == 0 ? send_native : send_kafka)(c, choice);
+    *input = c->generator.input;
+    sim_run_for(s->cluster.sim, pauses_ms[pause] * NS_PER_MS);
 }
 
-/* ---- before and after ---- */
+/* ---- setup and final checks ---- */
 
 static void adjust(struct node_config *config)
 {
@@ -143,55 +147,57 @@ static void fill_topic(struct client *c, const char *name, uint32_t partitions, 
     ASSERT(produce(c, id, 0, name, RECORDS, -1, NULL) == 0);
 }
 
-static void begin(struct stage *s)
+static void set_up(struct scenario *s)
 {
-    struct inventor inventor = {.member_epoch = 0};
-    fleet_open_simulated(&s->fleet, 1, 1, adjust);
+    struct generator generator = {.member_epoch = 0};
+    local_nodes_open_simulated(&s->cluster, 1, 1, adjust);
     for (unsigned i = 0; i < CALLERS; i++)
-        dial(s, &s->callers[i]);
-    fill_topic(&s->callers[0].native, INVENT_BYSTANDER, 1, s->bystander_id);
-    fill_topic(&s->callers[0].native, INVENT_TOPIC, 2, inventor.topic_id);
+        connect_caller(s, &s->callers[i]);
+    fill_topic(&s->callers[0].native, UNRELATED_TOPIC, 1, s->unrelated_topic_id);
+    fill_topic(&s->callers[0].native, FUZZED_TOPIC, 2, generator.topic_id);
     for (unsigned i = 0; i < CALLERS; i++) {
-        s->callers[i].inventor = inventor;
-        arena_init(&s->callers[i].inventor.arena, ARENA_LIMIT);
+        s->callers[i].generator = generator;
+        arena_init(&s->callers[i].generator.arena, ARENA_LIMIT);
     }
 }
 
-static bool holds_nothing(void *data)
+static bool has_released_all_clients(void *data)
 {
     const struct server *server = data;
     return server->connection_count == 0 && server->requests_bytes == 0 && server->unsent_bytes == 0 &&
            server->service->fetched_bytes == 0;
 }
 
-static void judge(struct stage *s)
+static void check_final_state(struct scenario *s)
 {
     struct client c;
     for (unsigned i = 0; i < CALLERS; i++) {
-        hear_kafka(&s->callers[i]);
-        hang_up(&s->callers[i]);
-        arena_close(&s->callers[i].inventor.arena);
+        receive_kafka(&s->callers[i]);
+        disconnect_caller(&s->callers[i]);
+        arena_close(&s->callers[i].generator.arena);
     }
-    ASSERT(sim_run_until(s->fleet.sim, PATIENCE_MS * NS_PER_MS, holds_nothing, &s->fleet.nodes[0]->server));
-    fleet_stop_node(&s->fleet, 0, true);
-    fleet_start_node(&s->fleet, 0);
-    fleet_connect(&s->fleet, 0, &c);
+    ASSERT(sim_run_until(s->cluster.sim, RELEASE_TIMEOUT_MS * NS_PER_MS, has_released_all_clients,
+                         &s->cluster.nodes[0]->server));
+    local_nodes_stop_node(&s->cluster, 0, true);
+    local_nodes_start_node(&s->cluster, 0);
+    local_nodes_connect(&s->cluster, 0, &c);
     find_leader(&c, "__consumer_offsets", 0, 0);
-    find_leader(&c, INVENT_BYSTANDER, 0, 0);
-    ASSERT(read_back(&c, s->bystander_id, 0, 0, INVENT_BYSTANDER) == RECORDS);
+    find_leader(&c, UNRELATED_TOPIC, 0, 0);
+    ASSERT(read_back(&c, s->unrelated_topic_id, 0, 0, UNRELATED_TOPIC) == RECORDS);
     client_close(&c);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct stage stage;
+    static struct scenario scenario;
     struct reader input;
-    setenv("CMOCKA_TEST_ABORT", "1", 0); /* the helpers' assertions, outside of a test of cmocka's */
+    /* The test helpers use cmocka assertions, which must abort outside a cmocka test. */
+    setenv("CMOCKA_TEST_ABORT", "1", 0);
     reader_init(&input, data, size);
-    begin(&stage);
+    set_up(&scenario);
     for (unsigned i = 0; i < STEPS_MAX && reader_left(&input) > 0; i++)
-        step(&stage, &input);
-    judge(&stage);
-    fleet_close(&stage.fleet);
+        step(&scenario, &input);
+    check_final_state(&scenario);
+    local_nodes_close(&scenario.cluster);
     return 0;
 }

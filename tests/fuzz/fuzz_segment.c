@@ -1,7 +1,7 @@
-/* A replica's files from a disk that may have done anything to them: recovery reads them, repairs them, and
- * is content with what it has repaired.
+/* Fuzzes log recovery with arbitrary segment and index files. After recovery has repaired the files, a second
+ * recovery must find the same log end and no corruption.
  *
- * The input: the size of an index file (2 bytes, big-endian), that file, and a segment. */
+ * The input consists of the size of the index file (2 bytes, big-endian), the index file, and the segment. */
 #include "node/base/assert.h"
 #include "node/storage/recovery/recovery.h"
 #include "proto/batch.h"
@@ -14,11 +14,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { MAX_BATCH = 64 * 1024, LENGTH_AT = 8, CRC_AT = 17, ATTRIBUTES_AT = 21 };
 
-/* Inspects, and repairs what can be; the place where the log ends, or -1. */
-static int64_t recover(const struct scratch *s, uint64_t floor, bool *damaged)
+/* Inspects and repairs the log. Returns the index of the log end, or -1 if recovery fails. */
+static int64_t recover(const struct scratch *s, uint64_t durable_index, bool *damaged)
 {
     struct recovery r;
-    recovery_init(&r, s->env, s->directory, MAX_BATCH, floor);
+    recovery_init(&r, s->env, s->directory, MAX_BATCH, durable_index);
     recovery_inspect(&r);
     int64_t end = r.status == 0 ? (int64_t)r.end.index : -1;
     *damaged = r.report.damaged;
@@ -31,7 +31,7 @@ static int64_t recover(const struct scratch *s, uint64_t floor, bool *damaged)
 }
 
 static void check(const uint8_t *index, size_t index_size, const uint8_t *log, size_t log_size,
-                  uint64_t floor)
+                  uint64_t durable_index)
 {
     const struct scratch *s = scratch_get();
     bool damaged;
@@ -39,15 +39,16 @@ static void check(const uint8_t *index, size_t index_size, const uint8_t *log, s
     scratch_write(s, "00000000000000000001.log", log, log_size);
     if (index_size > 0)
         scratch_write(s, "00000000000000000001.idx", index, index_size);
-    int64_t end = recover(s, floor, &damaged);
+    int64_t end = recover(s, durable_index, &damaged);
     if (end < 0)
         return;
-    int64_t again = recover(s, damaged ? 0 : floor, &damaged);
+    int64_t again = recover(s, damaged ? 0 : durable_index, &damaged);
     ASSERT(again == end && !damaged);
 }
 
-/* CRCs put right, which a fuzzer cannot guess, so that it gets to what lies behind them. */
-static void mend(uint8_t *log, size_t size)
+/* Corrects the CRC of each batch. A fuzzer cannot guess CRCs, and would never reach the code behind the
+ * check. */
+static void fix_crcs(uint8_t *log, size_t size)
 {
     while (size >= BATCH_HEADER_SIZE) {
         size_t batch = (size_t)load_be32(log + LENGTH_AT) + BATCH_LENGTH_OFFSET;
@@ -70,13 +71,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         index_size = 0;
     const uint8_t *log = data + index_size;
     size_t log_size = size - index_size;
-    struct bytes mended;
+    struct bytes fixed;
     check(data, index_size, log, log_size, 0);
     check(data, index_size, log, log_size, 3);
-    bytes_init(&mended);
-    bytes_append(&mended, log, log_size);
-    mend(mended.data, log_size);
-    check(data, index_size, mended.data, log_size, 3);
-    bytes_close(&mended);
+    bytes_init(&fixed);
+    bytes_append(&fixed, log, log_size);
+    fix_crcs(fixed.data, log_size);
+    check(data, index_size, fixed.data, log_size, 3);
+    bytes_close(&fixed);
     return 0;
 }

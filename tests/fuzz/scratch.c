@@ -1,3 +1,4 @@
+/* Implements the scratch directory of the fuzz targets. */
 #include "tests/fuzz/scratch.h"
 #include "node/base/assert.h"
 #include <dirent.h>

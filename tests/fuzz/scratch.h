@@ -1,4 +1,5 @@
-/* Files for fuzz targets whose subject reads files: a directory in memory, and a real environment. */
+/* Temporary files for fuzz targets that read from disk: a directory, on tmpfs if possible, and a libuv
+ * environment. */
 #ifndef TESTS_FUZZ_SCRATCH_H
 #define TESTS_FUZZ_SCRATCH_H
 
@@ -9,12 +10,12 @@ struct scratch {
     char directory[64];
 };
 
-/* The program's only one; it is removed when the program ends as it should. */
+/* Returns the process's only scratch directory, creating it on first use. It is removed on a normal exit. */
 struct scratch *scratch_get(void);
-/* "<directory>/<name>" */
+/* Writes "<directory>/<name>" to `out`. */
 void scratch_path(const struct scratch *s, const char *name, char *out, size_t size);
 void scratch_write(const struct scratch *s, const char *name, const void *data, size_t size);
-/* Removes all files. */
+/* Removes all files in the directory. */
 void scratch_clear(const struct scratch *s);
 
 #endif

@@ -1,4 +1,4 @@
-/* The division of file descriptors, and what simulated nodes do when replicas or connections exceed it. */
+/* Tests the file descriptor budget, and how simulated nodes behave when replicas or connections exceed it. */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -12,16 +12,16 @@
 
 #include <cmocka.h>
 
-enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, ROOM = 10 };
+enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, CAPACITY = 10 };
 
-static struct fleet fleet;
-static struct client client; /* of node 1 */
+static struct local_nodes cluster;
+static struct client client; /* Connected to node 1. */
 
-/* Node 3 has room for ROOM replicas, the others for three times as many. */
+/* Gives node 3 capacity for CAPACITY replicas of user topics, and the other nodes three times as much. */
 static void limit_replicas(struct node_config *config)
 {
     config->offsets_partitions = OFFSETS_PARTITIONS;
-    config->max_replicas = OFFSETS_PARTITIONS + (config->node_id == 3 ? ROOM : 3 * ROOM);
+    config->max_replicas = OFFSETS_PARTITIONS + (config->node_id == 3 ? CAPACITY : 3 * CAPACITY);
     config->auto_create_topics = true;
 }
 
@@ -34,40 +34,40 @@ static bool all_are_ready(void *data)
 {
     (void)data;
     char reason[128];
-    for (unsigned i = 0; i < fleet.count; i++)
-        if (!cluster_ready(fleet.nodes[i]->cluster, reason, sizeof reason))
+    for (unsigned i = 0; i < cluster.count; i++)
+        if (!cluster_ready(cluster.nodes[i]->cluster, reason, sizeof reason))
             return false;
     return true;
 }
 
-static int open_fleet(void **state, unsigned nodes, void (*adjust)(struct node_config *config))
+static int open_cluster(void **state, unsigned nodes, void (*adjust)(struct node_config *config))
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 1, nodes, adjust);
-    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
-    fleet_connect(&fleet, 0, &client);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, nodes, adjust);
+    run_until(cluster.env, all_are_ready, NULL, WAIT_MS);
+    local_nodes_connect(&cluster, 0, &client);
     return 0;
 }
 
 static int set_up_limited_replicas(void **state)
 {
-    return open_fleet(state, 3, limit_replicas);
+    return open_cluster(state, 3, limit_replicas);
 }
 
 static int set_up_limited_connections(void **state)
 {
-    return open_fleet(state, 1, limit_connections);
+    return open_cluster(state, 1, limit_connections);
 }
 
 static int set_up_unlimited(void **state)
 {
-    return open_fleet(state, 3, NULL);
+    return open_cluster(state, 3, NULL);
 }
 
 static int tear_down(void **state)
 {
     client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 static uint64_t send_create(const char *name, uint32_t partitions, uint32_t replicas)
@@ -138,7 +138,7 @@ static void test_budget_with_many_listeners_counts_their_descriptors(void **stat
     struct node_config config;
     config_defaults(&config);
     config.peer_count = CONFIG_PEERS_MAX;
-    config.listeners.count = 1; /* a native listener */
+    config.listeners.count = 1; /* The first listener is a native one. */
     for (unsigned http = 1; http < LISTENERS_MAX; http++) {
         config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_HTTP;
         config.file_limit = file_budget_minimum(&config);
@@ -171,34 +171,34 @@ static void test_budget_with_more_stored_replicas_than_capacity_takes_from_clien
 static void test_create_and_grow_beyond_the_smallest_node_are_rejected(void **state)
 {
     (void)state;
-    assert_int_equal(create("t", ROOM + 1, 3), ERR_INVALID_PARTITIONS);
+    assert_int_equal(create("t", CAPACITY + 1, 3), ERR_INVALID_PARTITIONS);
     assert_non_null(strstr(client.message, "only 10 do: node 3 holds 2 of at most 12 replicas"));
-    assert_int_equal(create("t", ROOM - 1, 3), 0);
-    assert_int_equal(grow("t", ROOM + 1), ERR_INVALID_PARTITIONS);
-    assert_int_equal(grow("t", ROOM), 0);
+    assert_int_equal(create("t", CAPACITY - 1, 3), 0);
+    assert_int_equal(grow("t", CAPACITY + 1), ERR_INVALID_PARTITIONS);
+    assert_int_equal(grow("t", CAPACITY), 0);
     assert_int_equal(create("more", 1, 3), ERR_INVALID_PARTITIONS);
-    assert_int_equal(create("on-the-others", 2 * ROOM, 2), 0);
+    assert_int_equal(create("on-the-others", 2 * CAPACITY, 2), 0);
     assert_int_equal(create("more", 1, 1), ERR_INVALID_PARTITIONS);
     assert_int_equal(delete_topic("t"), 0);
-    assert_int_equal(create("more", ROOM, 3), 0);
+    assert_int_equal(create("more", CAPACITY, 3), 0);
 }
 
 static void test_concurrent_small_topics_stop_at_the_capacity(void **state)
 {
     (void)state;
-    uint64_t correlations[3 * ROOM];
+    uint64_t correlations[3 * CAPACITY];
     unsigned created = 0;
-    for (unsigned i = 0; i < 3 * ROOM; i++) {
+    for (unsigned i = 0; i < 3 * CAPACITY; i++) {
         char name[16];
         snprintf(name, sizeof name, "t%u", i);
         correlations[i] = send_create(name, 1, 3);
     }
-    for (unsigned i = 0; i < 3 * ROOM; i++) {
+    for (unsigned i = 0; i < 3 * CAPACITY; i++) {
         int error = wait_created(correlations[i]);
         assert_true(error == 0 || error == ERR_INVALID_PARTITIONS);
         created += error == 0;
     }
-    assert_int_equal(created, ROOM);
+    assert_int_equal(created, CAPACITY);
 }
 
 static int16_t kafka_validate_create(struct kafka_client *k, int32_t partitions)
@@ -244,13 +244,13 @@ static void test_kafka_validation_and_auto_creation_obey_the_capacity(void **sta
 {
     (void)state;
     struct kafka_client k;
-    kafka_client_open(&k, fleet.env, node_kafka_port(fleet.nodes[0]));
-    assert_int_equal(create("t", ROOM - 1, 3), 0);
+    kafka_client_open(&k, cluster.env, node_kafka_port(cluster.nodes[0]));
+    assert_int_equal(create("t", CAPACITY - 1, 3), 0);
     assert_int_equal(kafka_validate_create(&k, 1), KAFKA_ERR_NONE);
     assert_int_equal(kafka_validate_create(&k, 2), KAFKA_ERR_INVALID_PARTITIONS);
-    assert_int_equal(kafka_validate_grow(&k, "t", ROOM), KAFKA_ERR_NONE);
-    assert_int_equal(kafka_validate_grow(&k, "t", ROOM + 1), KAFKA_ERR_INVALID_PARTITIONS);
-    assert_int_equal(grow("t", ROOM), 0);
+    assert_int_equal(kafka_validate_grow(&k, "t", CAPACITY), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_validate_grow(&k, "t", CAPACITY + 1), KAFKA_ERR_INVALID_PARTITIONS);
+    assert_int_equal(grow("t", CAPACITY), 0);
     assert_int_equal(kafka_auto_create(&k), KAFKA_ERR_INVALID_PARTITIONS);
     kafka_client_close(&k);
 }
@@ -258,7 +258,7 @@ static void test_kafka_validation_and_auto_creation_obey_the_capacity(void **sta
 static int produce_at_leader(const char *topic, const uint8_t id[16], uint32_t partition)
 {
     struct client c;
-    fleet_connect(&fleet, find_leader(&client, topic, partition, 0) - 1, &c);
+    local_nodes_connect(&cluster, find_leader(&client, topic, partition, 0) - 1, &c);
     int error = produce(&c, id, partition, "r", 1, -1, NULL);
     client_close(&c);
     return error;
@@ -272,24 +272,24 @@ static void test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_th
     create_topic(&client, "large", FILE_LIMIT_MIN, 3, large);
     create_topic(&client, "small", 2, 3, small);
     client_close(&client);
-    for (unsigned i = 0; i < fleet.count; i++)
-        fleet_stop_node(&fleet, i, false);
-    for (unsigned i = 0; i < fleet.count; i++) {
-        fleet.configs[i].file_limit = FILE_LIMIT_MIN;
-        fleet_start_node(&fleet, i);
+    for (unsigned i = 0; i < cluster.count; i++)
+        local_nodes_stop_node(&cluster, i, false);
+    for (unsigned i = 0; i < cluster.count; i++) {
+        cluster.configs[i].file_limit = FILE_LIMIT_MIN;
+        local_nodes_start_node(&cluster, i);
     }
-    sim_run_for(fleet.sim, 5000 * NS_PER_MS);
-    fleet_connect(&fleet, 0, &client);
+    sim_run_for(cluster.sim, 5000 * NS_PER_MS);
+    local_nodes_connect(&cluster, 0, &client);
 
-    for (unsigned i = 0; i < fleet.count; i++) {
-        assert_true(sim_host_open_files(fleet.hosts[i]) < FILE_LIMIT_MIN / 2);
-        assert_false(cluster_ready(fleet.nodes[i]->cluster, reason, sizeof reason));
+    for (unsigned i = 0; i < cluster.count; i++) {
+        assert_true(sim_host_open_files(cluster.hosts[i]) < FILE_LIMIT_MIN / 2);
+        assert_false(cluster_ready(cluster.nodes[i]->cluster, reason, sizeof reason));
         assert_non_null(strstr(reason, "the limit of open files is too low"));
     }
     assert_int_equal(produce_at_leader("small", small, 1), 0);
     assert_int_equal(create("new", 1, 3), ERR_INVALID_PARTITIONS);
     assert_int_equal(delete_topic("large"), 0);
-    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
+    run_until(cluster.env, all_are_ready, NULL, WAIT_MS);
     assert_int_equal(create("new", 1, 3), 0);
 }
 
@@ -302,14 +302,14 @@ static void test_reading_segments_keeps_no_descriptors(void **state)
     create_topic(&client, "t", 1, 1, id);
     assert_int_equal(produce(&client, id, 0, "r", 10, -1, NULL), 0);
     client_close(&client);
-    fleet_stop_node(&fleet, 0, false); /* empties the cache */
-    fleet_start_node(&fleet, 0);
-    run_until(fleet.env, all_are_ready, NULL, WAIT_MS);
-    fleet_connect(&fleet, 0, &client);
+    local_nodes_stop_node(&cluster, 0, false); /* The restart empties the cache. */
+    local_nodes_start_node(&cluster, 0);
+    run_until(cluster.env, all_are_ready, NULL, WAIT_MS);
+    local_nodes_connect(&cluster, 0, &client);
     assert_int_equal(read_back(&client, id, 0, 0, "r"), 10);
-    sim_run_for(fleet.sim, 1000 * NS_PER_MS);
+    sim_run_for(cluster.sim, 1000 * NS_PER_MS);
     enum { LOCK_AND_JOURNAL = 3, METADATA_LOG = 1 };
-    assert_in_range(sim_host_open_files(fleet.hosts[0]), 1,
+    assert_in_range(sim_host_open_files(cluster.hosts[0]), 1,
                     LOCK_AND_JOURNAL + METADATA_LOG + OFFSETS_PARTITIONS + 1);
 }
 
@@ -319,7 +319,7 @@ static void send_hello(struct client *c, const char *client_id, uint64_t *correl
     hello.min_version = FRAME_PROTOCOL_MIN;
     hello.max_version = FRAME_PROTOCOL_MAX;
     hello.client_id = (char *)(uintptr_t)client_id;
-    client_open(c, fleet.env, node_client_port(fleet.nodes[0]));
+    client_open(c, cluster.env, node_client_port(cluster.nodes[0]));
     *correlation = client_send(c, FRAME_HELLO, &hello.base, NULL, 0);
 }
 
@@ -327,26 +327,26 @@ static void test_connection_flood_leaves_slots_for_administration(void **state)
 {
     (void)state;
     static struct client flood[2 * FILE_LIMIT_MIN], admins[FILE_LIMIT_MIN];
-    const struct node *n = fleet.nodes[0];
+    const struct node *n = cluster.nodes[0];
     struct client rejected;
     uint64_t correlation;
     for (unsigned i = 0; i < 2 * FILE_LIMIT_MIN; i++)
-        client_open(&flood[i], fleet.env, node_client_port(n));
-    sim_run_for(fleet.sim, 10 * NS_PER_MS);
+        client_open(&flood[i], cluster.env, node_client_port(n));
+    sim_run_for(cluster.sim, 10 * NS_PER_MS);
     assert_int_equal(n->server.connection_count, n->files.client_connections + n->files.overflow_connections);
 
     send_hello(&rejected, "application", &correlation);
-    client_wait_refusal(&rejected, ERR_OVERLOADED);
+    client_wait_rejection(&rejected, ERR_OVERLOADED);
     client_close(&rejected);
     for (unsigned i = 0; i < n->files.admin_connections; i++) {
         send_hello(&admins[i], FRAME_ADMIN_CLIENT_ID, &correlation);
         received_free(client_wait(&admins[i], correlation));
     }
     send_hello(&rejected, FRAME_ADMIN_CLIENT_ID, &correlation);
-    client_wait_refusal(&rejected, ERR_OVERLOADED);
+    client_wait_rejection(&rejected, ERR_OVERLOADED);
     client_close(&rejected);
 
-    sim_run_for(fleet.sim, 3000 * NS_PER_MS);
+    sim_run_for(cluster.sim, 3000 * NS_PER_MS);
     for (unsigned i = 0; i < n->files.admin_connections; i++) {
         client_ping(&admins[i]);
         client_close(&admins[i]);

@@ -1,5 +1,5 @@
-/* Wrong wall clocks on simulated nodes. Node 1 holds the only replica of a partition and coordinates a group,
- * so its decisions alone determine what is deleted. */
+/* Tests simulated nodes with wrong wall clocks. Node 1 holds the only replica of a partition and coordinates
+ * a consumer group, so it alone decides when the records and offsets are deleted. */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -14,12 +14,12 @@ enum { RETENTION_MS = 30000, SEVERAL_CHECKS_MS = 3000, WAIT_MS = 2 * RETENTION_M
 
 static const int64_t days_ms = INT64_C(8) * 24 * 3600 * 1000;
 
-static struct fleet fleet;
-static struct client client; /* of node 1 */
+static struct local_nodes cluster;
+static struct client client; /* Connected to node 1. */
 static uint8_t topic_id[16];
 static uint32_t partition;
 static char group[16];
-static int64_t error_ms; /* of node 1's clock */
+static int64_t error_ms; /* Error of node 1's wall clock. */
 
 static void configure(struct node_config *config)
 {
@@ -30,18 +30,18 @@ static void configure(struct node_config *config)
 
 static void run_for_ms(uint64_t ms)
 {
-    sim_run_for(fleet.sim, ms * NS_PER_MS);
+    sim_run_for(cluster.sim, ms * NS_PER_MS);
 }
 
 static void set_clock_error(int64_t ms)
 {
-    sim_host_step_wall_clock(fleet.hosts[0], ms - error_ms);
+    sim_host_step_wall_clock(cluster.hosts[0], ms - error_ms);
     error_ms = ms;
 }
 
 static int64_t true_time_ms(void)
 {
-    return env_wall_ms(fleet_env(&fleet, 0)) - error_ms;
+    return env_wall_ms(local_nodes_env(&cluster, 0)) - error_ms;
 }
 
 static void set_config(const char *name, const char *value)
@@ -56,7 +56,7 @@ static void set_config(const char *name, const char *value)
     assert_int_equal(client_call_status(&client, FRAME_ALTER_TOPIC, &request.base), 0);
 }
 
-/* Produces a record with this timestamp; returns the error. */
+/* Produces a record with this timestamp and returns the error code. */
 static int produce_at(int64_t timestamp_ms, int64_t *append_time_ms)
 {
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
@@ -102,7 +102,7 @@ static bool has_offset(void)
 
 static bool has_record(void)
 {
-    const struct node *n = fleet.nodes[0];
+    const struct node *n = cluster.nodes[0];
     const struct topic_meta *topic = metadata_topic(cluster_metadata(n->cluster), "t");
     return partition_start_offset(broker_partition(n->broker, topic->partitions[partition].raft_group_id)) ==
            0;
@@ -111,7 +111,7 @@ static bool has_record(void)
 static bool node_1_is_preferred_leader_everywhere(void *data)
 {
     (void)data;
-    const struct cluster *c = fleet.nodes[0]->cluster;
+    const struct cluster *c = cluster.nodes[0]->cluster;
     const struct topic_meta *topic = metadata_topic(cluster_metadata(c), OFFSETS_TOPIC);
     for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
         if (cluster_leader(c, topic->partitions[i].raft_group_id, NULL) != topic->partitions[i].replicas[0])
@@ -119,14 +119,14 @@ static bool node_1_is_preferred_leader_everywhere(void *data)
     return topic != NULL;
 }
 
-static void open_fleet(unsigned nodes)
+static void open_cluster(unsigned nodes)
 {
     error_ms = 0;
-    fleet_open_simulated(&fleet, 1, nodes, configure);
-    fleet_connect(&fleet, 0, &client);
+    local_nodes_open_simulated(&cluster, 1, nodes, configure);
+    local_nodes_connect(&cluster, 0, &client);
     create_topic(&client, "t", nodes, 1, topic_id);
     set_config("retention.ms", "30000");
-    run_until(fleet.env, node_1_is_preferred_leader_everywhere, NULL, WAIT_MS);
+    run_until(cluster.env, node_1_is_preferred_leader_everywhere, NULL, WAIT_MS);
     run_for_ms(SEVERAL_CHECKS_MS);
     for (partition = 0; find_leader(&client, "t", partition, 0) != 1; partition++)
         continue;
@@ -139,22 +139,22 @@ static void open_fleet(unsigned nodes)
 
 static int set_up_three(void **state)
 {
-    *state = &fleet;
-    open_fleet(3);
+    *state = &cluster;
+    open_cluster(3);
     return 0;
 }
 
 static int set_up_one(void **state)
 {
-    *state = &fleet;
-    open_fleet(1);
+    *state = &cluster;
+    open_cluster(1);
     return 0;
 }
 
 static int tear_down(void **state)
 {
     client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 static bool all_is_deleted(void *data)
@@ -169,18 +169,18 @@ static void assert_kept_and_reported(void)
     run_for_ms(SEVERAL_CHECKS_MS);
     assert_true(has_record());
     assert_true(has_offset());
-    assert_true(cluster_clock_skewed(fleet.nodes[0]->cluster));
-    assert_in_range(cluster_clock_offset_ms(fleet.nodes[0]->cluster) - error_ms + 1000, 0, 2000);
+    assert_true(cluster_clock_skewed(cluster.nodes[0]->cluster));
+    assert_in_range(cluster_clock_offset_ms(cluster.nodes[0]->cluster) - error_ms + 1000, 0, 2000);
 }
 
 static void assert_deleted_on_time_with_correct_clock(void)
 {
     set_clock_error(0);
     run_for_ms(SEVERAL_CHECKS_MS);
-    assert_false(cluster_clock_skewed(fleet.nodes[0]->cluster));
+    assert_false(cluster_clock_skewed(cluster.nodes[0]->cluster));
     assert_true(has_record());
     assert_true(has_offset());
-    run_until(fleet.env, all_is_deleted, NULL, WAIT_MS);
+    run_until(cluster.env, all_is_deleted, NULL, WAIT_MS);
 }
 
 static void test_clock_ahead_deletes_nothing(void **state)
@@ -189,8 +189,8 @@ static void test_clock_ahead_deletes_nothing(void **state)
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     set_clock_error(days_ms);
     assert_kept_and_reported();
-    for (unsigned i = 1; i < fleet.count; i++)
-        assert_true(cluster_clock_trusted(fleet.nodes[i]->cluster));
+    for (unsigned i = 1; i < cluster.count; i++)
+        assert_true(cluster_clock_trusted(cluster.nodes[i]->cluster));
     assert_deleted_on_time_with_correct_clock();
 }
 
@@ -213,15 +213,15 @@ static void test_start_with_clock_ahead_deletes_nothing(void **state)
     (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     client_close(&client);
-    for (unsigned i = 0; i < fleet.count; i++)
-        fleet_stop_node(&fleet, i, false);
+    for (unsigned i = 0; i < cluster.count; i++)
+        local_nodes_stop_node(&cluster, i, false);
     set_clock_error(days_ms);
-    fleet_start_node(&fleet, 0);
+    local_nodes_start_node(&cluster, 0);
     run_for_ms(SEVERAL_CHECKS_MS);
-    for (unsigned i = 1; i < fleet.count; i++)
-        fleet_start_node(&fleet, i);
-    run_until(fleet.env, node_1_is_preferred_leader_everywhere, NULL, WAIT_MS);
-    fleet_connect(&fleet, 0, &client);
+    for (unsigned i = 1; i < cluster.count; i++)
+        local_nodes_start_node(&cluster, i);
+    run_until(cluster.env, node_1_is_preferred_leader_everywhere, NULL, WAIT_MS);
+    local_nodes_connect(&cluster, 0, &client);
     assert_kept_and_reported();
 }
 
@@ -230,8 +230,8 @@ static void test_step_of_all_clocks_deletes_nothing(void **state)
     (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     set_clock_error(days_ms);
-    for (unsigned i = 1; i < fleet.count; i++)
-        sim_host_step_wall_clock(fleet.hosts[i], days_ms);
+    for (unsigned i = 1; i < cluster.count; i++)
+        sim_host_step_wall_clock(cluster.hosts[i], days_ms);
     assert_kept_and_reported();
 }
 

@@ -1,5 +1,5 @@
-/* Three nodes in one process: a leader's word is on the others, followers point to it, and its end is
- * survived. */
+/* Tests three nodes in one process: replication, redirects from followers, leadership transfer, and leader
+ * failure. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -10,18 +10,18 @@
 
 enum { NODES = 3 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open(&fleet, NODES, NULL);
+    *state = &cluster;
+    local_nodes_open(&cluster, NODES, NULL);
     return 0;
 }
 
 static void connect_to(struct client *c, uint32_t node)
 {
-    fleet_connect(&fleet, node - 1, c);
+    local_nodes_connect(&cluster, node - 1, c);
 }
 
 static uint32_t other_than(uint32_t node)
@@ -29,7 +29,8 @@ static uint32_t other_than(uint32_t node)
     return node % NODES + 1;
 }
 
-/* A node that has not heard of a controller yet knows of nobody. */
+/* Returns true if the metadata lists all nodes. The list may be incomplete until the node has contacted a
+ * controller. */
 static bool knows_all_nodes(void *data)
 {
     struct client *c = data;
@@ -44,14 +45,14 @@ static bool knows_all_nodes(void *data)
     return knows;
 }
 
-static void test_nodes_know_each_other(void **state)
+static void test_all_nodes_report_same_members_and_cluster_id(void **state)
 {
     (void)state;
     char cluster_id[64] = "";
     for (uint32_t node = 1; node <= NODES; node++) {
         struct client c;
         connect_to(&c, node);
-        run_until(fleet.env, knows_all_nodes, &c, 10000);
+        run_until(cluster.env, knows_all_nodes, &c, 10000);
         Flotilla__MetadataResponse *m = client_metadata(&c, "__consumer_offsets", 0);
         if (node == 1)
             snprintf(cluster_id, sizeof(cluster_id), "%s", m->cluster_id);
@@ -62,27 +63,27 @@ static void test_nodes_know_each_other(void **state)
     }
 }
 
-/* Leadership may move at any time, for example back to the preferred replica: ask again until the produce is
- * taken. */
+/* The state of a produce that is retried until it succeeds. Leadership may move at any time, for example back
+ * to the preferred replica. */
 struct attempt {
-    struct client *leader; /* connected to it when this has succeeded */
+    struct client *leader; /* Connected to the leader after success. */
     const char *topic;
     const uint8_t *id;
     const char *prefix;
     unsigned count;
-    uint32_t ask;      /* node */
-    uint32_t not_node; /* that has just gone */
-    uint32_t leads;    /* result */
+    uint32_t queried_node; /* Node to query for the leader. */
+    uint32_t not_node;     /* A stopped node that must not be the leader, or 0. */
+    uint32_t leader_id;    /* Output: the node id of the leader. */
 };
 
 static bool try_produce(void *data)
 {
     struct attempt *a = data;
     struct client c;
-    connect_to(&c, a->ask);
-    a->leads = find_leader(&c, a->topic, 0, a->not_node);
+    connect_to(&c, a->queried_node);
+    a->leader_id = find_leader(&c, a->topic, 0, a->not_node);
     client_close(&c);
-    connect_to(a->leader, a->leads);
+    connect_to(a->leader, a->leader_id);
     int error = produce(a->leader, a->id, 0, a->prefix, a->count, -1, NULL);
     if (error == 0)
         return true;
@@ -93,8 +94,8 @@ static bool try_produce(void *data)
 
 static uint32_t produce_at_leader(struct attempt a)
 {
-    run_until(fleet.env, try_produce, &a, 10000);
-    return a.leads;
+    run_until(cluster.env, try_produce, &a, 10000);
+    return a.leader_id;
 }
 
 static int list_end(struct client *c, const uint8_t *id, uint32_t *leader_id)
@@ -110,7 +111,7 @@ static int list_end(struct client *c, const uint8_t *id, uint32_t *leader_id)
     return error;
 }
 
-static void test_follower_points_to_the_leader(void **state)
+static void test_follower_redirects_to_the_leader(void **state)
 {
     (void)state;
     struct client c, follower, leader;
@@ -119,11 +120,11 @@ static void test_follower_points_to_the_leader(void **state)
     connect_to(&c, 1);
     create_topic(&c, "hint", 1, 3, id);
     client_close(&c);
-    uint32_t leads = produce_at_leader((struct attempt){&leader, "hint", id, "x", 10, 1, 0, 0});
-    connect_to(&follower, other_than(leads));
-    assert_int_equal(find_leader(&follower, "hint", 0, 0), leads);
+    uint32_t leader_id = produce_at_leader((struct attempt){&leader, "hint", id, "x", 10, 1, 0, 0});
+    connect_to(&follower, other_than(leader_id));
+    assert_int_equal(find_leader(&follower, "hint", 0, 0), leader_id);
     assert_int_equal(list_end(&follower, id, &hint), ERR_NOT_LEADER);
-    assert_int_equal(hint, leads);
+    assert_int_equal(hint, leader_id);
     assert_int_equal(produce(&follower, id, 0, "x", 1, -1, NULL), ERR_NOT_LEADER);
     assert_int_equal(list_end(&leader, id, &hint), 0);
     assert_int_equal(read_back(&leader, id, 0, 0, "x"), 10);
@@ -131,7 +132,7 @@ static void test_follower_points_to_the_leader(void **state)
     client_close(&follower);
 }
 
-/* Whoever is asked forwards to the controller. */
+/* Any node forwards the request to the controller. */
 static void test_any_node_creates_topics(void **state)
 {
     (void)state;
@@ -146,7 +147,7 @@ static void test_any_node_creates_topics(void **state)
     }
 }
 
-/* The stream of a leader that goes says so and names the next one, if it is known by then. */
+/* Waits for the push with an error that ends a subscription when its leader shuts down. */
 static void wait_for_end_of_stream(struct client *c)
 {
     for (bool ended = false; !ended;) {
@@ -173,7 +174,7 @@ static void survive_stop_of_leader(const char *topic, bool planned)
     subscribe.credit_bytes = 1 << 20;
     received_free(client_wait(&leader, client_send(&leader, FRAME_SUBSCRIBE, &subscribe.base, NULL, 0)));
 
-    fleet_stop_node(&fleet, first - 1, planned);
+    local_nodes_stop_node(&cluster, first - 1, planned);
     if (planned)
         wait_for_end_of_stream(&leader);
     client_wait_end(&leader);
@@ -182,19 +183,19 @@ static void survive_stop_of_leader(const char *topic, bool planned)
     produce_at_leader((struct attempt){&leader, topic, id, "second", 50, other_than(first), first, 0});
     assert_int_equal(read_back(&leader, id, 0, 200, "second"), 50);
     client_close(&leader);
-    fleet_start_node(&fleet, first - 1);
+    local_nodes_start_node(&cluster, first - 1);
 }
 
-static void test_leader_stops_planned(void **state)
+static void test_partition_survives_planned_leader_stop(void **state)
 {
     (void)state;
     survive_stop_of_leader("planned", true);
 }
 
-static void test_leader_stops_at_once(void **state)
+static void test_partition_survives_abrupt_leader_stop(void **state)
 {
     (void)state;
-    survive_stop_of_leader("at-once", false);
+    survive_stop_of_leader("abrupt", false);
 }
 
 static void set_drain(struct client *c, uint32_t node, bool drain)
@@ -206,8 +207,9 @@ static void set_drain(struct client *c, uint32_t node, bool drain)
     assert_int_equal(client_call_status(c, FRAME_DRAIN_NODE, &request.base), 0);
 }
 
-/* Takes one answer of the pipeline: stored behind the one before, or sent on to somebody else who leads. */
-static bool take_answer(struct client *c, uint64_t correlation, uint32_t old_leader, int64_t *last_offset)
+/* Waits for one produce response and returns true if the batch was stored. The batch must either follow the
+ * previous one or be redirected to a new leader. */
+static bool take_response(struct client *c, uint64_t correlation, uint32_t old_leader, int64_t *last_offset)
 {
     struct received *r = client_wait(c, correlation);
     Flotilla__ProduceResponse *p = received_unpack(r, &flotilla__produce_response__descriptor);
@@ -225,10 +227,9 @@ static bool take_answer(struct client *c, uint64_t correlation, uint32_t old_lea
     return stored;
 }
 
-/* While a leadership is handed over, requests wait until it is known who is next: no answer leaves the client
- * without a place to go, none is stored out of order, and once one has been sent on no later one is stored
- * here. */
-static void test_hand_over_loses_nobody(void **state)
+/* During a leadership transfer, requests wait until the new leader is known. Every rejection contains the new
+ * leader, no batch is stored out of order, and the old leader stores nothing after its first redirect. */
+static void test_produce_during_leadership_transfer_is_stored_in_order_or_redirected(void **state)
 {
     (void)state;
     enum { REQUESTS = 600, WINDOW = 50 };
@@ -236,10 +237,10 @@ static void test_hand_over_loses_nobody(void **state)
     uint8_t id[16];
     connect_to(&admin, 1);
     create_topic(&admin, "handed", 1, 3, id);
-    uint32_t leads = produce_at_leader((struct attempt){&leader, "handed", id, "x", 1, 1, 0, 0});
+    uint32_t leader_id = produce_at_leader((struct attempt){&leader, "handed", id, "x", 1, 1, 0, 0});
     struct bytes batch;
     bytes_init(&batch);
-    make_batch(&batch, "h", 1, env_wall_ms(fleet.env));
+    make_batch(&batch, "h", 1, env_wall_ms(cluster.env));
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
     request.topic_id = topic_id_field(id);
     request.acks = -1;
@@ -249,24 +250,25 @@ static void test_hand_over_loses_nobody(void **state)
     for (uint64_t sent = 0; sent < REQUESTS; sent++) {
         client_send(&leader, FRAME_PRODUCE, &request.base, batch.data, batch.size);
         if (sent == REQUESTS / 2)
-            set_drain(&admin, leads, true);
+            set_drain(&admin, leader_id, true);
         if (sent >= WINDOW) {
-            bool stored = take_answer(&leader, first + done++, leads, &last_offset);
+            bool stored = take_response(&leader, first + done++, leader_id, &last_offset);
             assert_true(all_stored || !stored);
             all_stored = stored;
         }
     }
     while (done < REQUESTS)
-        take_answer(&leader, first + done++, leads, &last_offset);
+        take_response(&leader, first + done++, leader_id, &last_offset);
     assert_false(all_stored);
-    set_drain(&admin, leads, false);
+    set_drain(&admin, leader_id, false);
     bytes_close(&batch);
     client_close(&leader);
     client_close(&admin);
 }
 
-/* As this node says; it is its own word if it answers. */
-static uint32_t coordinator_by(uint32_t node)
+/* Returns the group's coordinator according to `node`: the node itself if it serves the request, otherwise
+ * the node that it redirects to. */
+static uint32_t coordinator_according_to(uint32_t node)
 {
     struct client c;
     Flotilla__FetchOffsetsRequest fetch = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
@@ -282,25 +284,25 @@ static uint32_t coordinator_by(uint32_t node)
     return coordinator;
 }
 
-static bool all_name_one_coordinator(void *data)
+static bool all_agree_on_coordinator(void *data)
 {
     (void)data;
-    uint32_t coordinator = coordinator_by(1);
-    bool agree = coordinator != 0 && coordinator_by(coordinator) == coordinator;
+    uint32_t coordinator = coordinator_according_to(1);
+    bool agree = coordinator != 0 && coordinator_according_to(coordinator) == coordinator;
     for (uint32_t node = 2; node <= NODES; node++)
-        agree = agree && coordinator_by(node) == coordinator;
+        agree = agree && coordinator_according_to(node) == coordinator;
     return agree;
 }
 
-/* Committed offsets are answered by the group's coordinator only, and every other node says who that is. */
-static void test_coordinator(void **state)
+/* Only the group's coordinator serves committed offsets. All other nodes redirect to it. */
+static void test_all_nodes_agree_on_group_coordinator(void **state)
 {
     (void)state;
-    run_until(fleet.env, all_name_one_coordinator, NULL, 10000);
+    run_until(cluster.env, all_agree_on_coordinator, NULL, 10000);
 }
 
-/* A node without a majority can finish nothing; it stops all the same, whatever is under way. */
-static void stop_with_requests_under_way(bool planned, const char *topic)
+/* Checks that a node stops even though it has lost its majority and cannot complete its pending requests. */
+static void stop_with_pending_requests(bool planned, const char *topic)
 {
     struct client c, leader;
     uint8_t id[16];
@@ -310,10 +312,10 @@ static void stop_with_requests_under_way(bool planned, const char *topic)
     uint32_t last = produce_at_leader((struct attempt){&leader, topic, id, "x", 1, 1, 0, 0});
     for (uint32_t node = 1; node <= NODES; node++)
         if (node != last)
-            fleet_stop_node(&fleet, node - 1, false);
+            local_nodes_stop_node(&cluster, node - 1, false);
     struct bytes batch;
     bytes_init(&batch);
-    make_batch(&batch, "x", 1, env_wall_ms(fleet.env));
+    make_batch(&batch, "x", 1, env_wall_ms(cluster.env));
     Flotilla__ProduceRequest produce_request = FLOTILLA__PRODUCE_REQUEST__INIT;
     produce_request.topic_id = topic_id_field(id);
     produce_request.acks = -1;
@@ -341,32 +343,32 @@ static void stop_with_requests_under_way(bool planned, const char *topic)
     client_send(&leader, FRAME_FETCH, &fetch.base, NULL, 0);
     client_send(&leader, FRAME_DRAIN_NODE, &drain.base, NULL, 0);
     client_ping(&leader);
-    fleet_stop_node(&fleet, last - 1, planned);
+    local_nodes_stop_node(&cluster, last - 1, planned);
     client_wait_end(&leader);
     client_close(&leader);
     bytes_close(&batch);
     for (uint32_t node = 1; node <= NODES; node++)
-        fleet_start_node(&fleet, node - 1);
+        local_nodes_start_node(&cluster, node - 1);
 }
 
-static void test_stops_with_requests_under_way(void **state)
+static void test_node_without_majority_stops_despite_pending_requests(void **state)
 {
     (void)state;
-    stop_with_requests_under_way(false, "under-way-1");
-    stop_with_requests_under_way(true, "under-way-2");
+    stop_with_pending_requests(false, "pending-1");
+    stop_with_pending_requests(true, "pending-2");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nodes_know_each_other),
+        cmocka_unit_test(test_all_nodes_report_same_members_and_cluster_id),
         cmocka_unit_test(test_any_node_creates_topics),
-        cmocka_unit_test(test_follower_points_to_the_leader),
-        cmocka_unit_test(test_coordinator),
-        cmocka_unit_test(test_hand_over_loses_nobody),
-        cmocka_unit_test(test_leader_stops_planned),
-        cmocka_unit_test(test_leader_stops_at_once),
-        cmocka_unit_test(test_stops_with_requests_under_way),
+        cmocka_unit_test(test_follower_redirects_to_the_leader),
+        cmocka_unit_test(test_all_nodes_agree_on_group_coordinator),
+        cmocka_unit_test(test_produce_during_leadership_transfer_is_stored_in_order_or_redirected),
+        cmocka_unit_test(test_partition_survives_planned_leader_stop),
+        cmocka_unit_test(test_partition_survives_abrupt_leader_stop),
+        cmocka_unit_test(test_node_without_majority_stops_despite_pending_requests),
     };
-    return cmocka_run_group_tests(tests, setup, fleet_tear_down);
+    return cmocka_run_group_tests(tests, setup, local_nodes_tear_down);
 }

@@ -1,4 +1,5 @@
-/* The brokers, topics and in-sync replicas that nodes report, after restarts, partitions and lost disks. */
+/* Tests the brokers, topics and in-sync replicas that nodes report after restarts, network partitions and
+ * lost disks. */
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
@@ -14,46 +15,47 @@
 enum { NODES = 3, ALL_NODES = 1 << 1 | 1 << 2 | 1 << 3, TIMEOUT_MS = 60000 };
 
 static const char topic_name[] = "orders";
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
 
-static void open_fleet(uint32_t replicas, void (*adjust)(struct node_config *config))
+static void open_cluster(uint32_t replicas, void (*adjust)(struct node_config *config))
 {
     struct client c;
-    fleet_open_simulated(&fleet, 1, NODES, adjust);
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_open_simulated(&cluster, 1, NODES, adjust);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, topic_name, 1, replicas, topic_id);
     client_close(&c);
-    sim_run_for(fleet.sim, NS_PER_S);
+    sim_run_for(cluster.sim, NS_PER_S);
 }
 
-static int close_fleet(void **state)
+static int close_cluster(void **state)
 {
     (void)state;
-    sim_heal_all(fleet.sim);
-    fleet_close(&fleet);
+    sim_heal_all(cluster.sim);
+    local_nodes_close(&cluster);
     return 0;
 }
 
 static void restart(uint32_t node)
 {
-    sim_host_restart(fleet.hosts[node - 1]);
-    (void)env_dir_create(fleet_env(&fleet, node - 1), fleet.directory); /* missing on a wiped disk */
-    fleet_start_node(&fleet, node - 1);
+    sim_host_restart(cluster.hosts[node - 1]);
+    /* A wiped disk lacks this directory. */
+    (void)env_dir_create(local_nodes_env(&cluster, node - 1), cluster.directory);
+    local_nodes_start_node(&cluster, node - 1);
 }
 
 static void kill_all(void)
 {
     for (unsigned i = 0; i < NODES; i++)
-        fleet_kill_node(&fleet, i);
+        local_nodes_kill_node(&cluster, i);
 }
 
 static void open_kafka(struct kafka_client *c, uint32_t node)
 {
-    kafka_client_open(c, fleet_env(&fleet, node - 1), node_kafka_port(fleet.nodes[node - 1]));
+    kafka_client_open(c, local_nodes_env(&cluster, node - 1), node_kafka_port(cluster.nodes[node - 1]));
 }
 
-/* Sets of nodes have one bit per node id. */
+/* Returns the node ids as a set with one bit per id. */
 static unsigned set_of(const int32_t *ids, size_t count)
 {
     unsigned set = 0;
@@ -91,7 +93,7 @@ static unsigned native_in_sync(uint32_t node)
     Flotilla__DescribeTopicRequest request = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
     struct client c;
     request.name = (char *)(uintptr_t)topic_name;
-    fleet_connect(&fleet, node - 1, &c);
+    local_nodes_connect(&cluster, node - 1, &c);
     Flotilla__DescribeTopicResponse *response = client_call(&c, FRAME_DESCRIBE_TOPIC, &request.base, NULL, 0,
                                                             &flotilla__describe_topic_response__descriptor);
     assert_int_equal(response->n_partitions, 1);
@@ -113,7 +115,7 @@ static void assert_all_report(unsigned in_sync)
 static void produce_batches(uint32_t leader, unsigned count, unsigned records, int acks)
 {
     struct client c;
-    fleet_connect(&fleet, leader - 1, &c);
+    local_nodes_connect(&cluster, leader - 1, &c);
     for (unsigned i = 0; i < count; i++)
         assert_int_equal(produce(&c, topic_id, 0, "order", records, acks, NULL), 0);
     client_close(&c);
@@ -134,7 +136,7 @@ static void assert_closes(int16_t key, const void *request)
 static void test_kafka_restart_without_majority_closes_connection(void **state)
 {
     (void)state;
-    open_fleet(NODES, NULL);
+    open_cluster(NODES, NULL);
     kill_all();
     restart(1);
     assert_closes(KAFKA_API_METADATA, &kafka_metadata_request_default);
@@ -148,10 +150,10 @@ static void test_native_restart_without_majority_returns_retriable_errors(void *
     Flotilla__ListGroupsRequest list = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
     struct client c;
     (void)state;
-    open_fleet(NODES, NULL);
+    open_cluster(NODES, NULL);
     kill_all();
     restart(1);
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     Flotilla__MetadataResponse *response = client_metadata(&c, topic_name, 0);
     assert_int_equal(response->n_nodes, NODES);
     assert_int_equal(response->topics[0]->status->error, ERR_LEADER_NOT_AVAILABLE);
@@ -160,11 +162,11 @@ static void test_native_restart_without_majority_returns_retriable_errors(void *
     client_close(&c);
 }
 
-/* The third node may be only a moment later than the others. */
+/* The third node is still listed, because it may start only a moment after the others. */
 static void test_metadata_during_first_election_waits_and_lists_all_brokers(void **state)
 {
     (void)state;
-    open_fleet(NODES, NULL);
+    open_cluster(NODES, NULL);
     kill_all();
     restart(1);
     restart(2);
@@ -179,20 +181,21 @@ static void test_isolated_node_reports_all_brokers_and_no_unknown_topic(void **s
     struct kafka_metadata_request_topic by_id = {{{1}}, kafka_string_null()};
     struct kafka_metadata_request request = kafka_metadata_request_default;
     struct kafka_metadata_response metadata;
-    struct kafka_describe_cluster_response cluster;
+    struct kafka_describe_cluster_response description;
     struct kafka_list_groups_response groups;
     struct kafka_client c;
     (void)state;
-    open_fleet(NODES, NULL);
-    sim_host_isolate(fleet.hosts[0]);
-    sim_run_for(fleet.sim, 60 * NS_PER_S);
+    open_cluster(NODES, NULL);
+    sim_host_isolate(cluster.hosts[0]);
+    sim_run_for(cluster.sim, 60 * NS_PER_S);
     open_kafka(&c, 1);
     SET_ITEMS(request.topics, &by_id, 1);
     kafka_client_call(&c, KAFKA_API_METADATA, 12, &request, &metadata);
     assert_int_equal(metadata.brokers.count, NODES);
     assert_int_equal(metadata.topics.items[0].error_code, KAFKA_ERR_LEADER_NOT_AVAILABLE);
-    kafka_client_call(&c, KAFKA_API_DESCRIBE_CLUSTER, 1, &kafka_describe_cluster_request_default, &cluster);
-    assert_int_equal(cluster.brokers.count, NODES);
+    kafka_client_call(&c, KAFKA_API_DESCRIBE_CLUSTER, 1, &kafka_describe_cluster_request_default,
+                      &description);
+    assert_int_equal(description.brokers.count, NODES);
     kafka_client_call(&c, KAFKA_API_LIST_GROUPS, 4, &kafka_list_groups_request_default, &groups);
     assert_int_equal(groups.error_code, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
     kafka_client_close(&c);
@@ -214,17 +217,17 @@ static void slow_catchup(struct node_config *config)
 static void test_isr_wiped_replica_is_excluded_until_caught_up(void **state)
 {
     (void)state;
-    open_fleet(NODES, slow_catchup);
+    open_cluster(NODES, slow_catchup);
     uint32_t leader = kafka_view(1).leader, wiped = leader % NODES + 1;
     produce_batches(leader, 200, 1000, -1);
     assert_all_report(ALL_NODES);
-    fleet_kill_node(&fleet, wiped - 1);
-    sim_disk_wipe(fleet.hosts[wiped - 1]);
+    local_nodes_kill_node(&cluster, wiped - 1);
+    sim_disk_wipe(cluster.hosts[wiped - 1]);
     restart(wiped);
-    sim_run_for(fleet.sim, 2 * NS_PER_S);
+    sim_run_for(cluster.sim, 2 * NS_PER_S);
     assert_all_report(ALL_NODES & ~(1u << wiped));
-    run_until(fleet_env(&fleet, leader - 1), lists_all, &leader, TIMEOUT_MS);
-    sim_run_for(fleet.sim, NS_PER_S);
+    run_until(local_nodes_env(&cluster, leader - 1), lists_all, &leader, TIMEOUT_MS);
+    sim_run_for(cluster.sim, NS_PER_S);
     assert_all_report(ALL_NODES);
 }
 
@@ -232,27 +235,27 @@ static void test_isr_wiped_replica_is_excluded_until_caught_up(void **state)
 static void test_isr_follower_with_hung_disk_is_excluded(void **state)
 {
     (void)state;
-    open_fleet(NODES, NULL);
+    open_cluster(NODES, NULL);
     uint32_t leader = kafka_view(1).leader, follower = leader % NODES + 1;
-    sim_disk_latency(fleet.hosts[follower - 1], 10 * NS_PER_S, 10 * NS_PER_S);
+    sim_disk_latency(cluster.hosts[follower - 1], 10 * NS_PER_S, 10 * NS_PER_S);
     produce_batches(leader, 1, 1, -1);
-    sim_run_for(fleet.sim, 7 * NS_PER_S);
+    sim_run_for(cluster.sim, 7 * NS_PER_S);
     assert_all_report(ALL_NODES & ~(1u << follower));
-    sim_disk_latency(fleet.hosts[follower - 1], NS_PER_MS, NS_PER_MS);
-    sim_run_for(fleet.sim, 60 * NS_PER_S);
+    sim_disk_latency(cluster.hosts[follower - 1], NS_PER_MS, NS_PER_MS);
+    sim_run_for(cluster.sim, 60 * NS_PER_S);
     assert_all_report(ALL_NODES);
 }
 
 static void test_isr_node_without_replica_reports_the_leaders_set(void **state)
 {
     (void)state;
-    open_fleet(2, NULL);
+    open_cluster(2, NULL);
     struct view view = kafka_view(1);
     uint32_t follower = (uint32_t)__builtin_ctz(view.replicas & ~(1u << view.leader));
     assert_all_report(view.replicas);
-    sim_disk_capacity(fleet.hosts[follower - 1], 0);
+    sim_disk_capacity(cluster.hosts[follower - 1], 0);
     produce_batches(view.leader, 30, 1000, 1);
-    sim_run_for(fleet.sim, 2 * NS_PER_S);
+    sim_run_for(cluster.sim, 2 * NS_PER_S);
     assert_all_report(1u << view.leader);
 }
 
@@ -269,12 +272,12 @@ static void test_advertise_host_localhost_is_reported_unchanged(void **state)
     struct kafka_metadata_response response;
     struct kafka_client c;
     (void)state;
-    fleet_open(&fleet, 1, advertise_localhost);
-    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
+    local_nodes_open(&cluster, 1, advertise_localhost);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
     kafka_client_call(&c, KAFKA_API_METADATA, 12, &kafka_metadata_request_default, &response);
     assert_kafka_string(response.brokers.items[0].host, "localhost");
     kafka_client_close(&c);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
 static void test_advertise_host_wildcard_is_rejected(void **state)
@@ -291,14 +294,15 @@ static void test_advertise_host_wildcard_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_kafka_restart_without_majority_closes_connection, close_fleet),
-        cmocka_unit_test_teardown(test_native_restart_without_majority_returns_retriable_errors, close_fleet),
+        cmocka_unit_test_teardown(test_kafka_restart_without_majority_closes_connection, close_cluster),
+        cmocka_unit_test_teardown(test_native_restart_without_majority_returns_retriable_errors,
+                                  close_cluster),
         cmocka_unit_test_teardown(test_metadata_during_first_election_waits_and_lists_all_brokers,
-                                  close_fleet),
-        cmocka_unit_test_teardown(test_isolated_node_reports_all_brokers_and_no_unknown_topic, close_fleet),
-        cmocka_unit_test_teardown(test_isr_wiped_replica_is_excluded_until_caught_up, close_fleet),
-        cmocka_unit_test_teardown(test_isr_follower_with_hung_disk_is_excluded, close_fleet),
-        cmocka_unit_test_teardown(test_isr_node_without_replica_reports_the_leaders_set, close_fleet),
+                                  close_cluster),
+        cmocka_unit_test_teardown(test_isolated_node_reports_all_brokers_and_no_unknown_topic, close_cluster),
+        cmocka_unit_test_teardown(test_isr_wiped_replica_is_excluded_until_caught_up, close_cluster),
+        cmocka_unit_test_teardown(test_isr_follower_with_hung_disk_is_excluded, close_cluster),
+        cmocka_unit_test_teardown(test_isr_node_without_replica_reports_the_leaders_set, close_cluster),
         cmocka_unit_test(test_advertise_host_localhost_is_reported_unchanged),
         cmocka_unit_test(test_advertise_host_wildcard_is_rejected),
     };

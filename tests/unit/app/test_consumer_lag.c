@@ -1,4 +1,4 @@
-/* The lag that coordinators export, wherever the partitions are. */
+/* Tests the consumer lag metrics that group coordinators export for local and remote partitions. */
 #include "node/app/node_internal.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "proto/util/units.h"
@@ -13,31 +13,31 @@
 
 enum { NODES = 3 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
 
 static int set_up(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 1, NODES, NULL);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, NODES, NULL);
     return 0;
 }
 
 static void create_orders(uint32_t partitions, uint32_t replicas)
 {
     struct client c;
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, "orders", partitions, replicas, topic_id);
     client_close(&c);
 }
 
-/* Returns the id of the node. */
+/* Connects `c` to the partition's leader and returns the leader's node id. */
 static uint32_t connect_to_leader(struct client *c, const char *topic, uint32_t partition)
 {
-    fleet_connect(&fleet, fleet.nodes[0] != NULL ? 0 : 1, c);
+    local_nodes_connect(&cluster, cluster.nodes[0] != NULL ? 0 : 1, c);
     uint32_t leader = find_leader(c, topic, partition, 0);
     client_close(c);
-    fleet_connect(&fleet, leader - 1, c);
+    local_nodes_connect(&cluster, leader - 1, c);
     return leader;
 }
 
@@ -49,7 +49,7 @@ static void produce_records(uint32_t partition, unsigned count)
     client_close(&c);
 }
 
-/* Commits `offset` for the first `partitions`; returns the coordinator's id. */
+/* Commits `offset` for the first `partitions` partitions and returns the coordinator's node id. */
 static uint32_t commit(const char *group, uint32_t partitions, int64_t offset)
 {
     Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
@@ -65,7 +65,7 @@ static uint32_t commit(const char *group, uint32_t partitions, int64_t offset)
     request.offsets = list;
     request.n_offsets = partitions;
     uint32_t coordinator = connect_to_leader(
-        &c, OFFSETS_TOPIC, offsets_partition_for(group, fleet.configs[0].offsets_partitions));
+        &c, OFFSETS_TOPIC, offsets_partition_for(group, cluster.configs[0].offsets_partitions));
     assert_int_equal(client_call_status(&c, FRAME_COMMIT_OFFSETS, &request.base), 0);
     client_close(&c);
     return coordinator;
@@ -76,13 +76,13 @@ static unsigned exported(const char *text)
 {
     struct bytes page;
     unsigned count = 0;
-    sim_run_for(fleet.sim, 2 * CONSUMER_LAG_REFRESH_MS * NS_PER_MS);
+    sim_run_for(cluster.sim, 2 * CONSUMER_LAG_REFRESH_MS * NS_PER_MS);
     bytes_init(&page);
     for (unsigned i = 0; i < NODES; i++) {
         struct metrics_printer printer;
-        if (fleet.nodes[i] == NULL)
+        if (cluster.nodes[i] == NULL)
             continue;
-        metrics_print_start(&fleet.nodes[i]->metrics, &printer);
+        metrics_print_start(&cluster.nodes[i]->metrics, &printer);
         while (metrics_print_some(&printer, &page))
             ;
     }
@@ -117,7 +117,7 @@ static void test_lag_without_local_replica_follows_produce_and_commit(void **sta
         assert_lag("billing", i, 106 + i);
     }
     commit("billing", NODES, 111);
-    assert_lag("billing", 0, 0); /* committed beyond the end */
+    assert_lag("billing", 0, 0); /* The committed offset is beyond the log end. */
     assert_lag("billing", 2, 1);
 }
 
@@ -128,10 +128,10 @@ static void test_lag_moves_with_the_coordinator(void **state)
     produce_records(0, 10);
     uint32_t coordinator = commit("billing", 1, 3);
     assert_lag("billing", 0, 7);
-    fleet_stop_node(&fleet, coordinator - 1, true);
+    local_nodes_stop_node(&cluster, coordinator - 1, true);
     assert_lag("billing", 0, 7);
-    fleet_start_node(&fleet, coordinator - 1);
-    sim_run_for(fleet.sim, 30 * NS_PER_S);
+    local_nodes_start_node(&cluster, coordinator - 1);
+    sim_run_for(cluster.sim, 30 * NS_PER_S);
     assert_lag("billing", 0, 7);
 }
 
@@ -152,13 +152,14 @@ static void test_series_are_limited_and_end_with_the_topic(void **state)
     for (unsigned i = 0, made = 0; made < CONSUMER_LAG_SERIES_MAX / 100 + 5; i++) {
         char group[32];
         snprintf(group, sizeof(group), "group-%u", i);
-        if (offsets_partition_for(group, fleet.configs[0].offsets_partitions) == 0) /* all on one node */
+        /* One node coordinates all these groups. */
+        if (offsets_partition_for(group, cluster.configs[0].offsets_partitions) == 0)
             made += commit(group, 100, 0) != 0;
     }
     assert_int_equal(exported("flotilla_consumer_lag_records{"), CONSUMER_LAG_SERIES_MAX);
     assert_int_equal(exported("\nflotilla_consumer_lag_omitted_groups 5\n"), 1);
     request.name = (char[]){"orders"};
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(client_call_status(&c, FRAME_DELETE_TOPIC, &request.base), 0);
     client_close(&c);
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
@@ -166,7 +167,7 @@ static void test_series_are_limited_and_end_with_the_topic(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_lag_without_local_replica_follows_produce_and_commit),
         TEST(test_lag_moves_with_the_coordinator),

@@ -1,5 +1,5 @@
-/* Simulated nodes with two listeners per protocol: every response contains the addresses of the listener that
- * the client connected to. */
+/* Tests simulated nodes with two listeners per protocol. Every response must contain the addresses of the
+ * listener that the client connected to. */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -28,7 +28,7 @@ static const struct network outside = {"outside", "2001:db8::", 19192, 19092, 31
 static const struct network *const networks[] = {&inside, &outside};
 
 static const char topic_name[] = "orders";
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
 
 /* ---- setup ---- */
@@ -62,36 +62,36 @@ static void both_networks(struct node_config *config)
 
 static void settle(void)
 {
-    sim_run_for(fleet.sim, SETTLE_S * NS_PER_S);
+    sim_run_for(cluster.sim, SETTLE_S * NS_PER_S);
 }
 
 /* Creates a topic in which every node leads one partition. */
-static void open_fleet(void (*adjust)(struct node_config *config))
+static void open_cluster(void (*adjust)(struct node_config *config))
 {
     struct client c;
-    fleet_open_simulated(&fleet, 1, NODES, adjust);
+    local_nodes_open_simulated(&cluster, 1, NODES, adjust);
     settle();
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, topic_name, NODES, NODES, topic_id);
     client_close(&c);
     settle();
 }
 
-static int close_fleet(void **state)
+static int close_cluster(void **state)
 {
     (void)state;
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
     return 0;
 }
 
 static void open_kafka(struct kafka_client *c, uint32_t node, const struct network *network)
 {
-    kafka_client_open(c, fleet_env(&fleet, node - 1), network->kafka_bind);
+    kafka_client_open(c, local_nodes_env(&cluster, node - 1), network->kafka_bind);
 }
 
 static void open_native(struct client *c, uint32_t node, const struct network *network)
 {
-    client_start(c, fleet_env(&fleet, node - 1), network->native_bind);
+    client_start(c, local_nodes_env(&cluster, node - 1), network->native_bind);
 }
 
 /* ---- checks ---- */
@@ -186,7 +186,7 @@ static int32_t produce_to_follower(struct kafka_client *c, const struct network 
 static uint32_t leader_of_partition_0(void)
 {
     struct client c;
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     uint32_t leader = find_leader(&c, topic_name, 0, 0);
     client_close(&c);
     return leader;
@@ -197,7 +197,7 @@ static uint32_t leader_of_partition_0(void)
 static void test_kafka_responses_use_the_listener_of_the_connection(void **state)
 {
     (void)state;
-    open_fleet(both_networks);
+    open_cluster(both_networks);
     uint32_t follower = leader_of_partition_0() % NODES + 1;
     for (unsigned i = 0; i < 2; i++) {
         struct kafka_client c;
@@ -220,7 +220,7 @@ static void test_describe_configs_reports_the_listener_of_the_connection(void **
     struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
     SET_ITEMS(broker.configuration_keys, &key, 1);
     SET_ITEMS(request.resources, &broker, 1);
-    open_fleet(both_networks);
+    open_cluster(both_networks);
     for (unsigned i = 0; i < 2; i++) {
         struct kafka_describe_configs_response response;
         struct kafka_client c;
@@ -235,7 +235,7 @@ static void test_describe_configs_reports_the_listener_of_the_connection(void **
 static void test_native_responses_use_the_listener_of_the_connection(void **state)
 {
     (void)state;
-    open_fleet(both_networks);
+    open_cluster(both_networks);
     for (unsigned i = 0; i < 2; i++) {
         Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
         struct client c;
@@ -258,9 +258,9 @@ static void test_native_responses_use_the_listener_of_the_connection(void **stat
 
 static void restart_with(uint32_t node, void (*adjust)(struct node_config *config))
 {
-    fleet_stop_node(&fleet, node - 1, true);
-    adjust(&fleet.configs[node - 1]);
-    fleet_start_node(&fleet, node - 1);
+    local_nodes_stop_node(&cluster, node - 1, true);
+    adjust(&cluster.configs[node - 1]);
+    local_nodes_start_node(&cluster, node - 1);
     settle();
 }
 
@@ -282,7 +282,7 @@ static void test_node_without_the_listener_is_unavailable_to_its_clients(void **
         struct kafka_client c;
         struct client native;
         uint32_t node = lacking_node % NODES + 1;
-        open_fleet(one_node_inside_only);
+        open_cluster(one_node_inside_only);
         assert_int_equal(broker_count(node, &inside), NODES);
         open_kafka(&c, node, &outside);
         check_describe_cluster(&c, &outside, NODES - 1);
@@ -304,7 +304,7 @@ static void test_node_without_the_listener_is_unavailable_to_its_clients(void **
         assert_int_equal(metadata->nodes[lacking_node - 1]->port, 0);
         flotilla__metadata_response__free_unpacked(metadata, NULL);
         client_close(&native);
-        fleet_close(&fleet);
+        local_nodes_close(&cluster);
     }
     assert_true(hidden_leaders > 0 && hidden_coordinators > 0);
 }
@@ -312,7 +312,7 @@ static void test_node_without_the_listener_is_unavailable_to_its_clients(void **
 static void test_listeners_added_or_removed_by_a_restart_are_published(void **state)
 {
     (void)state;
-    open_fleet(inside_only);
+    open_cluster(inside_only);
     for (uint32_t node = 1; node <= NODES; node++) {
         restart_with(node, both_networks);
         assert_int_equal(broker_count(1, &outside), node);
@@ -342,13 +342,13 @@ static void test_only_primary_listeners_are_published_until_the_level_is_raised(
 {
     (void)state;
     static struct cluster_op upgrade;
-    open_fleet(level_1);
+    open_cluster(level_1);
     for (uint32_t node = 1; node <= NODES; node++) {
         restart_with(node, level_2);
         assert_int_equal(broker_count(1, &inside), NODES);
         assert_int_equal(broker_count(1, &outside), 1);
     }
-    cluster_upgrade(fleet.nodes[0]->cluster, &upgrade, SETTLE_S * 1000, on_upgraded);
+    cluster_upgrade(cluster.nodes[0]->cluster, &upgrade, SETTLE_S * 1000, on_upgraded);
     settle();
     assert_int_equal(broker_count(1, &inside), NODES);
     assert_int_equal(broker_count(1, &outside), NODES);
@@ -365,7 +365,7 @@ static void test_max_connections_applies_to_all_listeners_together(void **state)
     (void)state;
     struct client first, second;
     struct kafka_client rejected, accepted;
-    fleet_open_simulated(&fleet, 1, 1, two_connections);
+    local_nodes_open_simulated(&cluster, 1, 1, two_connections);
     settle();
     open_native(&first, 1, &inside);
     open_native(&second, 1, &outside);
@@ -388,23 +388,24 @@ static void native_only(struct node_config *config)
 static void test_protocol_without_a_listener_is_not_started(void **state)
 {
     (void)state;
-    open_fleet(native_only);
-    assert_int_equal(node_kafka_port(fleet.nodes[0]), 0);
-    assert_null(fleet.nodes[0]->server.frontends[LISTENER_KAFKA].state);
+    open_cluster(native_only);
+    assert_int_equal(node_kafka_port(cluster.nodes[0]), 0);
+    assert_null(cluster.nodes[0]->server.frontends[LISTENER_KAFKA].state);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_kafka_responses_use_the_listener_of_the_connection, close_fleet),
-        cmocka_unit_test_teardown(test_describe_configs_reports_the_listener_of_the_connection, close_fleet),
-        cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_fleet),
+        cmocka_unit_test_teardown(test_kafka_responses_use_the_listener_of_the_connection, close_cluster),
+        cmocka_unit_test_teardown(test_describe_configs_reports_the_listener_of_the_connection,
+                                  close_cluster),
+        cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_cluster),
         cmocka_unit_test(test_node_without_the_listener_is_unavailable_to_its_clients),
-        cmocka_unit_test_teardown(test_listeners_added_or_removed_by_a_restart_are_published, close_fleet),
+        cmocka_unit_test_teardown(test_listeners_added_or_removed_by_a_restart_are_published, close_cluster),
         cmocka_unit_test_teardown(test_only_primary_listeners_are_published_until_the_level_is_raised,
-                                  close_fleet),
-        cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_fleet),
-        cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_fleet),
+                                  close_cluster),
+        cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_cluster),
+        cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

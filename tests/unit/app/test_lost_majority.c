@@ -1,5 +1,5 @@
-/* Two of three disks are lost or rolled back: the third node keeps its records, reports the condition, and
- * the operator's commands end it (decision 28). On simulated hosts. */
+/* Tests the loss or rollback of two of three disks. The third node keeps its records and reports the
+ * condition until an operator command resolves it (decision 28). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
@@ -15,46 +15,46 @@
 
 enum { NODES = 3, SURVIVOR = 2, RECORDS = 20, MS = 1000000, TIMEOUT_MS = 20000 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct sim_host *backups[NODES];
 static uint8_t topic_id[16];
 
-static void quiet(struct node_config *config)
+static void disable_logging(struct node_config *config)
 {
-    config->log_level = getenv("FLEET_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
+    config->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
 }
 
 static void run_for(uint64_t ms)
 {
-    sim_run_for(fleet.sim, ms * MS);
+    sim_run_for(cluster.sim, ms * MS);
 }
 
 static void start(unsigned node)
 {
-    sim_host_restart(fleet.hosts[node]);
-    fleet_start_node(&fleet, node);
+    sim_host_restart(cluster.hosts[node]);
+    local_nodes_start_node(&cluster, node);
 }
 
 static void restart(unsigned node)
 {
-    fleet_kill_node(&fleet, node);
+    local_nodes_kill_node(&cluster, node);
     start(node);
 }
 
 static void wipe(unsigned node)
 {
-    sim_disk_wipe(fleet.hosts[node]);
-    struct env *env = sim_host_restart(fleet.hosts[node]);
-    assert_int_equal(env_dir_create(env, fleet.directory), 0);
+    sim_disk_wipe(cluster.hosts[node]);
+    struct env *env = sim_host_restart(cluster.hosts[node]);
+    assert_int_equal(env_dir_create(env, cluster.directory), 0);
     assert_int_equal(env_dir_sync(env, "/"), 0);
-    sim_host_kill(fleet.hosts[node]);
+    sim_host_kill(cluster.hosts[node]);
 }
 
 static void kill_all(void)
 {
     for (unsigned i = 0; i < NODES; i++)
-        if (fleet.nodes[i] != NULL)
-            fleet_kill_node(&fleet, i);
+        if (cluster.nodes[i] != NULL)
+            local_nodes_kill_node(&cluster, i);
 }
 
 static void start_majority(void)
@@ -66,9 +66,9 @@ static void start_majority(void)
 static int run_command(unsigned node, enum repair_command command)
 {
     char message[1024];
-    struct env *env = sim_host_restart(fleet.hosts[node]);
-    int rv = repair_command_run(env, &fleet.configs[node], command, message, sizeof message);
-    sim_host_kill(fleet.hosts[node]);
+    struct env *env = sim_host_restart(cluster.hosts[node]);
+    int rv = repair_command_run(env, &cluster.configs[node], command, message, sizeof message);
+    sim_host_kill(cluster.hosts[node]);
     return rv;
 }
 
@@ -76,21 +76,21 @@ static int run_command(unsigned node, enum repair_command command)
 
 struct awaited {
     unsigned node;
-    const char *text; /* part of the reason; NULL: ready */
+    const char *text; /* Substring of the reason, or NULL to wait until the node is ready. */
     char reason[256];
 };
 
 static bool reports(void *data)
 {
     struct awaited *a = data;
-    bool ready = cluster_ready(fleet.nodes[a->node]->cluster, a->reason, sizeof a->reason);
+    bool ready = cluster_ready(cluster.nodes[a->node]->cluster, a->reason, sizeof a->reason);
     return a->text == NULL ? ready : !ready && strstr(a->reason, a->text) != NULL;
 }
 
 static void await_reason(unsigned node, const char *text)
 {
     struct awaited a = {node, text, ""};
-    if (!sim_run_until(fleet.sim, (uint64_t)TIMEOUT_MS * MS, reports, &a))
+    if (!sim_run_until(cluster.sim, (uint64_t)TIMEOUT_MS * MS, reports, &a))
         fail_msg("node %u reports \"%s\", not \"%s\"", node + 1, a.reason, text != NULL ? text : "ready");
 }
 
@@ -104,8 +104,8 @@ static void assert_no_controller_for_long(void)
 {
     run_for(10000);
     for (unsigned i = 0; i < NODES; i++)
-        if (fleet.nodes[i] != NULL)
-            assert_int_equal(cluster_controller(fleet.nodes[i]->cluster), 0);
+        if (cluster.nodes[i] != NULL)
+            assert_int_equal(cluster_controller(cluster.nodes[i]->cluster), 0);
 }
 
 /* ---- records ---- */
@@ -113,19 +113,20 @@ static void assert_no_controller_for_long(void)
 static void create(unsigned node, const char *topic, uint32_t partitions, uint32_t replicas, uint8_t id[16])
 {
     struct client c;
-    fleet_connect(&fleet, node, &c);
+    local_nodes_connect(&cluster, node, &c);
     create_topic(&c, topic, partitions, replicas, id);
     client_close(&c);
 }
 
-/* Asks `node` for the leader, once leadership has settled. */
+/* Waits for leadership to settle, queries `node` for the partition's leader, and connects `c` to that
+ * leader. */
 static void connect_to_leader(unsigned node, const char *topic, uint32_t partition, struct client *c)
 {
     run_for(3000);
-    fleet_connect(&fleet, node, c);
+    local_nodes_connect(&cluster, node, c);
     uint32_t leader = find_leader(c, topic, partition, 0);
     client_close(c);
-    fleet_connect(&fleet, leader - 1, c);
+    local_nodes_connect(&cluster, leader - 1, c);
 }
 
 static void write_records(unsigned node, const char *topic, const uint8_t id[16], uint32_t partition,
@@ -136,7 +137,7 @@ static void write_records(unsigned node, const char *topic, const uint8_t id[16]
     for (unsigned i = 0; i < batches; i++)
         assert_int_equal(produce(&c, id, partition, prefix, RECORDS, -1, NULL), 0);
     client_close(&c);
-    run_for(2500); /* until the commit index is saved */
+    run_for(2500); /* The commit index is saved in this time. */
 }
 
 static void assert_records(const char *topic, const uint8_t id[16], uint32_t partition, const char *prefix)
@@ -149,8 +150,8 @@ static void assert_records(const char *topic, const uint8_t id[16], uint32_t par
 
 static int set_up(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 7, NODES, quiet);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 7, NODES, disable_logging);
     create(0, "kept", 1, NODES, topic_id);
     await_all_ready();
     return 0;
@@ -191,7 +192,7 @@ static void test_empty_majority_with_survivor_down_or_up_waits(void **state)
     recover_from_survivor();
 }
 
-static void note_mark(void *data, uint64_t group_id)
+static void assert_no_mark(void *data, uint64_t group_id)
 {
     struct journal_group state;
     journal_get(data, group_id, &state);
@@ -203,9 +204,9 @@ static void test_force_recover_after_success_has_no_further_effect(void **state)
     (void)state;
     write_and_kill_all();
     recover_from_survivor();
-    journal_each(fleet.nodes[SURVIVOR]->journal, note_mark, fleet.nodes[SURVIVOR]->journal);
-    fleet_kill_node(&fleet, SURVIVOR);
-    assert_records("kept", topic_id, 0, "kept"); /* from the refilled nodes alone */
+    journal_each(cluster.nodes[SURVIVOR]->journal, assert_no_mark, cluster.nodes[SURVIVOR]->journal);
+    local_nodes_kill_node(&cluster, SURVIVOR);
+    assert_records("kept", topic_id, 0, "kept"); /* Only the refilled nodes can serve these records. */
 }
 
 static void test_force_recover_with_a_peer_down_waits(void **state)
@@ -249,8 +250,8 @@ static void test_commands_on_the_wrong_directory_are_rejected(void **state)
 {
     char message[1024];
     (void)state;
-    assert_int_equal(repair_command_run(fleet_env(&fleet, 0), &fleet.configs[0], REPAIR_FORCE_RECOVER,
-                                        message, sizeof message),
+    assert_int_equal(repair_command_run(local_nodes_env(&cluster, 0), &cluster.configs[0],
+                                        REPAIR_FORCE_RECOVER, message, sizeof message),
                      ERR_LOCKED);
     kill_all();
     wipe(0);
@@ -273,14 +274,14 @@ static void test_survivor_of_a_forced_bootstrap_keeps_its_files(void **state)
     await_reason(0, NULL);
     create(0, "other", 4, 2, other);
     request.name = (char *)(uintptr_t) "other";
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     received_free(client_wait(&c, client_send(&c, FRAME_DELETE_TOPIC, &request.base, NULL, 0)));
     client_close(&c);
     for (int starts = 0; starts < 2; starts++) {
         start(SURVIVOR);
         await_reason(SURVIVOR, "the metadata replica is stopped");
         run_for(5000);
-        fleet_kill_node(&fleet, SURVIVOR);
+        local_nodes_kill_node(&cluster, SURVIVOR);
     }
     assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), ERR_CLUSTER_MISMATCH);
     recover_from_survivor();
@@ -293,16 +294,16 @@ static void back_up_majority(void)
     static const char *const names[] = {"backup1", "backup2"};
     run_for(2500);
     for (unsigned i = 0; i < SURVIVOR; i++) {
-        backups[i] = sim_host_create(fleet.sim, names[i]);
+        backups[i] = sim_host_create(cluster.sim, names[i]);
         sim_host_kill(backups[i]);
-        sim_disk_copy(backups[i], fleet.hosts[i]);
+        sim_disk_copy(backups[i], cluster.hosts[i]);
     }
 }
 
 static void roll_back_majority(void)
 {
     for (unsigned i = 0; i < SURVIVOR; i++)
-        sim_disk_copy(fleet.hosts[i], backups[i]);
+        sim_disk_copy(cluster.hosts[i], backups[i]);
     start_majority();
 }
 
@@ -319,7 +320,7 @@ static void contradict_partition(unsigned other_batches)
     restart(SURVIVOR);
     run_for(10000);
     await_reason(SURVIVOR, "1 replicas are stopped");
-    assert_int_equal(readiness_contradicted(fleet.nodes[SURVIVOR]->cluster), 1);
+    assert_int_equal(readiness_contradicted(cluster.nodes[SURVIVOR]->cluster), 1);
 }
 
 static void test_restarted_survivor_of_a_rollback_stays_stopped(void **state)
@@ -334,7 +335,7 @@ static void test_snapshot_over_committed_records_stops_the_replica(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < SURVIVOR; i++)
-        fleet.configs[i].entry_memory_bytes = 16 << 10;
+        cluster.configs[i].entry_memory_bytes = 16 << 10;
     contradict_partition(200);
     recover_from_survivor();
 }
@@ -343,7 +344,7 @@ static void test_discarded_replica_is_refilled_by_its_leader(void **state)
 {
     (void)state;
     contradict_partition(1);
-    fleet_kill_node(&fleet, SURVIVOR);
+    local_nodes_kill_node(&cluster, SURVIVOR);
     assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), 0);
     start(SURVIVOR);
     await_all_ready();
@@ -366,14 +367,14 @@ static void test_rollback_that_reuses_terms_stops_the_replica(void **state)
     recover_from_survivor();
 }
 
-/* The rolled-back nodes know nothing of the topic, one partition of which exists only on the survivor. */
+/* The rolled-back nodes do not know the topic, and one of its partitions exists only on the survivor. */
 static void test_rolled_back_metadata_erases_no_single_replica(void **state)
 {
     uint8_t single[16], other[16];
     (void)state;
     back_up_majority();
     create(0, "single", NODES, 1, single);
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "single");
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "single");
     uint32_t partition = 0;
     while (topic->partitions[partition].replicas[0] != SURVIVOR + 1)
         assert_true(++partition < NODES);
@@ -394,20 +395,20 @@ static void test_partition_directory_missing_on_two_nodes_waits(void **state)
     char path[128];
     (void)state;
     uint64_t group =
-        metadata_topic(cluster_metadata(fleet.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
+        metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
     write_and_kill_all();
     for (unsigned i = 0; i < SURVIVOR; i++) {
-        snprintf(path, sizeof path, "%s/%u/groups/%016llx", fleet.directory, i + 1,
+        snprintf(path, sizeof path, "%s/%u/groups/%016llx", cluster.directory, i + 1,
                  (unsigned long long)group);
-        assert_int_equal(env_dir_remove(sim_host_restart(fleet.hosts[i]), path), 0);
-        sim_host_kill(fleet.hosts[i]);
+        assert_int_equal(env_dir_remove(sim_host_restart(cluster.hosts[i]), path), 0);
+        sim_host_kill(cluster.hosts[i]);
     }
     start_majority();
     run_for(5000);
     start(SURVIVOR);
     run_for(5000);
-    assert_int_equal(cluster_leader(fleet.nodes[0]->cluster, group, NULL), 0);
-    fleet_kill_node(&fleet, SURVIVOR);
+    assert_int_equal(cluster_leader(cluster.nodes[0]->cluster, group, NULL), 0);
+    local_nodes_kill_node(&cluster, SURVIVOR);
     assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
     start(SURVIVOR);
     await_all_ready();
@@ -420,7 +421,7 @@ static bool has_logged(unsigned node, const char *text)
     bool found = false;
     FILE *file = tmpfile();
     assert_non_null(file);
-    logger_dump_recent(node_logger(fleet.nodes[node]), fileno(file));
+    logger_dump_recent(node_logger(cluster.nodes[node]), fileno(file));
     rewind(file);
     while (!found && fgets(line, sizeof line, file) != NULL)
         found = strstr(line, text) != NULL;
@@ -437,19 +438,19 @@ static void test_single_replica_on_a_wiped_disk_logs_the_loss(void **state)
     restart(0);
     await_all_ready();
     assert_false(has_logged(0, loss));
-    fleet_kill_node(&fleet, 0);
+    local_nodes_kill_node(&cluster, 0);
     wipe(0);
     start(0);
     await_all_ready();
     assert_true(has_logged(0, loss));
 }
 
-/* On the real event loop, where nothing else is running that would end a wait. */
+/* This test uses the real event loop, where no other activity would wake a command that waits forever. */
 static void test_commands_on_an_idle_loop_return(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *f = *state;
     char message[1024];
-    fleet_stop_node(f, 0, true);
+    local_nodes_stop_node(f, 0, true);
     struct env *env = env_uv_create(0);
     assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_BOOTSTRAP, message, sizeof message),
                      ERR_EXISTS);
@@ -460,7 +461,7 @@ static void test_commands_on_an_idle_loop_return(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_empty_majority_with_survivor_down_or_up_waits),
         TEST(test_force_recover_after_success_has_no_further_effect),
@@ -476,8 +477,8 @@ int main(void)
         TEST(test_rolled_back_metadata_erases_no_single_replica),
         TEST(test_partition_directory_missing_on_two_nodes_waits),
         TEST(test_single_replica_on_a_wiped_disk_logs_the_loss),
-        cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, fleet_set_up_one,
-                                        fleet_tear_down),
+        cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, local_nodes_set_up_one,
+                                        local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The problems that a node reports in CLUSTER_STATUS, for each kind of fault. */
+/* Tests the problems that a node reports in CLUSTER_STATUS for each kind of fault. */
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -11,9 +11,9 @@
 
 enum { NODES = 3, MIB = 1 << 20 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
-static unsigned leader, victim; /* indexes of nodes; the victim is a follower */
+static unsigned leader, victim; /* Node indexes. The victim is a follower. */
 
 static void slow_catchup(struct node_config *config)
 {
@@ -23,17 +23,17 @@ static void slow_catchup(struct node_config *config)
 
 static void run_seconds(unsigned seconds)
 {
-    sim_run_for(fleet.sim, seconds * NS_PER_S);
+    sim_run_for(cluster.sim, seconds * NS_PER_S);
 }
 
-/* Returns the node's problems as lines of "code: message"; valid until the next call. */
+/* Returns the node's problems as lines of "code: message". The text is valid until the next call. */
 static const char *problems_of(unsigned index)
 {
     static char text[4096];
     Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
     struct client c;
     size_t used = 0;
-    fleet_connect(&fleet, index, &c);
+    local_nodes_connect(&cluster, index, &c);
     Flotilla__ClusterStatusResponse *response = client_call(&c, FRAME_CLUSTER_STATUS, &request.base, NULL, 0,
                                                             &flotilla__cluster_status_response__descriptor);
     text[0] = '\0';
@@ -48,7 +48,7 @@ static const char *problems_of(unsigned index)
     return text;
 }
 
-/* Returns the text that follows `expected`. */
+/* Checks that the node's problems contain `expected`, and returns the text that follows it. */
 static const char *assert_reports(unsigned index, const char *expected)
 {
     const char *text = problems_of(index), *found = strstr(text, expected);
@@ -66,7 +66,7 @@ static void assert_healthy(void)
 static void produce_batches(unsigned count, unsigned records)
 {
     struct client c;
-    fleet_connect(&fleet, leader, &c);
+    local_nodes_connect(&cluster, leader, &c);
     for (unsigned i = 0; i < count; i++)
         assert_int_equal(produce(&c, topic_id, 0, "order", records, -1, NULL), 0);
     client_close(&c);
@@ -75,9 +75,9 @@ static void produce_batches(unsigned count, unsigned records)
 static int set_up(void **state)
 {
     struct client c;
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 1, NODES, slow_catchup);
-    fleet_connect(&fleet, 0, &c);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, NODES, slow_catchup);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, "orders", 1, NODES, topic_id);
     leader = find_leader(&c, "orders", 0, 0) - 1;
     victim = (leader + 1) % NODES;
@@ -90,18 +90,18 @@ static int set_up(void **state)
 static uint64_t used_bytes(void)
 {
     struct env_disk_usage disk;
-    assert_int_equal(env_disk_usage(fleet_env(&fleet, victim), "/", &disk), 0);
+    assert_int_equal(env_disk_usage(local_nodes_env(&cluster, victim), "/", &disk), 0);
     return disk.size_bytes - disk.free_bytes;
 }
 
 static void test_full_disk_is_reported_idle_and_under_load_until_space_is_free(void **state)
 {
     (void)state;
-    sim_disk_capacity(fleet.hosts[victim], used_bytes());
+    sim_disk_capacity(cluster.hosts[victim], used_bytes());
     assert_reports(victim, "disk_full: the disk is full: 0 bytes are free");
     produce_batches(20, 1000);
     assert_reports(victim, "disk_full: the disk is full: 1 replica cannot write");
-    sim_disk_capacity(fleet.hosts[victim], UINT64_C(1) << 40);
+    sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
     run_seconds(30);
     assert_healthy();
 }
@@ -110,31 +110,32 @@ static void test_nearly_full_disk_is_a_warning(void **state)
 {
     struct env_file *file;
     (void)state;
-    assert_int_equal(env_file_open(fleet_env(&fleet, victim), "/filler", ENV_CREATE | ENV_WRITE, &file), 0);
+    assert_int_equal(
+        env_file_open(local_nodes_env(&cluster, victim), "/filler", ENV_CREATE | ENV_WRITE, &file), 0);
     assert_int_equal(env_file_allocate(file, 0, 100 * MIB), 0);
-    env_file_close(fleet_env(&fleet, victim), file);
-    sim_disk_capacity(fleet.hosts[victim], used_bytes() + 2 * MIB);
+    env_file_close(local_nodes_env(&cluster, victim), file);
+    sim_disk_capacity(cluster.hosts[victim], used_bytes() + 2 * MIB);
     assert_reports(victim, "disk_low (warning): only 2 of");
 }
 
 static void test_failed_sync_is_reported_with_the_partition(void **state)
 {
     (void)state;
-    sim_disk_fail_syncs(fleet.hosts[victim], 1000000);
+    sim_disk_fail_syncs(cluster.hosts[victim], 1000000);
     produce_batches(1, 1);
     run_seconds(1);
-    sim_disk_fail_syncs(fleet.hosts[victim], 0);
+    sim_disk_fail_syncs(cluster.hosts[victim], 0);
     assert_reports(victim, "disk_failed: 1 of 3 replicas failed after a disk error; orders/0: ");
 }
 
 static void test_hung_disk_is_reported_as_out_of_sync(void **state)
 {
     (void)state;
-    sim_disk_latency(fleet.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
+    sim_disk_latency(cluster.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
     produce_batches(1, 1);
     run_seconds(7);
     assert_reports(victim, "out_of_sync: 1 replica is not in sync");
-    sim_disk_latency(fleet.hosts[victim], NS_PER_MS, NS_PER_MS);
+    sim_disk_latency(cluster.hosts[victim], NS_PER_MS, NS_PER_MS);
     run_seconds(60);
     assert_healthy();
 }
@@ -142,7 +143,7 @@ static void test_hung_disk_is_reported_as_out_of_sync(void **state)
 static void test_wrong_clock_is_reported_by_that_node_only(void **state)
 {
     (void)state;
-    sim_host_step_wall_clock(fleet.hosts[victim], 3600 * 1000 + 500);
+    sim_host_step_wall_clock(cluster.hosts[victim], 3600 * 1000 + 500);
     run_seconds(10);
     assert_reports(victim, "clock_skewed: the clock is 3600 s ahead");
     assert_string_equal(problems_of(leader), "");
@@ -151,10 +152,10 @@ static void test_wrong_clock_is_reported_by_that_node_only(void **state)
 static void test_isolated_node_reports_no_majority(void **state)
 {
     (void)state;
-    sim_host_isolate(fleet.hosts[victim]);
+    sim_host_isolate(cluster.hosts[victim]);
     run_seconds(10);
     assert_reports(victim, "no_majority: ");
-    sim_heal_all(fleet.sim);
+    sim_heal_all(cluster.sim);
     run_seconds(10);
     assert_healthy();
 }
@@ -163,10 +164,10 @@ static void test_catch_up_reports_growing_progress(void **state)
 {
     static const char prefix[] = "replicas are catching up: ";
     (void)state;
-    fleet_kill_node(&fleet, victim);
+    local_nodes_kill_node(&cluster, victim);
     produce_batches(300, 1000);
-    sim_host_restart(fleet.hosts[victim]);
-    fleet_start_node(&fleet, victim);
+    sim_host_restart(cluster.hosts[victim]);
+    local_nodes_start_node(&cluster, victim);
     run_seconds(3);
     long before = strtol(assert_reports(victim, prefix), NULL, 10);
     run_seconds(12);
@@ -177,7 +178,7 @@ static void test_catch_up_reports_growing_progress(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_full_disk_is_reported_idle_and_under_load_until_space_is_free),
         TEST(test_nearly_full_disk_is_a_warning),

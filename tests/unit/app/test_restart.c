@@ -1,4 +1,4 @@
-/* One node's start: what is in its way, and what it finds again. */
+/* Tests the startup of a single node: conflicts that prevent it, and data that survives a restart. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -8,40 +8,43 @@
 
 #include <cmocka.h>
 
-static void a_node_says_which_directory_or_port_is_taken(void **state)
+static void test_start_with_directory_or_port_in_use_reports_the_conflict(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct node *second;
     char message[1024];
-    struct node_config config = f->configs[0];
-    assert_int_equal(node_start(f->env, &config, &second, message, sizeof(message)), ERR_LOCKED);
-    snprintf(config.data_dir, sizeof(config.data_dir), "%s/second", f->directory);
-    config.client_port = node_client_port(f->nodes[0]);
-    assert_int_equal(node_start(f->env, &config, &second, message, sizeof(message)), ERR_ADDRESS_IN_USE);
+    struct node_config config = cluster->configs[0];
+    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)), ERR_LOCKED);
+    snprintf(config.data_dir, sizeof(config.data_dir), "%s/second", cluster->directory);
+    config.client_port = node_client_port(cluster->nodes[0]);
+    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
+                     ERR_ADDRESS_IN_USE);
     assert_non_null(strstr(message, "client-port"));
     config.client_port = 0;
-    config.http_port = node_http_port(f->nodes[0]);
-    assert_int_equal(node_start(f->env, &config, &second, message, sizeof(message)), ERR_ADDRESS_IN_USE);
+    config.http_port = node_http_port(cluster->nodes[0]);
+    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
+                     ERR_ADDRESS_IN_USE);
     assert_non_null(strstr(message, "http-port"));
     config.http_port = 0;
-    config.peer_port = node_peer_port(f->nodes[0]);
-    assert_int_equal(node_start(f->env, &config, &second, message, sizeof(message)), ERR_ADDRESS_IN_USE);
+    config.peer_port = node_peer_port(cluster->nodes[0]);
+    assert_int_equal(node_start(cluster->env, &config, &second, message, sizeof(message)),
+                     ERR_ADDRESS_IN_USE);
     assert_non_null(strstr(message, "peer-port"));
 }
 
-static void records_outlive_a_restart(void **state)
+static void test_records_survive_a_restart(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "kept", 2, 1, id);
     assert_int_equal(produce(&c, id, 1, "k", 500, -1, NULL), 0);
     client_close(&c);
     for (int planned = 0; planned <= 1; planned++) {
-        fleet_stop_node(f, 0, planned);
-        fleet_start_node(f, 0);
-        fleet_connect(f, 0, &c);
+        local_nodes_stop_node(cluster, 0, planned);
+        local_nodes_start_node(cluster, 0);
+        local_nodes_connect(cluster, 0, &c);
         assert_int_equal(find_leader(&c, "kept", 1, 0), 1);
         assert_int_equal(read_back(&c, id, 1, 0, "k"), 500);
         client_close(&c);
@@ -53,57 +56,59 @@ static void note_reason(void *data, const char *message)
     snprintf(data, 1024, "%s", message);
 }
 
-static bool is_text(void *data)
+static bool has_reason(void *data)
 {
     return *(const char *)data != '\0';
 }
 
-/* The other two would found a cluster without this one's topics: whoever reads what is wrong must not be led
- * to that, and with the same cluster id the node still refuses. */
-static void a_cluster_of_one_does_not_become_one_of_three(void **state)
+/* The two new peers would bootstrap a cluster without this node's topics. The error message must not suggest
+ * setting cluster-id, and the node must fail even if the cluster id matches. */
+static void test_single_node_restarted_with_peers_fails_and_keeps_its_data(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
     char reason[1024] = "";
-    const struct node_config alone = f->configs[0];
-    struct node_config own = alone;
-    assert_int_equal(config_complete(&own, reason, sizeof(reason)), 0); /* its cluster id */
-    fleet_connect(f, 0, &c);
+    const struct node_config alone = cluster->configs[0];
+    struct node_config completed = alone;
+    /* This derives the cluster id. */
+    assert_int_equal(config_complete(&completed, reason, sizeof(reason)), 0);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "alone", 1, 1, id);
     client_close(&c);
-    fleet_stop_node(f, 0, true);
+    local_nodes_stop_node(cluster, 0, true);
     for (unsigned i = 0; i < 3; i++)
-        f->configs[0].peers[i] = (struct config_peer){.id = i + 1, .host = "127.0.0.1", .port = 1};
-    f->configs[0].peer_count = 3;
-    assert_int_equal(node_start(f->env, &f->configs[0], &f->nodes[0], reason, sizeof(reason)),
-                     ERR_CLUSTER_MISMATCH);
+        cluster->configs[0].peers[i] = (struct config_peer){.id = i + 1, .host = "127.0.0.1", .port = 1};
+    cluster->configs[0].peer_count = 3;
+    assert_int_equal(
+        node_start(cluster->env, &cluster->configs[0], &cluster->nodes[0], reason, sizeof(reason)),
+        ERR_CLUSTER_MISMATCH);
     assert_non_null(strstr(reason, "has run without peers"));
     assert_null(strstr(reason, "cluster-id"));
     reason[0] = '\0';
-    memcpy(f->configs[0].cluster_id, own.cluster_id, sizeof(own.cluster_id));
-    fleet_start_node(f, 0);
-    node_on_fatal(f->nodes[0], note_reason, reason);
-    run_until(f->env, is_text, reason, 5000);
+    memcpy(cluster->configs[0].cluster_id, completed.cluster_id, sizeof(completed.cluster_id));
+    local_nodes_start_node(cluster, 0);
+    node_on_fatal(cluster->nodes[0], note_reason, reason);
+    run_until(cluster->env, has_reason, reason, 5000);
     assert_non_null(strstr(reason, "metadata/0 belongs to node 1, "));
     assert_non_null(strstr(reason, "(known: 1)"));
-    fleet_stop_node(f, 0, false);
-    f->configs[0] = alone;
-    fleet_start_node(f, 0);
-    fleet_connect(f, 0, &c);
+    local_nodes_stop_node(cluster, 0, false);
+    cluster->configs[0] = alone;
+    local_nodes_start_node(cluster, 0);
+    local_nodes_connect(cluster, 0, &c);
     assert_int_equal(find_leader(&c, "alone", 0, 0), 1);
     client_close(&c);
 }
 
-/* Each has a node of its own. */
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fleet_set_up_one, fleet_tear_down)
+/* Each test gets a new node. */
+#define TEST(name) cmocka_unit_test_setup_teardown(name, local_nodes_set_up_one, local_nodes_tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_node_says_which_directory_or_port_is_taken),
-        TEST(records_outlive_a_restart),
-        TEST(a_cluster_of_one_does_not_become_one_of_three),
+        TEST(test_start_with_directory_or_port_in_use_reports_the_conflict),
+        TEST(test_records_survive_a_restart),
+        TEST(test_single_node_restarted_with_peers_fails_and_keeps_its_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

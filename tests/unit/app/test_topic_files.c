@@ -1,5 +1,5 @@
-/* A topic that is deleted leaves no files, whatever the nodes were about with it when they heard: also while
- * its replicas' directories are being made. On a simulated clock. */
+/* Tests that a deleted topic leaves no files, even if the nodes are still creating its replica directories.
+ * The clock is simulated. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -12,24 +12,24 @@
 enum {
     SEED = 42,
     NODES = 3,
-    PARTITIONS = 100, /* more than have their directories made at once */
+    PARTITIONS = 100, /* More directories than a node creates concurrently. */
     ROUNDS = 20,
     STEP_MS = 20,
-    ENOUGH_MS = 9000, /* for whatever has been begun to come to its end */
+    SETTLE_MS = 9000, /* Long enough for all pending disk operations to finish. */
 };
 
 #define MS UINT64_C(1000000)
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 
-/* Each node is at another place when a topic goes. */
+/* Gives the nodes different disk latencies, so the deletion finds each at a different stage. */
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, NODES, NULL);
-    sim_run_for(fleet.sim, ENOUGH_MS * MS);
-    sim_disk_latency(fleet.hosts[1], 30 * MS, 90 * MS);
-    sim_disk_latency(fleet.hosts[2], 300 * MS, 400 * MS);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, NODES, NULL);
+    sim_run_for(cluster.sim, SETTLE_MS * MS);
+    sim_disk_latency(cluster.hosts[1], 30 * MS, 90 * MS);
+    sim_disk_latency(cluster.hosts[2], 300 * MS, 400 * MS);
     return 0;
 }
 
@@ -41,10 +41,10 @@ static void count(void *data, const char *name)
 
 static unsigned count_directories(unsigned node)
 {
-    char path[sizeof(fleet.configs[0].data_dir) + 16];
+    char path[sizeof(cluster.configs[0].data_dir) + 16];
     unsigned n = 0;
-    snprintf(path, sizeof(path), "%s/groups", fleet.configs[node].data_dir);
-    assert_int_equal(env_dir_list(fleet_env(&fleet, node), path, count, &n), 0);
+    snprintf(path, sizeof(path), "%s/groups", cluster.configs[node].data_dir);
+    assert_int_equal(env_dir_list(local_nodes_env(&cluster, node), path, count, &n), 0);
     return n;
 }
 
@@ -59,24 +59,26 @@ static void send_create(struct kafka_client *c, const char *name)
     kafka_client_send(c, KAFKA_API_CREATE_TOPICS, 7, &request);
 }
 
-static void a_topic_deleted_while_it_is_made_leaves_nothing(void **state)
+static void test_topic_deleted_during_creation_leaves_no_directories(void **state)
 {
     (void)state;
     unsigned before[NODES];
     for (unsigned i = 0; i < NODES; i++)
         before[i] = count_directories(i);
     for (unsigned round = 1; round <= ROUNDS; round++) {
-        struct kafka_client creator, deleter; /* who creates is still waiting for its answer */
+        /* The creator's connection is blocked until its response arrives. */
+        struct kafka_client creator, deleter;
         char name[16];
         snprintf(name, sizeof(name), "brief-%u", round);
-        kafka_client_open(&creator, fleet.env, node_kafka_port(fleet.nodes[0]));
-        kafka_client_open(&deleter, fleet.env, node_kafka_port(fleet.nodes[0]));
+        kafka_client_open(&creator, cluster.env, node_kafka_port(cluster.nodes[0]));
+        kafka_client_open(&deleter, cluster.env, node_kafka_port(cluster.nodes[0]));
         send_create(&creator, name);
-        sim_run_for(fleet.sim, round * STEP_MS * MS);
+        sim_run_for(cluster.sim, round * STEP_MS * MS);
         int16_t error;
         while ((error = kafka_client_delete_topic(&deleter, name)) != KAFKA_ERR_NONE)
-            assert_int_equal(error, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION); /* not there yet */
-        sim_run_for(fleet.sim, ENOUGH_MS * MS);
+            /* The topic does not exist yet. */
+            assert_int_equal(error, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
+        sim_run_for(cluster.sim, SETTLE_MS * MS);
         for (unsigned i = 0; i < NODES; i++)
             assert_int_equal(count_directories(i), before[i]);
         kafka_client_close(&creator);
@@ -87,8 +89,8 @@ static void a_topic_deleted_while_it_is_made_leaves_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_topic_deleted_while_it_is_made_leaves_nothing, setup,
-                                        fleet_tear_down),
+        cmocka_unit_test_setup_teardown(test_topic_deleted_during_creation_leaves_no_directories, setup,
+                                        local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

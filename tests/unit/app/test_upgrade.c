@@ -1,5 +1,6 @@
-/* Feature levels on three simulated nodes: the upgrade, the exclusion of older binaries, unknown metadata
- * commands and the trimming of the metadata log. A lower max_feature_level imitates an older binary. */
+/* Tests feature levels on three simulated nodes: the upgrade, the exclusion of older binaries, unknown
+ * metadata commands and the trimming of the metadata log. A lower max_feature_level imitates an older
+ * binary. */
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
@@ -13,55 +14,55 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, OLD = 2 /* the index of the node with the older binary */, WAIT_MAX_MS = 30000 };
+enum { NODES = 3, OLD = 2 /* Index of the node with the older binary. */, WAIT_MAX_MS = 30000 };
 
-#define AWAIT(f, condition)                                                                                  \
+#define AWAIT(cluster, condition)                                                                            \
     for (unsigned waited_ms_ = 0; !(condition); waited_ms_++) {                                              \
         assert_true(waited_ms_ < WAIT_MAX_MS);                                                               \
-        sim_run_for((f)->sim, NS_PER_MS);                                                                    \
+        sim_run_for((cluster)->sim, NS_PER_MS);                                                              \
     }
 
-static struct cluster *cluster_of(const struct fleet *f, unsigned index)
+static struct cluster *cluster_of(const struct local_nodes *cluster, unsigned index)
 {
-    return f->nodes[index]->cluster;
+    return cluster->nodes[index]->cluster;
 }
 
-static const struct metadata *metadata_of(const struct fleet *f, unsigned index)
+static const struct metadata *metadata_of(const struct local_nodes *cluster, unsigned index)
 {
-    return cluster_metadata(cluster_of(f, index));
+    return cluster_metadata(cluster_of(cluster, index));
 }
 
-static const struct log *metadata_log_of(const struct fleet *f, unsigned index)
+static const struct log *metadata_log_of(const struct local_nodes *cluster, unsigned index)
 {
-    return raft_group_log(cluster_of(f, index)->group0.group);
+    return raft_group_log(cluster_of(cluster, index)->group0.group);
 }
 
 /* Returns true if all nodes are ready and connected, and have the same version of the metadata. */
-static bool is_settled(const struct fleet *f)
+static bool is_settled(const struct local_nodes *cluster)
 {
     char reason[256];
     for (unsigned i = 0; i < NODES; i++) {
-        if (!cluster_ready(cluster_of(f, i), reason, sizeof reason) ||
-            metadata_version(metadata_of(f, i)) != metadata_version(metadata_of(f, 0)))
+        if (!cluster_ready(cluster_of(cluster, i), reason, sizeof reason) ||
+            metadata_version(metadata_of(cluster, i)) != metadata_version(metadata_of(cluster, 0)))
             return false;
         for (uint32_t id = 1; id <= NODES; id++)
-            if (!cluster_node_alive(cluster_of(f, i), id))
+            if (!cluster_node_alive(cluster_of(cluster, i), id))
                 return false;
     }
     return true;
 }
 
-static void restart_with_max_level(struct fleet *f, unsigned index, uint32_t max_level)
+static void restart_with_max_level(struct local_nodes *cluster, unsigned index, uint32_t max_level)
 {
-    fleet_stop_node(f, index, true);
-    f->configs[index].max_feature_level = max_level;
-    fleet_start_node(f, index);
-    AWAIT(f, is_settled(f));
+    local_nodes_stop_node(cluster, index, true);
+    cluster->configs[index].max_feature_level = max_level;
+    local_nodes_start_node(cluster, index);
+    AWAIT(cluster, is_settled(cluster));
 }
 
-static void replace_disk(struct fleet *f, unsigned index)
+static void replace_disk(struct local_nodes *cluster, unsigned index)
 {
-    strcat(f->configs[index].data_dir, "-new");
+    strcat(cluster->configs[index].data_dir, "-new");
 }
 
 static void on_done(struct cluster_op *op)
@@ -69,31 +70,31 @@ static void on_done(struct cluster_op *op)
     *(bool *)op->data = true;
 }
 
-static struct cluster_op upgrade(struct fleet *f, bool only_check)
+static struct cluster_op upgrade(struct local_nodes *cluster, bool only_check)
 {
     bool done = false;
     struct cluster_op op = {.data = &done, .only_check = only_check};
-    cluster_upgrade(cluster_of(f, 0), &op, 5000, on_done);
-    AWAIT(f, done);
+    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    AWAIT(cluster, done);
     return op;
 }
 
-static void append_commands(struct fleet *f, unsigned count)
+static void append_commands(struct local_nodes *cluster, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         bool done = false;
         struct cluster_op op = {.data = &done};
-        cluster_drain_node(cluster_of(f, 0), &op, 1, false, 0, on_done);
-        AWAIT(f, done);
+        cluster_drain_node(cluster_of(cluster, 0), &op, 1, false, 0, on_done);
+        AWAIT(cluster, done);
         assert_int_equal(op.status, 0);
     }
 }
 
-static void assert_levels(const struct fleet *f, uint32_t level)
+static void assert_levels(const struct local_nodes *cluster, uint32_t level)
 {
     for (unsigned i = 0; i < NODES; i++) {
-        assert_int_equal(metadata_feature_level(metadata_of(f, i)), level);
-        assert_int_equal(data_dir_feature_level(f->nodes[i]->data_dir), level);
+        assert_int_equal(metadata_feature_level(metadata_of(cluster, i)), level);
+        assert_int_equal(data_dir_feature_level(cluster->nodes[i]->data_dir), level);
     }
 }
 
@@ -103,34 +104,34 @@ static void limit_old_node(struct node_config *config)
         config->max_feature_level = FEATURE_BASE;
 }
 
-static int open_fleet(void **state, void (*adjust)(struct node_config *config))
+static int open_cluster(void **state, void (*adjust)(struct node_config *config))
 {
-    static struct fleet fleet;
-    *state = &fleet;
-    fleet_open_simulated(&fleet, unit_seed(), NODES, adjust);
-    AWAIT(&fleet, is_settled(&fleet));
+    static struct local_nodes cluster;
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, unit_seed(), NODES, adjust);
+    AWAIT(&cluster, is_settled(&cluster));
     return 0;
 }
 
 static int set_up_new(void **state)
 {
-    return open_fleet(state, NULL);
+    return open_cluster(state, NULL);
 }
 
 static int set_up_mixed(void **state)
 {
-    return open_fleet(state, limit_old_node);
+    return open_cluster(state, limit_old_node);
 }
 
 /* ---- the upgrade ---- */
 
 static void test_new_cluster_starts_at_highest_level(void **state)
 {
-    struct fleet *f = *state;
-    assert_levels(f, FEATURE_LEVEL_MAX);
+    struct local_nodes *cluster = *state;
+    assert_levels(cluster, FEATURE_LEVEL_MAX);
     for (uint32_t id = 1; id <= NODES; id++)
-        AWAIT(f, metadata_node(metadata_of(f, 0), id)->feature_levels.max == FEATURE_LEVEL_MAX);
-    struct cluster_op op = upgrade(f, false);
+        AWAIT(cluster, metadata_node(metadata_of(cluster, 0), id)->feature_levels.max == FEATURE_LEVEL_MAX);
+    struct cluster_op op = upgrade(cluster, false);
     assert_int_equal(op.status, 0);
     assert_int_equal(op.previous_feature_level, FEATURE_LEVEL_MAX);
     assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
@@ -138,89 +139,90 @@ static void test_new_cluster_starts_at_highest_level(void **state)
 
 static void test_mixed_cluster_stays_at_level_1_and_registers_once(void **state)
 {
-    struct fleet *f = *state;
-    sim_run_for(f->sim, NS_PER_S);
-    uint64_t version = metadata_version(metadata_of(f, 0));
-    sim_run_for(f->sim, 10 * NS_PER_S);
-    assert_int_equal(metadata_version(metadata_of(f, 0)), version);
-    assert_levels(f, FEATURE_BASE);
+    struct local_nodes *cluster = *state;
+    sim_run_for(cluster->sim, NS_PER_S);
+    uint64_t version = metadata_version(metadata_of(cluster, 0));
+    sim_run_for(cluster->sim, 10 * NS_PER_S);
+    assert_int_equal(metadata_version(metadata_of(cluster, 0)), version);
+    assert_levels(cluster, FEATURE_BASE);
 }
 
 static void test_upgrade_with_old_and_stopped_nodes_names_them_and_changes_nothing(void **state)
 {
-    struct fleet *f = *state;
-    fleet_stop_node(f, 1, true);
-    AWAIT(f, !cluster_node_alive(cluster_of(f, 0), 2));
-    struct cluster_op op = upgrade(f, false);
+    struct local_nodes *cluster = *state;
+    local_nodes_stop_node(cluster, 1, true);
+    AWAIT(cluster, !cluster_node_alive(cluster_of(cluster, 0), 2));
+    struct cluster_op op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
     assert_non_null(strstr(op.message, ": node 2 is down, node 3 is too old"));
-    fleet_start_node(f, 1);
-    AWAIT(f, is_settled(f));
-    assert_levels(f, FEATURE_BASE);
+    local_nodes_start_node(cluster, 1);
+    AWAIT(cluster, is_settled(cluster));
+    assert_levels(cluster, FEATURE_BASE);
 }
 
 static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
 {
-    struct fleet *f = *state;
-    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
-    sim_run_for(f->sim, 10 * NS_PER_S); /* the level does not rise by itself */
-    struct cluster_op op = upgrade(f, true);
+    struct local_nodes *cluster = *state;
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    sim_run_for(cluster->sim, 10 * NS_PER_S); /* The level must not rise automatically. */
+    struct cluster_op op = upgrade(cluster, true);
     assert_int_equal(op.status, 0);
     assert_int_equal(op.previous_feature_level, FEATURE_BASE);
     assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
-    restart_with_max_level(f, OLD, FEATURE_BASE);
-    assert_levels(f, FEATURE_BASE);
+    restart_with_max_level(cluster, OLD, FEATURE_BASE);
+    assert_levels(cluster, FEATURE_BASE);
 }
 
 static void test_upgrade_makes_every_data_directory_reject_old_binary(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     char message[1024];
-    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
-    assert_int_equal(upgrade(f, false).status, 0);
-    assert_int_equal(metadata_feature_level(metadata_of(f, 0)), FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    assert_int_equal(upgrade(cluster, false).status, 0);
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_LEVEL_MAX);
     for (unsigned i = 0; i < NODES; i++) {
-        assert_int_equal(env_dir_sync(fleet_env(f, i), "/"), 0); /* for the fleet's own directory */
-        sim_host_crash(f->hosts[i]);
-        f->nodes[i] = NULL;
+        /* This makes the parent of the data directories durable. */
+        assert_int_equal(env_dir_sync(local_nodes_env(cluster, i), "/"), 0);
+        sim_host_crash(cluster->hosts[i]);
+        cluster->nodes[i] = NULL;
     }
     for (unsigned i = 0; i < NODES; i++) {
-        f->configs[i].max_feature_level = FEATURE_BASE;
-        assert_int_equal(
-            node_start(sim_host_restart(f->hosts[i]), &f->configs[i], &f->nodes[i], message, sizeof message),
-            ERR_UNSUPPORTED_VERSION);
+        cluster->configs[i].max_feature_level = FEATURE_BASE;
+        assert_int_equal(node_start(sim_host_restart(cluster->hosts[i]), &cluster->configs[i],
+                                    &cluster->nodes[i], message, sizeof message),
+                         ERR_UNSUPPORTED_VERSION);
     }
 }
 
 static void test_upgrade_with_frozen_node_does_not_raise_level_until_repeated(void **state)
 {
-    struct fleet *f = *state;
-    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
-    sim_host_freeze(f->hosts[OLD]);
-    struct cluster_op op = upgrade(f, false);
+    struct local_nodes *cluster = *state;
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    sim_host_freeze(cluster->hosts[OLD]);
+    struct cluster_op op = upgrade(cluster, false);
     assert_int_equal(op.status, ERR_TIMED_OUT);
     assert_non_null(strstr(op.message, "node 3: "));
     assert_null(strstr(op.message, "node 2"));
-    assert_int_equal(metadata_feature_level(metadata_of(f, 0)), FEATURE_BASE);
-    sim_host_thaw(f->hosts[OLD]);
-    AWAIT(f, is_settled(f));
-    assert_int_equal(upgrade(f, false).status, 0);
-    AWAIT(f, is_settled(f));
-    assert_levels(f, FEATURE_LEVEL_MAX);
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_BASE);
+    sim_host_thaw(cluster->hosts[OLD]);
+    AWAIT(cluster, is_settled(cluster));
+    assert_int_equal(upgrade(cluster, false).status, 0);
+    AWAIT(cluster, is_settled(cluster));
+    assert_levels(cluster, FEATURE_LEVEL_MAX);
 }
 
 static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
 {
-    struct fleet *f = *state;
-    fleet_stop_node(f, OLD, true);
-    replace_disk(f, OLD);
-    f->configs[OLD].max_feature_level = FEATURE_BASE;
-    fleet_start_node(f, OLD);
-    sim_run_for(f->sim, 10 * NS_PER_S);
-    assert_false(cluster_node_alive(cluster_of(f, 0), OLD + 1));
-    assert_int_equal(metadata_version(metadata_of(f, OLD)), 0);
-    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
-    AWAIT(f, data_dir_feature_level(f->nodes[OLD]->data_dir) == FEATURE_LEVEL_MAX);
+    struct local_nodes *cluster = *state;
+    local_nodes_stop_node(cluster, OLD, true);
+    replace_disk(cluster, OLD);
+    cluster->configs[OLD].max_feature_level = FEATURE_BASE;
+    local_nodes_start_node(cluster, OLD);
+    sim_run_for(cluster->sim, 10 * NS_PER_S);
+    assert_false(cluster_node_alive(cluster_of(cluster, 0), OLD + 1));
+    assert_int_equal(metadata_version(metadata_of(cluster, OLD)), 0);
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    AWAIT(cluster, data_dir_feature_level(cluster->nodes[OLD]->data_dir) == FEATURE_LEVEL_MAX);
 }
 
 /* ---- unknown commands ---- */
@@ -230,14 +232,15 @@ static void on_proposal_done(struct proposal *p, int status)
     (void)p, (void)status;
 }
 
-/* Proposes, in one loop iteration, a command from the future and then enough valid ones for a snapshot. */
-static void propose_unknown_command(struct fleet *f)
+/* Proposes, in one loop iteration, an unknown command and then enough valid commands to trigger a
+ * snapshot. */
+static void propose_unknown_command(struct local_nodes *cluster)
 {
     enum { COMMANDS = 60 };
-    static const uint8_t unknown[] = {0xfa, 0x07, 0x00};           /* field 127, an empty message */
-    static const uint8_t valid[] = {0x32, 0x04, 0x08, 1, 0x10, 1}; /* AllocateProducerIds */
+    static const uint8_t unknown[] = {0xfa, 0x07, 0x00};           /* Field 127 with an empty message. */
+    static const uint8_t valid[] = {0x32, 0x04, 0x08, 1, 0x10, 1}; /* An AllocateProducerIds command. */
     static struct proposal proposals[COMMANDS];
-    struct group0 *g = &cluster_of(f, cluster_controller(cluster_of(f, 0)) - 1)->group0;
+    struct group0 *g = &cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1)->group0;
     const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     for (unsigned i = 0; i < COMMANDS; i++) {
         struct batch_builder builder;
@@ -256,20 +259,20 @@ static void propose_unknown_command(struct fleet *f)
 }
 
 /* Makes snapshots of the metadata frequent and its log short. */
-static void use_small_limits(struct fleet *f)
+static void use_small_limits(struct local_nodes *cluster)
 {
     for (unsigned i = 0; i < NODES; i++) {
-        fleet_env(f, i)->small_bounds = 1u << BOUND_METADATA_LOG;
-        restart_with_max_level(f, i, f->configs[i].max_feature_level);
+        local_nodes_env(cluster, i)->small_bounds = 1u << BOUND_METADATA_LOG;
+        restart_with_max_level(cluster, i, cluster->configs[i].max_feature_level);
     }
-    sim_run_for(f->sim, 10 * NS_PER_S); /* leadership has stopped moving */
+    sim_run_for(cluster->sim, 10 * NS_PER_S); /* Leadership settles in this time. */
 }
 
-static void await_stopped_replica(struct fleet *f, unsigned index, uint64_t version)
+static void await_stopped_replica(struct local_nodes *cluster, unsigned index, uint64_t version)
 {
-    const struct group0 *g = &cluster_of(f, index)->group0;
+    const struct group0 *g = &cluster_of(cluster, index)->group0;
     const char *reason;
-    AWAIT(f, g->has_failed);
+    AWAIT(cluster, g->has_failed);
     assert_int_equal(raft_group_failure(g->group, &reason), ERR_UNSUPPORTED_VERSION);
     assert_non_null(strstr(reason, "is an unknown command"));
     assert_int_equal(metadata_version(g->metadata), version);
@@ -277,23 +280,23 @@ static void await_stopped_replica(struct fleet *f, unsigned index, uint64_t vers
 
 static void test_unknown_command_stops_metadata_replica_also_after_restart(void **state)
 {
-    struct fleet *f = *state;
-    use_small_limits(f);
-    unsigned leader = cluster_controller(cluster_of(f, 0)) - 1;
-    uint64_t version = metadata_version(metadata_of(f, leader));
-    propose_unknown_command(f);
-    await_stopped_replica(f, leader, version);
-    sim_run_for(f->sim, 5 * NS_PER_S);
+    struct local_nodes *cluster = *state;
+    use_small_limits(cluster);
+    unsigned leader = cluster_controller(cluster_of(cluster, 0)) - 1;
+    uint64_t version = metadata_version(metadata_of(cluster, leader));
+    propose_unknown_command(cluster);
+    await_stopped_replica(cluster, leader, version);
+    sim_run_for(cluster->sim, 5 * NS_PER_S);
     /* No snapshot may have covered the command, so whichever node leads next reaches it again. */
     for (unsigned i = 0; i < NODES; i++)
-        fleet_stop_node(f, i, false);
+        local_nodes_stop_node(cluster, i, false);
     for (unsigned i = 0; i < NODES; i++)
-        fleet_start_node(f, i);
-    sim_run_for(f->sim, 5 * NS_PER_S);
+        local_nodes_start_node(cluster, i);
+    sim_run_for(cluster->sim, 5 * NS_PER_S);
     unsigned stopped = 0;
     for (unsigned i = 0; i < NODES; i++) {
-        assert_true(metadata_version(metadata_of(f, i)) <= version);
-        stopped += cluster_of(f, i)->group0.has_failed;
+        assert_true(metadata_version(metadata_of(cluster, i)) <= version);
+        stopped += cluster_of(cluster, i)->group0.has_failed;
     }
     assert_true(stopped >= 2);
 }
@@ -302,34 +305,36 @@ static void test_unknown_command_stops_metadata_replica_also_after_restart(void 
 
 static void test_metadata_log_is_trimmed_only_after_upgrade(void **state)
 {
-    struct fleet *f = *state;
-    use_small_limits(f);
-    append_commands(f, 200);
+    struct local_nodes *cluster = *state;
+    use_small_limits(cluster);
+    append_commands(cluster, 200);
     for (unsigned i = 0; i < NODES; i++)
-        assert_int_equal(log_first_index(metadata_log_of(f, i)), 1);
-    restart_with_max_level(f, OLD, FEATURE_LEVEL_MAX);
-    assert_int_equal(upgrade(f, false).status, 0);
+        assert_int_equal(log_first_index(metadata_log_of(cluster, i)), 1);
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    assert_int_equal(upgrade(cluster, false).status, 0);
     for (unsigned i = 0; i < NODES; i++) {
-        AWAIT(f, log_first_index(metadata_log_of(f, i)) > 100);
-        assert_true(log_size_bytes(metadata_log_of(f, i)) >= 1024); /* the retained part */
+        AWAIT(cluster, log_first_index(metadata_log_of(cluster, i)) > 100);
+        /* Trimming keeps the end of the log. */
+        assert_true(log_size_bytes(metadata_log_of(cluster, i)) >= 1024);
     }
 }
 
-static void recover_from_trimmed_log(struct fleet *f, bool has_new_disk)
+static void recover_from_trimmed_log(struct local_nodes *cluster, bool has_new_disk)
 {
-    use_small_limits(f);
-    uint64_t last_index = log_last_index(metadata_log_of(f, 2));
-    fleet_stop_node(f, 2, true);
-    append_commands(f, 200);
+    use_small_limits(cluster);
+    uint64_t last_index = log_last_index(metadata_log_of(cluster, 2));
+    local_nodes_stop_node(cluster, 2, true);
+    append_commands(cluster, 200);
     for (unsigned i = 0; i < 2; i++)
-        AWAIT(f, log_first_index(metadata_log_of(f, i)) > last_index + 1);
+        AWAIT(cluster, log_first_index(metadata_log_of(cluster, i)) > last_index + 1);
     if (has_new_disk)
-        replace_disk(f, 2);
-    fleet_start_node(f, 2);
-    AWAIT(f, is_settled(f) && data_dir_feature_level(f->nodes[2]->data_dir) == FEATURE_LEVEL_MAX);
+        replace_disk(cluster, 2);
+    local_nodes_start_node(cluster, 2);
+    AWAIT(cluster,
+          is_settled(cluster) && data_dir_feature_level(cluster->nodes[2]->data_dir) == FEATURE_LEVEL_MAX);
     /* The recovered node is needed for a majority. */
-    fleet_stop_node(f, 1, false);
-    append_commands(f, 1);
+    local_nodes_stop_node(cluster, 1, false);
+    append_commands(cluster, 1);
 }
 
 static void test_node_behind_trimmed_log_recovers_from_snapshot(void **state)
@@ -342,8 +347,8 @@ static void test_wiped_node_recovers_from_snapshot_of_trimmed_log(void **state)
     recover_from_trimmed_log(*state, true);
 }
 
-#define NEW(name)   cmocka_unit_test_setup_teardown(name, set_up_new, fleet_tear_down)
-#define MIXED(name) cmocka_unit_test_setup_teardown(name, set_up_mixed, fleet_tear_down)
+#define NEW(name)   cmocka_unit_test_setup_teardown(name, set_up_new, local_nodes_tear_down)
+#define MIXED(name) cmocka_unit_test_setup_teardown(name, set_up_mixed, local_nodes_tear_down)
 
 int main(void)
 {

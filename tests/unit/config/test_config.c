@@ -1,5 +1,5 @@
-/* Settings from file, environment and flags: values, precedence, and what each kind of mistake is answered
- * with. */
+/* Tests settings from the file, the environment and flags: values, precedence, and the message for each kind
+ * of mistake. */
 #include "node/config/config.h"
 #include "proto/error.h"
 #include <fcntl.h>
@@ -20,7 +20,7 @@ struct load {
     int status;
 };
 
-/* Arguments separated by '|'; the same for the environment. */
+/* Loads a configuration. Both `arguments` and `environment` are lists separated by '|'. */
 static void load(struct load *l, const char *arguments, const char *environment)
 {
     char flags[2048], variables[2048];
@@ -46,7 +46,7 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 {
     load(l, arguments, environment);
     if (l->status != 0)
-        fail_msg("refused: %s", l->message);
+        fail_msg("rejected: %s", l->message);
 }
 
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
@@ -61,7 +61,7 @@ static void test_quota_settings_under_former_names_are_accepted(void **state)
     assert_int_equal(l.config.quota_fetch_bytes_per_s, 2048);
 }
 
-static void test_defaults(void **state)
+static void test_empty_configuration_uses_defaults(void **state)
 {
     (void)state;
     struct load l;
@@ -77,10 +77,10 @@ static void test_defaults(void **state)
     assert_int_equal(l.config.entry_memory_bytes, 2 << 20);
     assert_int_equal(l.config.log_level, LOG_INFO);
     assert_int_equal(strlen(l.config.cluster_id), 36);
-    assert_int_equal(l.config.cluster_id[14], '5'); /* the UUID's version */
+    assert_int_equal(l.config.cluster_id[14], '5'); /* The cluster id is a version 5 UUID. */
 }
 
-static void test_values(void **state)
+static void test_flags_of_each_type_are_parsed(void **state)
 {
     (void)state;
     struct load l;
@@ -92,7 +92,7 @@ static void test_values(void **state)
     assert_int_equal(l.config.peer_count, 3);
     assert_string_equal(l.config.peers[2].host, "127.0.0.1");
     assert_int_equal(l.config.peers[2].port, 9294);
-    assert_int_equal(l.config.peer_port, 9293); /* from its own entry */
+    assert_int_equal(l.config.peer_port, 9293); /* The port comes from the node's entry in peers. */
     assert_int_equal(l.config.heartbeat_ms, 20);
     assert_int_equal(l.config.election_timeout_ms, 2000);
     assert_int_equal(l.config.cache_bytes, 512 << 10);
@@ -101,7 +101,7 @@ static void test_values(void **state)
     assert_string_equal(l.config.rack, "a b");
 }
 
-static void test_hosts_follow_the_peers(void **state)
+static void test_listen_and_advertise_hosts_default_from_peers(void **state)
 {
     (void)state;
     struct load l;
@@ -116,7 +116,7 @@ static void test_hosts_follow_the_peers(void **state)
     assert_string_equal(l.config.listen_host, "::");
 }
 
-static void test_cluster_id_is_the_peer_list(void **state)
+static void test_cluster_id_is_derived_from_peer_list(void **state)
 {
     (void)state;
     struct load a, b, c;
@@ -212,7 +212,7 @@ static const struct {
     {"--config|a|--config|b", "", "\"config\" is set twice"},
 };
 
-static void test_mistakes(void **state)
+static void test_invalid_settings_are_rejected_with_a_reason(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
@@ -224,7 +224,7 @@ static void test_mistakes(void **state)
     }
 }
 
-static void test_foreign_variables_are_passed_over(void **state)
+static void test_unrelated_environment_variables_are_ignored(void **state)
 {
     (void)state;
     struct load l;
@@ -235,7 +235,7 @@ static void test_foreign_variables_are_passed_over(void **state)
     assert_int_equal(l.config.client_port, 9192);
 }
 
-/* ---- the file ---- */
+/* ---- configuration file ---- */
 
 static void with_file(struct load *l, const char *text, const char *flags, const char *environment)
 {
@@ -249,7 +249,7 @@ static void with_file(struct load *l, const char *text, const char *flags, const
     unlink(path);
 }
 
-static void test_file(void **state)
+static void test_yaml_file_is_parsed(void **state)
 {
     (void)state;
     struct load l;
@@ -267,7 +267,7 @@ static void test_file(void **state)
     assert_int_equal(l.status, 0);
 }
 
-static void test_precedence(void **state)
+static void test_flags_override_environment_which_overrides_file(void **state)
 {
     (void)state;
     struct load l;
@@ -304,7 +304,7 @@ static const struct {
     {"\x01\x02", " line "},
 };
 
-static void test_bad_files(void **state)
+static void test_invalid_file_is_rejected_with_line_number(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof(bad_files) / sizeof(bad_files[0]); i++) {
@@ -402,7 +402,7 @@ static void test_listeners_over_the_limit_are_rejected(void **state)
     assert_contains(l.message, "at most 16 listeners");
 }
 
-/* ---- what is printed ---- */
+/* ---- generated text ---- */
 
 static char *printed(void (*print)(int fd))
 {
@@ -427,7 +427,7 @@ static void test_printed_defaults_are_a_valid_file(void **state)
     assert_int_equal(l.config.client_port, 9192);
 }
 
-static void test_help_names_every_setting(void **state)
+static void test_help_lists_settings_and_examples(void **state)
 {
     (void)state;
     char *text = printed(config_print_help);
@@ -437,7 +437,7 @@ static void test_help_names_every_setting(void **state)
     free(text);
 }
 
-static void test_documentation_is_in_step(void **state)
+static void test_documentation_matches_settings_table(void **state)
 {
     (void)state;
     FILE *file = fopen(DOCUMENTATION, "re");
@@ -448,12 +448,12 @@ static void test_documentation_is_in_step(void **state)
     fclose(file);
     char *text = printed(config_print_table);
     if (strcmp(text, page) != 0)
-        fail_msg("docs/reference/configuration.md is not what the table prints; write it anew with: unit_config_config "
+        fail_msg("docs/reference/configuration.md is out of date; regenerate it with: unit_config_config "
                  "--write");
     free(text);
 }
 
-static void test_switches(void **state)
+static void test_help_and_version_flags_take_no_value(void **state)
 {
     (void)state;
     struct load l;
@@ -473,25 +473,25 @@ int main(int argc, char **argv)
         return close(fd);
     }
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_empty_configuration_uses_defaults),
         cmocka_unit_test(test_quota_settings_under_former_names_are_accepted),
-        cmocka_unit_test(test_values),
-        cmocka_unit_test(test_hosts_follow_the_peers),
-        cmocka_unit_test(test_cluster_id_is_the_peer_list),
-        cmocka_unit_test(test_mistakes),
-        cmocka_unit_test(test_foreign_variables_are_passed_over),
-        cmocka_unit_test(test_file),
-        cmocka_unit_test(test_precedence),
-        cmocka_unit_test(test_bad_files),
+        cmocka_unit_test(test_flags_of_each_type_are_parsed),
+        cmocka_unit_test(test_listen_and_advertise_hosts_default_from_peers),
+        cmocka_unit_test(test_cluster_id_is_derived_from_peer_list),
+        cmocka_unit_test(test_invalid_settings_are_rejected_with_a_reason),
+        cmocka_unit_test(test_unrelated_environment_variables_are_ignored),
+        cmocka_unit_test(test_yaml_file_is_parsed),
+        cmocka_unit_test(test_flags_override_environment_which_overrides_file),
+        cmocka_unit_test(test_invalid_file_is_rejected_with_line_number),
         cmocka_unit_test(test_listeners_not_set_come_from_the_port_settings),
         cmocka_unit_test(test_listeners_omitted_parts_get_defaults),
         cmocka_unit_test(test_listener_on_all_addresses_without_a_host_is_marked_local),
         cmocka_unit_test(test_listeners_in_the_file_are_replaced_by_the_environment),
         cmocka_unit_test(test_listeners_over_the_limit_are_rejected),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),
-        cmocka_unit_test(test_help_names_every_setting),
-        cmocka_unit_test(test_documentation_is_in_step),
-        cmocka_unit_test(test_switches),
+        cmocka_unit_test(test_help_lists_settings_and_examples),
+        cmocka_unit_test(test_documentation_matches_settings_table),
+        cmocka_unit_test(test_help_and_version_flags_take_no_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Automatic creation of topics, through both protocols. */
+/* Tests the automatic creation of topics through both protocols. */
 #include "node/service/admin/auto_create.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -12,11 +12,12 @@
 
 enum { NODES = 3, PARTITIONS = 2, WAIT_MS = 30000, NAMES_MAX = AUTO_CREATE_TOPICS_MAX + 1 };
 
-static struct fleet fleet;
-static struct client native;      /* of node 1 */
-static struct kafka_client kafka; /* of node 2 */
+static struct local_nodes cluster;
+static struct client native;      /* Connected to node 1. */
+static struct kafka_client kafka; /* Connected to node 2. */
 
-/* Looks up the topics, and writes for each its number of partitions, or an error of proto/error.h. */
+/* Looks up the topics. Stores in `results` each topic's number of partitions, or an error from
+ * proto/error.h. */
 typedef void (*lookup_fn)(char **names, size_t count, bool opt_in, int *results);
 
 static void native_lookup(char **names, size_t count, bool opt_in, int *results)
@@ -90,10 +91,10 @@ static void forbid_creation(struct node_config *config)
 
 static void start(void (*adjust)(struct node_config *config))
 {
-    fleet_open_simulated(&fleet, 1, NODES, adjust);
-    fleet_connect(&fleet, 0, &native);
-    kafka_client_open(&kafka, fleet_env(&fleet, 1), node_kafka_port(fleet.nodes[1]));
-    run_until(fleet.env, metadata_is_current, NULL, WAIT_MS);
+    local_nodes_open_simulated(&cluster, 1, NODES, adjust);
+    local_nodes_connect(&cluster, 0, &native);
+    kafka_client_open(&kafka, local_nodes_env(&cluster, 1), node_kafka_port(cluster.nodes[1]));
+    run_until(cluster.env, metadata_is_current, NULL, WAIT_MS);
 }
 
 static int stop(void **state)
@@ -101,7 +102,7 @@ static int stop(void **state)
     (void)state;
     client_close(&native);
     kafka_client_close(&kafka);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
     return 0;
 }
 

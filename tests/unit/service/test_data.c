@@ -1,4 +1,4 @@
-/* The data path of the service layer, called directly on simulated nodes. */
+/* Tests the data path of the service layer by calling it directly on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/service/data/cursor.h"
 #include "node/service/data/fetch.h"
@@ -14,43 +14,43 @@
 
 enum { SEED = 7, TIMEOUT_MS = 5000, FOREVER_MS = 1000000, MAX_BYTES = 1 << 20, BATCH_RECORDS = 100 };
 
-static struct fleet fleet;
-static struct session sessions[FLEET_MAX];
+static struct local_nodes cluster;
+static struct session sessions[LOCAL_NODES_MAX];
 static struct partition_id partition;
-static unsigned leader; /* index in the fleet */
+static unsigned leader; /* Index of the leader's node. */
 static struct bytes batch;
 
-/* Two batches never fit into produce-bytes together. */
+/* Sets produce-bytes so that it holds one batch but not two. */
 static void limit_capacity(struct node_config *config)
 {
     config->produce_bytes = batch.size * 3 / 2;
 }
 
-static void open_fleet(void **state, unsigned nodes)
+static void open_cluster(void **state, unsigned nodes)
 {
     struct client c;
     uint8_t id[16];
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, nodes, limit_capacity);
-    fleet_connect(&fleet, 0, &c);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, nodes, limit_capacity);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, "t", 1, nodes, id);
     leader = find_leader(&c, "t", 0, 0) - 1;
     client_close(&c);
-    sim_run_for(fleet.sim, 100 * NS_PER_MS); /* every replica learns the leader */
+    sim_run_for(cluster.sim, 100 * NS_PER_MS); /* Every replica learns the leader in this time. */
     partition = partition_id_of(id, 0);
     for (unsigned i = 0; i < nodes; i++)
-        session_init(&sessions[i], &fleet.nodes[i]->service, "test", "127.0.0.1:1");
+        session_init(&sessions[i], &cluster.nodes[i]->service, "test", "127.0.0.1:1");
 }
 
 static int one_node(void **state)
 {
-    open_fleet(state, 1);
+    open_cluster(state, 1);
     return 0;
 }
 
 static int three_nodes(void **state)
 {
-    open_fleet(state, 3);
+    open_cluster(state, 3);
     return 0;
 }
 
@@ -62,7 +62,7 @@ struct outcome {
 
 static uint64_t now_ms(void)
 {
-    return env_clock_ns(fleet.env) / NS_PER_MS;
+    return env_clock_ns(cluster.env) / NS_PER_MS;
 }
 
 static void record(struct outcome *o, int status)
@@ -80,7 +80,7 @@ static bool is_done(void *data)
 
 static int await(struct outcome *o)
 {
-    run_until(fleet.env, is_done, o, TIMEOUT_MS);
+    run_until(cluster.env, is_done, o, TIMEOUT_MS);
     return o->status;
 }
 
@@ -150,12 +150,12 @@ static void test_produce_without_capacity_waits_in_order(void **state)
         assert_int_equal(await(&a[i].outcome), 0);
         assert_int_equal(a[i].call.base_offset, i * BATCH_RECORDS);
     }
-    assert_true(fleet.nodes[0]->service.waits.waits >= BATCHES - 1);
+    assert_true(cluster.nodes[0]->service.waits.waits >= BATCHES - 1);
 }
 
 static void slow_down_disk(void)
 {
-    sim_disk_latency(fleet.hosts[0], 1500 * NS_PER_MS, 1500 * NS_PER_MS);
+    sim_disk_latency(cluster.hosts[0], 1500 * NS_PER_MS, 1500 * NS_PER_MS);
 }
 
 static void test_produce_without_capacity_for_too_long_fails(void **state)
@@ -168,7 +168,7 @@ static void test_produce_without_capacity_for_too_long_fails(void **state)
     start_append(&second, 0, partition);
     assert_int_equal(await(&second.outcome), ERR_OVERLOADED);
     assert_in_range(second.outcome.took_ms, CAPACITY_WAIT_MS, CAPACITY_WAIT_MS + 2 * WAIT_QUEUE_POLL_MS);
-    sim_disk_latency(fleet.hosts[0], 0, 0);
+    sim_disk_latency(cluster.hosts[0], 0, 0);
     await(&first.outcome);
 }
 
@@ -177,11 +177,11 @@ static void test_produce_canceled_while_waiting_is_not_stored(void **state)
     (void)state;
     struct append first, canceled, last;
     append();
-    sim_disk_latency(fleet.hosts[0], 20 * NS_PER_MS, 20 * NS_PER_MS);
+    sim_disk_latency(cluster.hosts[0], 20 * NS_PER_MS, 20 * NS_PER_MS);
     start_append(&first, 0, partition);
     start_append(&canceled, 0, partition);
     start_append(&last, 0, partition);
-    sim_run_for(fleet.sim, 2 * NS_PER_MS);
+    sim_run_for(cluster.sim, 2 * NS_PER_MS);
     assert_false(partition_call_cancel(&first.call.partition));
     assert_true(partition_call_cancel(&canceled.call.partition));
     assert_int_equal(await(&canceled.outcome), ERR_OVERLOADED);
@@ -236,7 +236,7 @@ static void start_read(struct read *r, unsigned node, size_t max_bytes, size_t m
 
 static void assert_waits(const struct read *r)
 {
-    sim_run_for(fleet.sim, 50 * NS_PER_MS);
+    sim_run_for(cluster.sim, 50 * NS_PER_MS);
     assert_false(r->outcome.done);
 }
 
@@ -262,7 +262,7 @@ static void test_fetch_below_min_bytes_waits_for_enough_records(void **state)
     assert_int_equal(sessions[0].service->fetch_waits, 1);
 }
 
-static void test_fetch_at_its_deadline_returns_what_exists(void **state)
+static void test_fetch_at_its_deadline_returns_available_records(void **state)
 {
     (void)state;
     struct read r;
@@ -309,9 +309,9 @@ static unsigned lose_majority(void)
     unsigned survivor = leader == 0 ? 1 : 0;
     for (unsigned i = 0; i < 3; i++)
         if (i != survivor)
-            fleet_stop_node(&fleet, i, false);
-    fleet.env = fleet_env(&fleet, survivor);
-    sim_run_for(fleet.sim, 3000 * NS_PER_MS);
+            local_nodes_stop_node(&cluster, i, false);
+    cluster.env = local_nodes_env(&cluster, survivor);
+    sim_run_for(cluster.sim, 3000 * NS_PER_MS);
     return survivor;
 }
 
@@ -350,10 +350,10 @@ static void test_calls_canceled_without_leader_stop_waiting(void **state)
     service_fetch_cancel(&r.call);
     assert_int_equal(await(&r.outcome), ERR_CANCELED);
     assert_true(r.outcome.took_ms < LEADER_WAIT_MS);
-    sim_run_for(fleet.sim, 2 * LEADER_WAIT_MS * NS_PER_MS);
+    sim_run_for(cluster.sim, 2 * LEADER_WAIT_MS * NS_PER_MS);
 }
 
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, fleet_tear_down)
+#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
 
 int main(void)
 {
@@ -364,7 +364,7 @@ int main(void)
         TEST(test_produce_without_capacity_for_too_long_fails, one_node),
         TEST(test_produce_canceled_while_waiting_is_not_stored, one_node),
         TEST(test_fetch_below_min_bytes_waits_for_enough_records, one_node),
-        TEST(test_fetch_at_its_deadline_returns_what_exists, one_node),
+        TEST(test_fetch_at_its_deadline_returns_available_records, one_node),
         TEST(test_fetch_with_full_result_ignores_min_bytes, one_node),
         TEST(test_fetch_expired_or_canceled_stops_waiting, one_node),
         TEST(test_calls_without_leader_wait_and_then_fail, three_nodes),

@@ -1,4 +1,5 @@
-/* Quotas of Kafka clients: the arithmetic on a clock of our own, and what a client over its quota meets. */
+/* Tests byte-rate quotas: the accounting in isolation, and how a node delays a Kafka client that exceeds its
+ * quota. */
 #include "node/service/quota.h"
 #include "proto/batch.h"
 #include "tests/unit/support/kafka_client.h"
@@ -13,7 +14,7 @@
 
 #define SECOND ((uint64_t)1000000000)
 
-/* ---- the arithmetic ---- */
+/* ---- accounting ---- */
 
 enum { RATE = 1000 };
 
@@ -22,7 +23,7 @@ static uint32_t charge(struct quota *q, uint64_t now_ns, const char *id, uint64_
     return quota_charge(q, now_ns, id, strlen(id), bytes);
 }
 
-static void without_a_quota_nobody_waits(void **state)
+static void test_disabled_quota_delays_no_client(void **state)
 {
     (void)state;
     struct quota q;
@@ -33,7 +34,7 @@ static void without_a_quota_nobody_waits(void **state)
     quota_close(&q);
 }
 
-static void a_seconds_worth_is_free_and_the_rest_takes_its_time(void **state)
+static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
 {
     (void)state;
     struct quota q;
@@ -43,12 +44,12 @@ static void a_seconds_worth_is_free_and_the_rest_takes_its_time(void **state)
     assert_int_equal(charge(&q, 100 * SECOND, "a", 250), 250);
     assert_int_equal(charge(&q, 100 * SECOND + SECOND / 4, "a", 0), 0);
     assert_int_equal(charge(&q, 100 * SECOND + SECOND / 4, "a", 1), 1);
-    /* However long it has been quiet, it has saved no more than a second's worth. */
+    /* The burst allowance is one second of the rate, however long the client was idle. */
     assert_int_equal(charge(&q, 500 * SECOND, "a", RATE + 1), 1);
     quota_close(&q);
 }
 
-static void over_time_a_client_has_its_rate(void **state)
+static void test_quota_long_term_throughput_matches_rate(void **state)
 {
     (void)state;
     struct quota q;
@@ -60,7 +61,7 @@ static void over_time_a_client_has_its_rate(void **state)
     quota_close(&q);
 }
 
-static void waits_come_in_pieces_and_no_debt_is_forgotten(void **state)
+static void test_quota_caps_each_delay_and_keeps_remaining_debt(void **state)
 {
     (void)state;
     struct quota q;
@@ -72,7 +73,7 @@ static void waits_come_in_pieces_and_no_debt_is_forgotten(void **state)
     quota_close(&q);
 }
 
-static void clients_do_not_pay_for_each_other(void **state)
+static void test_quota_is_tracked_per_client_id(void **state)
 {
     (void)state;
     struct quota q;
@@ -80,11 +81,12 @@ static void clients_do_not_pay_for_each_other(void **state)
     assert_int_equal(charge(&q, SECOND, "a", 3 * RATE), 2000);
     assert_int_equal(charge(&q, SECOND, "b", RATE), 0);
     assert_int_equal(charge(&q, SECOND, "", RATE), 0);
-    assert_int_equal(quota_charge(&q, SECOND, NULL, 0, RATE), 1000); /* no id is an id, too */
+    /* A null client id shares the quota of the empty id. */
+    assert_int_equal(quota_charge(&q, SECOND, NULL, 0, RATE), 1000);
     quota_close(&q);
 }
 
-static void what_is_remembered_is_bounded(void **state)
+static void test_quota_limits_tracked_clients_and_id_length(void **state)
 {
     (void)state;
     struct quota q;
@@ -97,28 +99,28 @@ static void what_is_remembered_is_bounded(void **state)
     assert_int_equal(q.count, QUOTA_CLIENTS_MAX);
     assert_int_equal(charge(&q, SECOND, id, 0), 1000);
     assert_int_equal(charge(&q, 10 * SECOND, "late", 1), 0);
-    assert_int_equal(q.count, 1); /* all debts are paid */
+    assert_int_equal(q.count, 1); /* Clients without debt were evicted. */
     memset(id, 'x', sizeof(id));
     assert_int_equal(quota_charge(&q, 10 * SECOND, id, sizeof(id), 2 * RATE), 1000);
     assert_int_equal(quota_charge(&q, 10 * SECOND, id, QUOTA_ID_MAX, 0), 1000);
     quota_close(&q);
 }
 
-/* ---- a node, on a simulated clock ---- */
+/* ---- a node with a simulated clock ---- */
 
 enum {
     QUOTA_BYTES_PER_S = 256 * 1024,
     BATCH_BYTES = 320 * 1024,
-    /* Of the batch alone: its frame is a little more. */
-    WAIT_LEAST_MS = 1000 * (BATCH_BYTES - QUOTA_BYTES_PER_S) / QUOTA_BYTES_PER_S,
-    WAIT_MOST_MS = WAIT_LEAST_MS + 10,
+    /* The delay for the batch alone. The complete request is slightly larger. */
+    DELAY_MIN_MS = 1000 * (BATCH_BYTES - QUOTA_BYTES_PER_S) / QUOTA_BYTES_PER_S,
+    DELAY_MAX_MS = DELAY_MIN_MS + 10,
     SEED = 42,
-    /* A request that nothing holds back, the network included. */
-    AT_ONCE_MS = 20,
+    /* Maximum duration of an undelayed request, including network latency. */
+    UNDELAYED_MS = 20,
 };
 
 static const char topic_name[] = "metered";
-static struct fleet fleet;
+static struct local_nodes cluster;
 
 static void set_quotas(struct node_config *config)
 {
@@ -128,17 +130,17 @@ static void set_quotas(struct node_config *config)
 
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, 1, set_quotas);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, 1, set_quotas);
     return 0;
 }
 
 static void open_client(struct kafka_client *c)
 {
-    kafka_client_open(c, fleet.env, node_kafka_port(fleet.nodes[0]));
+    kafka_client_open(c, cluster.env, node_kafka_port(cluster.nodes[0]));
 }
 
-/* Of one record. */
+/* Builds a batch of one record with a value of `value_size` bytes. */
 static void make_large_batch(struct bytes *out, size_t value_size)
 {
     static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
@@ -181,7 +183,7 @@ static void fetch_all(struct kafka_client *c, struct kafka_fetch_response *respo
     kafka_client_call(c, KAFKA_API_FETCH, 11, &request, response);
 }
 
-static void ask_versions(struct kafka_client *c)
+static void request_api_versions(struct kafka_client *c)
 {
     struct kafka_api_versions_request request = kafka_api_versions_request_default;
     struct kafka_api_versions_response response;
@@ -190,67 +192,67 @@ static void ask_versions(struct kafka_client *c)
 
 static uint64_t elapsed_ms(uint64_t since_ns)
 {
-    return (env_clock_ns(fleet.env) - since_ns) / 1000000;
+    return (env_clock_ns(cluster.env) - since_ns) / 1000000;
 }
 
-static void a_produce_over_the_quota_is_answered_and_the_next_request_waits(void **state)
+static void test_produce_over_quota_succeeds_and_delays_next_request(void **state)
 {
     (void)state;
     struct kafka_client c;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
-    uint64_t start_ns = env_clock_ns(fleet.env);
+    kafka_client_ensure_topic(&c, topic_name);
+    uint64_t start_ns = env_clock_ns(cluster.env);
     uint64_t wait_ms = (uint64_t)produce_bytes(&c, BATCH_BYTES);
-    assert_in_range(wait_ms, WAIT_LEAST_MS, WAIT_MOST_MS);
-    assert_in_range(elapsed_ms(start_ns), 0, AT_ONCE_MS);
-    ask_versions(&c);
-    assert_in_range(elapsed_ms(start_ns), wait_ms, wait_ms + AT_ONCE_MS);
+    assert_in_range(wait_ms, DELAY_MIN_MS, DELAY_MAX_MS);
+    assert_in_range(elapsed_ms(start_ns), 0, UNDELAYED_MS);
+    request_api_versions(&c);
+    assert_in_range(elapsed_ms(start_ns), wait_ms, wait_ms + UNDELAYED_MS);
     kafka_client_close(&c);
 }
 
-static void a_producer_that_wants_no_answer_waits_as_well(void **state)
+static void test_produce_without_acks_over_quota_delays_next_request(void **state)
 {
     (void)state;
     struct kafka_client c;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
-    uint64_t start_ns = env_clock_ns(fleet.env);
+    kafka_client_ensure_topic(&c, topic_name);
+    uint64_t start_ns = env_clock_ns(cluster.env);
     send_produce(&c, 0, BATCH_BYTES);
-    ask_versions(&c);
-    assert_in_range(elapsed_ms(start_ns), WAIT_LEAST_MS, WAIT_MOST_MS + AT_ONCE_MS);
+    request_api_versions(&c);
+    assert_in_range(elapsed_ms(start_ns), DELAY_MIN_MS, DELAY_MAX_MS + UNDELAYED_MS);
     kafka_client_close(&c);
 }
 
-static void a_fetch_has_a_seconds_worth_at_a_time(void **state)
+static void test_fetch_size_is_limited_to_one_second_of_quota(void **state)
 {
     (void)state;
     struct kafka_client c;
     struct kafka_fetch_response response;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
+    kafka_client_ensure_topic(&c, topic_name);
     produce_bytes(&c, BATCH_BYTES);
     produce_bytes(&c, 100);
-    uint64_t start_ns = env_clock_ns(fleet.env);
+    uint64_t start_ns = env_clock_ns(cluster.env);
     fetch_all(&c, &response);
     uint64_t wait_ms = (uint64_t)response.throttle_time_ms;
     assert_in_range(response.responses.items[0].partitions.items[0].records.size, BATCH_BYTES,
                     BATCH_BYTES + 200);
-    assert_in_range(wait_ms, WAIT_LEAST_MS, WAIT_MOST_MS);
-    ask_versions(&c);
-    assert_in_range(elapsed_ms(start_ns), wait_ms, wait_ms + AT_ONCE_MS);
+    assert_in_range(wait_ms, DELAY_MIN_MS, DELAY_MAX_MS);
+    request_api_versions(&c);
+    assert_in_range(elapsed_ms(start_ns), wait_ms, wait_ms + UNDELAYED_MS);
     kafka_client_close(&c);
 }
 
-/* It takes no notice of what it is told, and always has another request under way. */
-static void a_client_that_does_not_heed_gets_its_rate(void **state)
+/* The client ignores throttle_time_ms and always has another request in flight. */
+static void test_client_ignoring_throttle_time_is_held_to_its_rate(void **state)
 {
-    enum { BATCHES = 40, WORTH_MS = 1000 * BATCHES * (BATCH_BYTES / 64) / (QUOTA_BYTES_PER_S / 64) };
+    enum { BATCHES = 40, EXPECTED_MS = 1000 * BATCHES * (BATCH_BYTES / 64) / (QUOTA_BYTES_PER_S / 64) };
     (void)state;
     struct kafka_client c;
     struct kafka_produce_response response;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
-    uint64_t start_ns = env_clock_ns(fleet.env);
+    kafka_client_ensure_topic(&c, topic_name);
+    uint64_t start_ns = env_clock_ns(cluster.env);
     int32_t next = send_produce(&c, -1, BATCH_BYTES);
     for (unsigned i = 1; i < BATCHES; i++) {
         int32_t correlation = next;
@@ -258,22 +260,22 @@ static void a_client_that_does_not_heed_gets_its_rate(void **state)
         kafka_client_wait(&c, correlation, KAFKA_API_PRODUCE, 9, &response);
     }
     kafka_client_wait(&c, next, KAFKA_API_PRODUCE, 9, &response);
-    ask_versions(&c);
-    assert_in_range(elapsed_ms(start_ns), WORTH_MS - QUOTA_BURST_MS, WORTH_MS + 2 * QUOTA_BURST_MS);
+    request_api_versions(&c);
+    assert_in_range(elapsed_ms(start_ns), EXPECTED_MS - QUOTA_BURST_MS, EXPECTED_MS + 2 * QUOTA_BURST_MS);
     kafka_client_close(&c);
 }
 
-static void only_the_client_over_its_quota_is_kept_quiet(void **state)
+static void test_quota_delays_only_the_connection_that_exceeded_it(void **state)
 {
     (void)state;
     struct kafka_client over, other;
     open_client(&over);
     open_client(&other);
-    kafka_client_need_topic(&over, topic_name);
-    assert_in_range(produce_bytes(&over, BATCH_BYTES), WAIT_LEAST_MS, WAIT_MOST_MS);
-    uint64_t start_ns = env_clock_ns(fleet.env);
-    ask_versions(&other); /* the same client id, but it has moved nothing on this connection */
-    assert_in_range(elapsed_ms(start_ns), 0, AT_ONCE_MS);
+    kafka_client_ensure_topic(&over, topic_name);
+    assert_in_range(produce_bytes(&over, BATCH_BYTES), DELAY_MIN_MS, DELAY_MAX_MS);
+    uint64_t start_ns = env_clock_ns(cluster.env);
+    request_api_versions(&other); /* This connection has the same client id but has transferred no records. */
+    assert_in_range(elapsed_ms(start_ns), 0, UNDELAYED_MS);
     kafka_client_close(&over);
     kafka_client_close(&other);
 }
@@ -286,42 +288,43 @@ static void set_small_quota(struct node_config *config)
 
 static int setup_small(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, 1, set_small_quota);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, 1, set_small_quota);
     return 0;
 }
 
-static void a_node_stops_although_it_keeps_a_client_quiet(void **state)
+static void test_shutdown_does_not_wait_for_throttled_client(void **state)
 {
     (void)state;
     struct kafka_client c;
     struct kafka_produce_response response;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
+    kafka_client_ensure_topic(&c, topic_name);
     int32_t first = send_produce(&c, -1, BATCH_BYTES);
-    send_produce(&c, 0, 100); /* is there, and waits */
+    send_produce(&c, 0, 100); /* The node receives this request and delays it. */
     kafka_client_wait(&c, first, KAFKA_API_PRODUCE, 9, &response);
     assert_int_equal(response.throttle_time_ms, QUOTA_WAIT_MAX_MS);
-    uint64_t start_ns = env_clock_ns(fleet.env);
-    fleet_stop_node(&fleet, 0, true);
+    uint64_t start_ns = env_clock_ns(cluster.env);
+    local_nodes_stop_node(&cluster, 0, true);
     assert_in_range(elapsed_ms(start_ns), 0, QUOTA_WAIT_MAX_MS - 1);
     kafka_client_wait_end(&c);
     kafka_client_close(&c);
 }
 
-/* The stop lets the request in, which closes the connection while the node goes through all of them. */
-static void a_node_stops_although_a_quiet_client_has_sent_nonsense(void **state)
+/* The shutdown resumes the throttled connection. Its invalid request then closes the connection while the
+ * node is iterating over all connections. */
+static void test_shutdown_with_invalid_request_from_throttled_client_succeeds(void **state)
 {
     (void)state;
     static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 9, 0xff, 0xff};
     struct kafka_client c;
     struct kafka_produce_response response;
     open_client(&c);
-    kafka_client_need_topic(&c, topic_name);
+    kafka_client_ensure_topic(&c, topic_name);
     int32_t first = send_produce(&c, -1, BATCH_BYTES);
     kafka_client_send_bytes(&c, unknown_api, sizeof(unknown_api));
     kafka_client_wait(&c, first, KAFKA_API_PRODUCE, 9, &response);
-    fleet_stop_node(&fleet, 0, true);
+    local_nodes_stop_node(&cluster, 0, true);
     kafka_client_wait_end(&c);
     kafka_client_close(&c);
 }
@@ -329,23 +332,26 @@ static void a_node_stops_although_a_quiet_client_has_sent_nonsense(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(without_a_quota_nobody_waits),
-        cmocka_unit_test(a_seconds_worth_is_free_and_the_rest_takes_its_time),
-        cmocka_unit_test(over_time_a_client_has_its_rate),
-        cmocka_unit_test(waits_come_in_pieces_and_no_debt_is_forgotten),
-        cmocka_unit_test(clients_do_not_pay_for_each_other),
-        cmocka_unit_test(what_is_remembered_is_bounded),
-        cmocka_unit_test_setup_teardown(a_produce_over_the_quota_is_answered_and_the_next_request_waits,
-                                        setup, fleet_tear_down),
-        cmocka_unit_test_setup_teardown(a_producer_that_wants_no_answer_waits_as_well, setup,
-                                        fleet_tear_down),
-        cmocka_unit_test_setup_teardown(a_fetch_has_a_seconds_worth_at_a_time, setup, fleet_tear_down),
-        cmocka_unit_test_setup_teardown(a_client_that_does_not_heed_gets_its_rate, setup, fleet_tear_down),
-        cmocka_unit_test_setup_teardown(only_the_client_over_its_quota_is_kept_quiet, setup, fleet_tear_down),
-        cmocka_unit_test_setup_teardown(a_node_stops_although_it_keeps_a_client_quiet, setup_small,
-                                        fleet_tear_down),
-        cmocka_unit_test_setup_teardown(a_node_stops_although_a_quiet_client_has_sent_nonsense, setup_small,
-                                        fleet_tear_down),
+        cmocka_unit_test(test_disabled_quota_delays_no_client),
+        cmocka_unit_test(test_quota_delays_only_bytes_beyond_one_second_burst),
+        cmocka_unit_test(test_quota_long_term_throughput_matches_rate),
+        cmocka_unit_test(test_quota_caps_each_delay_and_keeps_remaining_debt),
+        cmocka_unit_test(test_quota_is_tracked_per_client_id),
+        cmocka_unit_test(test_quota_limits_tracked_clients_and_id_length),
+        cmocka_unit_test_setup_teardown(test_produce_over_quota_succeeds_and_delays_next_request, setup,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_produce_without_acks_over_quota_delays_next_request, setup,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_fetch_size_is_limited_to_one_second_of_quota, setup,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_client_ignoring_throttle_time_is_held_to_its_rate, setup,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_quota_delays_only_the_connection_that_exceeded_it, setup,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_shutdown_does_not_wait_for_throttled_client, setup_small,
+                                        local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_shutdown_with_invalid_request_from_throttled_client_succeeds,
+                                        setup_small, local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

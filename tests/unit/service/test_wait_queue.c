@@ -1,4 +1,4 @@
-/* The wait queues retry waiters in their order of arrival, on a simulated clock. */
+/* Tests that the wait queues retry waiters in their order of arrival. The clock is simulated. */
 #include "node/base/memory.h"
 #include "node/service/wait_queue.h"
 #include "tests/sim/env/env_sim.h"
@@ -28,7 +28,7 @@ struct fixture {
     struct wait_queues queues;
     struct call waiters[WAITERS];
     bool has_leader;
-    char retried[64]; /* names, in order */
+    char retried[64]; /* Names of the retried calls, in order. */
 };
 
 static void on_retry(struct waiter *p)
@@ -44,7 +44,7 @@ static void on_retry(struct waiter *p)
         wait_queue_add(&f->queues, p, w->group_id);
 }
 
-/* a, b and c for one partition, d for another; they arrive in this order. */
+/* Creates calls a, b and c for one partition and call d for another. They arrive in that order. */
 static int set_up(void **state)
 {
     static struct fixture f;
@@ -153,7 +153,7 @@ static void test_wake_of_one_partition_retries_no_other(void **state)
     elect_leader(f);
 }
 
-/* Each for a partition of its own, as after the death of a node that led them all. */
+/* Each call waits for a different partition, as after the failure of a node that led all of them. */
 static void test_poll_with_thousands_of_queues_runs_less_often(void **state)
 {
     struct fixture *f = *state;
@@ -166,7 +166,7 @@ static void test_poll_with_thousands_of_queues_runs_less_often(void **state)
         wait_queue_add(&f->queues, &many[i].waiter, many[i].group_id);
     }
     sim_run_for(f->sim, 100 * UINT64_C(1000000));
-    assert_string_equal(f->retried, "aa"); /* not twenty times */
+    assert_string_equal(f->retried, "aa"); /* The normal poll interval would give 20 retries. */
     for (unsigned i = 0; i < MANY; i++)
         wait_queue_remove(&many[i].waiter);
     free(many);

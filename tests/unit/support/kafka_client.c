@@ -1,3 +1,4 @@
+/* Implements the Kafka test client: framing, encoding and common topic requests. */
 #include "tests/unit/support/kafka_client.h"
 #include "proto/kafka/errors.h"
 #include <setjmp.h>
@@ -9,7 +10,7 @@
 
 enum { WAIT_MS = 20000, SPACE_SIZE = 64 * 1024, ARENA_LIMIT = 16 * 1024 * 1024, LENGTH_SIZE = 4 };
 
-/* ---- the stream ---- */
+/* ---- connection ---- */
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
@@ -91,13 +92,14 @@ static void take_frame(struct kafka_client *c)
 void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key, int16_t version,
                        void *response)
 {
-    int32_t answered;
+    int32_t received_correlation;
     size_t head;
 
     take_frame(c);
-    assert_int_equal(
-        kafka_response_header_decode(key, version, c->frame.data, c->frame.size, &answered, &head), 0);
-    assert_int_equal(answered, correlation);
+    assert_int_equal(kafka_response_header_decode(key, version, c->frame.data, c->frame.size,
+                                                  &received_correlation, &head),
+                     0);
+    assert_int_equal(received_correlation, correlation);
     arena_reset(&c->arena);
     assert_int_equal(kafka_decode(KAFKA_RESPONSE, key, version, c->frame.data + head, c->frame.size - head,
                                   &c->arena, response),
@@ -128,7 +130,7 @@ void assert_kafka_string(struct kafka_string string, const char *expected)
 
 /* ---- topics ---- */
 
-void kafka_client_need_topic(struct kafka_client *c, const char *name)
+void kafka_client_ensure_topic(struct kafka_client *c, const char *name)
 {
     struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of(name)};
     struct kafka_metadata_request request = kafka_metadata_request_default;

@@ -1,45 +1,46 @@
-/* A bare client of the Kafka protocol for tests: it sends what it is told, right or wrong. */
+/* A minimal Kafka client for tests. It sends requests unchanged, valid or not. Calls that wait run the event
+ * loop, and fail the test on a timeout or a malformed response. */
 #ifndef UNIT_SUPPORT_KAFKA_CLIENT_H
 #define UNIT_SUPPORT_KAFKA_CLIENT_H
 
 #include "proto/kafka/codec.h"
 #include "tests/unit/support/wire.h"
 
-/* Points an array member at `n` elements. */
+/* Makes an array field of a Kafka message refer to `n` elements, without copying them. */
 #define SET_ITEMS(member, elements, n) ((member).items = (elements), (member).count = (n))
 
 struct kafka_client {
     struct wire wire;
-    struct bytes input;   /* what has come and has not been taken */
-    struct bytes frame;   /* the last answer, without its length */
-    struct arena arena;   /* of its message */
-    unsigned char *space; /* to read into */
+    struct bytes input;   /* Received bytes that are not parsed yet. */
+    struct bytes frame;   /* The last response, without its length prefix. */
+    struct arena arena;   /* Memory of the last decoded response. */
+    unsigned char *space; /* Buffer for socket reads. */
     int32_t correlation;
-    int32_t produce_timeout_ms; /* 0: as long as a test waits */
+    int32_t produce_timeout_ms; /* Timeout of Produce requests; 0 selects 20 s. */
 };
 
 void kafka_client_open(struct kafka_client *c, struct env *env, uint16_t port);
 void kafka_client_close(struct kafka_client *c);
 void kafka_client_send_bytes(struct kafka_client *c, const void *data, size_t size);
-/* Sends `request`, a struct kafka_<api>_request; returns its correlation id. */
+/* Sends `request`, a struct kafka_<api>_request, and returns its correlation id. */
 int32_t kafka_client_send(struct kafka_client *c, int16_t key, int16_t version, const void *request);
-/* Waits for the next answer, which must be the one to `correlation`. `response` is valid until the next one.
- */
+/* Waits for the next response, which must have this correlation id, and decodes it into `response`. The
+ * strings and arrays in `response` are valid until the client decodes another response. */
 void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key, int16_t version,
                        void *response);
-/* Both. */
+/* Sends a request and waits for its response. */
 void kafka_client_call(struct kafka_client *c, int16_t key, int16_t version, const void *request,
                        void *response);
 /* Waits until the server has closed the connection. */
 void kafka_client_wait_end(struct kafka_client *c);
 
-/* Asks for the topic until each of its partitions has a leader, which creates it. */
-void kafka_client_need_topic(struct kafka_client *c, const char *name);
+/* Auto-creates the topic, and repeats the Metadata request until it reports no error for the topic. */
+void kafka_client_ensure_topic(struct kafka_client *c, const char *name);
 void kafka_client_create_topic(struct kafka_client *c, const char *name, int32_t partitions,
                                int16_t replicas);
-/* Returns the error. */
+/* Deletes the topic and returns the Kafka error code. */
 int16_t kafka_client_delete_topic(struct kafka_client *c, const char *name);
-/* Sends one batch to the topic's first partition; returns the correlation id. */
+/* Sends one batch to partition 0 of the topic and returns the correlation id. */
 int32_t kafka_client_send_batch(struct kafka_client *c, int16_t version, const char *topic,
                                 const struct bytes *batch, int16_t acks);
 

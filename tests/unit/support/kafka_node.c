@@ -1,3 +1,4 @@
+/* Implements the fixture of one node and a connected Kafka client. */
 #include "tests/unit/support/kafka_node.h"
 #include "proto/kafka/errors.h"
 #include <setjmp.h>
@@ -10,15 +11,15 @@ enum { READY_MS = 20000 };
 static void adjust(struct node_config *config)
 {
     config->group_initial_delay_ms = 0;
-    config->cache_bytes = 64 * 1024; /* what is older is read from files */
+    config->cache_bytes = 64 * 1024; /* Older records are read from segment files. */
 }
 
 int kafka_node_set_up(void **state)
 {
     static struct kafka_node node;
     *state = &node;
-    fleet_open(&node.fleet, 1, adjust);
-    kafka_client_open(&node.client, node.fleet.env, node_kafka_port(node.fleet.nodes[0]));
+    local_nodes_open(&node.cluster, 1, adjust);
+    kafka_client_open(&node.client, node.cluster.env, node_kafka_port(node.cluster.nodes[0]));
     return 0;
 }
 
@@ -26,12 +27,13 @@ int kafka_node_tear_down(void **state)
 {
     struct kafka_node *n = *state;
     kafka_client_close(&n->client);
-    fleet_close(&n->fleet);
+    local_nodes_close(&n->cluster);
     return 0;
 }
 
-/* After a start a node does not know at once that what it has not heard of does not exist. */
-static bool tables_are_current(void *data)
+/* Returns true if the node reports a missing topic as unknown. After a restart it does so only once its
+ * cluster metadata is current. */
+static bool metadata_is_current(void *data)
 {
     struct kafka_node *n = data;
     struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of("nowhere")};
@@ -47,10 +49,10 @@ static bool tables_are_current(void *data)
 void kafka_node_restart(struct kafka_node *n)
 {
     kafka_client_close(&n->client);
-    fleet_stop_node(&n->fleet, 0, true);
-    fleet_start_node(&n->fleet, 0);
-    kafka_client_open(&n->client, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
-    run_until(n->fleet.env, tables_are_current, n, READY_MS);
+    local_nodes_stop_node(&n->cluster, 0, true);
+    local_nodes_start_node(&n->cluster, 0);
+    kafka_client_open(&n->client, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
+    run_until(n->cluster.env, metadata_is_current, n, READY_MS);
 }
 
 struct attempt {
@@ -77,7 +79,7 @@ int64_t kafka_node_produce(struct kafka_node *n, const char *topic, unsigned rec
 
     bytes_init(&a.batch);
     make_batch(&a.batch, "value", records, 0);
-    run_until(n->fleet.env, try_produce, &a, READY_MS);
+    run_until(n->cluster.env, try_produce, &a, READY_MS);
     bytes_close(&a.batch);
     return a.base_offset;
 }

@@ -1,4 +1,4 @@
-/* One node, and a Kafka client that is connected to it. */
+/* A test fixture: one node and a Kafka client that is connected to it. */
 #ifndef UNIT_SUPPORT_KAFKA_NODE_H
 #define UNIT_SUPPORT_KAFKA_NODE_H
 
@@ -6,17 +6,17 @@
 #include "tests/unit/support/local_nodes.h"
 
 struct kafka_node {
-    struct fleet fleet;
+    struct local_nodes cluster;
     struct kafka_client client;
 };
 
-/* cmocka's: *state becomes one. */
+/* Sets up the cmocka fixture: starts the node and stores a struct kafka_node in *state. */
 int kafka_node_set_up(void **state);
 int kafka_node_tear_down(void **state);
 
-/* Until it answers about topics again. */
+/* Restarts the node, reconnects the client, and waits until the node's cluster metadata is current. */
 void kafka_node_restart(struct kafka_node *n);
-/* Waits for a leader if need be; returns the batch's base offset. */
+/* Produces one batch, retrying until the partition has a leader. Returns the batch's base offset. */
 int64_t kafka_node_produce(struct kafka_node *n, const char *topic, unsigned records);
 
 #endif

@@ -1,3 +1,4 @@
+/* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
 #include "tests/unit/support/local_nodes.h"
 #include "node/config/cluster_id.h"
 #include "proto/batch.h"
@@ -17,11 +18,12 @@ enum { READY_MS = 20000 };
 
 /* ---- nodes ---- */
 
-/* Ports that were free a moment ago, all different, and below those that the kernel gives to others. */
-static void free_ports(uint16_t *ports, unsigned count)
+/* Finds `count` distinct free ports. They lie below the kernel's ephemeral range, so no outgoing connection
+ * takes one before the node binds it. */
+static void find_free_ports(uint16_t *ports, unsigned count)
 {
     enum { FIRST = 12000, SPAN = 8000 };
-    int sockets[FLEET_MAX];
+    int sockets[LOCAL_NODES_MAX];
     unsigned next = (unsigned)getpid() * 37u % SPAN;
     for (unsigned i = 0; i < count; i++) {
         struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -36,95 +38,97 @@ static void free_ports(uint16_t *ports, unsigned count)
         close(sockets[i]);
 }
 
-static void configure(struct fleet *f, unsigned index, const uint16_t *ports)
+static void configure(struct local_nodes *cluster, unsigned index, const uint16_t *ports)
 {
-    struct node_config *c = &f->configs[index];
+    struct node_config *c = &cluster->configs[index];
     config_defaults(c);
     c->node_id = index + 1;
     c->client_port = c->kafka_port = c->http_port = 0;
-    c->http_off = f->sim != NULL; /* the HTTP library is not in the simulated network */
-    c->log_level = getenv("FLEET_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
+    c->http_off = cluster->sim != NULL; /* The HTTP library cannot use the simulated network. */
+    c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
     c->offsets_partitions = 2;
     c->heartbeat_ms = 30;
     c->election_timeout_ms = 200;
     c->shutdown_timeout_ms = 1000;
-    snprintf(c->data_dir, sizeof(c->data_dir), "%s/%u", f->directory, index + 1);
-    if (f->count == 1)
+    snprintf(c->data_dir, sizeof(c->data_dir), "%s/%u", cluster->directory, index + 1);
+    if (cluster->count == 1)
         return;
-    c->peer_count = f->count;
-    for (unsigned i = 0; i < f->count; i++) {
+    c->peer_count = cluster->count;
+    for (unsigned i = 0; i < cluster->count; i++) {
         c->peers[i].id = i + 1;
         c->peers[i].port = ports[i];
         snprintf(c->peers[i].host, sizeof(c->peers[i].host), "%s",
-                 f->sim != NULL ? sim_host_name(f->hosts[i]) : "127.0.0.1");
+                 cluster->sim != NULL ? sim_host_name(cluster->hosts[i]) : "127.0.0.1");
     }
     c->peer_port = ports[index];
 }
 
-void fleet_start_node(struct fleet *f, unsigned index)
+void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 {
     char message[1024] = "";
-    if (node_start(fleet_env(f, index), &f->configs[index], &f->nodes[index], message, sizeof(message)) != 0)
+    if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index], message,
+                   sizeof(message)) != 0)
         fail_msg("node %u: %s", index + 1, message);
 }
 
-struct env *fleet_env(const struct fleet *f, unsigned index)
+struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index)
 {
-    return f->sim != NULL ? sim_host_env(f->hosts[index]) : f->env;
+    return cluster->sim != NULL ? sim_host_env(cluster->hosts[index]) : cluster->env;
 }
 
-void fleet_connect(const struct fleet *f, unsigned index, struct client *c)
+void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c)
 {
-    client_start(c, fleet_env(f, index), node_client_port(f->nodes[index]));
+    client_start(c, local_nodes_env(cluster, index), node_client_port(cluster->nodes[index]));
 }
 
-static void wait_for_controller(struct fleet *f)
+static void wait_for_controller(struct local_nodes *cluster)
 {
     struct client c;
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     find_leader(&c, "__consumer_offsets", 0, 0);
     client_close(&c);
 }
 
-static void start_all(struct fleet *f, const uint16_t *ports, void (*adjust)(struct node_config *config))
+static void start_all(struct local_nodes *cluster, const uint16_t *ports,
+                      void (*adjust)(struct node_config *config))
 {
-    for (unsigned i = 0; i < f->count; i++) {
-        configure(f, i, ports);
+    for (unsigned i = 0; i < cluster->count; i++) {
+        configure(cluster, i, ports);
         if (adjust != NULL)
-            adjust(&f->configs[i]);
-        fleet_start_node(f, i);
+            adjust(&cluster->configs[i]);
+        local_nodes_start_node(cluster, i);
     }
-    wait_for_controller(f);
+    wait_for_controller(cluster);
 }
 
-void fleet_open(struct fleet *f, unsigned count, void (*adjust)(struct node_config *config))
+void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))
 {
-    uint16_t ports[FLEET_MAX];
-    *f = (struct fleet){.count = count, .env = env_uv_create(0)};
-    snprintf(f->directory, sizeof(f->directory), "/tmp/flotilla-fleet-XXXXXX");
-    assert_non_null(mkdtemp(f->directory));
-    free_ports(ports, count);
-    start_all(f, ports, adjust);
+    uint16_t ports[LOCAL_NODES_MAX];
+    *cluster = (struct local_nodes){.count = count, .env = env_uv_create(0)};
+    snprintf(cluster->directory, sizeof(cluster->directory), "/tmp/flotilla-nodes-XXXXXX");
+    assert_non_null(mkdtemp(cluster->directory));
+    find_free_ports(ports, count);
+    start_all(cluster, ports, adjust);
 }
 
-void fleet_open_simulated(struct fleet *f, uint64_t seed, unsigned count,
-                          void (*adjust)(struct node_config *config))
+void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                                void (*adjust)(struct node_config *config))
 {
-    static const uint16_t ports[FLEET_MAX] = {9292, 9292, 9292};
-    static const char *const names[FLEET_MAX] = {"n1", "n2", "n3"};
-    *f = (struct fleet){.sim = sim_create(seed), .count = count, .directory = "/fleet"};
+    static const uint16_t ports[LOCAL_NODES_MAX] = {9292, 9292, 9292};
+    static const char *const names[LOCAL_NODES_MAX] = {"n1", "n2", "n3"};
+    *cluster = (struct local_nodes){.sim = sim_create(seed), .count = count, .directory = "/nodes"};
     for (unsigned i = 0; i < count; i++) {
-        f->hosts[i] = sim_host_create(f->sim, names[i]);
-        assert_int_equal(env_dir_create(fleet_env(f, i), f->directory), 0);
+        cluster->hosts[i] = sim_host_create(cluster->sim, names[i]);
+        assert_int_equal(env_dir_create(local_nodes_env(cluster, i), cluster->directory), 0);
     }
-    f->env = fleet_env(f, 0);
-    start_all(f, ports, adjust);
+    cluster->env = local_nodes_env(cluster, 0);
+    start_all(cluster, ports, adjust);
 }
 
-void fleet_kill_node(struct fleet *f, unsigned index)
+void local_nodes_kill_node(struct local_nodes *cluster, unsigned index)
 {
-    sim_host_kill(f->hosts[index]);
-    f->nodes[index] = NULL;
+    sim_host_kill(cluster->hosts[index]);
+    cluster->nodes[index] = NULL;
 }
 
 static void on_stopped(void *data)
@@ -137,39 +141,39 @@ static bool is_true(void *data)
     return *(bool *)data;
 }
 
-void fleet_stop_node(struct fleet *f, unsigned index, bool planned)
+void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned)
 {
-    struct env *env = fleet_env(f, index);
+    struct env *env = local_nodes_env(cluster, index);
     bool stopped = false;
-    node_stop(f->nodes[index], planned, on_stopped, &stopped);
-    f->nodes[index] = NULL;
+    node_stop(cluster->nodes[index], planned, on_stopped, &stopped);
+    cluster->nodes[index] = NULL;
     run_until(env, is_true, &stopped, READY_MS);
 }
 
-void fleet_close(struct fleet *f)
+void local_nodes_close(struct local_nodes *cluster)
 {
-    for (unsigned i = 0; i < f->count; i++)
-        if (f->nodes[i] != NULL)
-            fleet_stop_node(f, i, false);
-    if (f->sim != NULL) {
-        sim_destroy(f->sim);
+    for (unsigned i = 0; i < cluster->count; i++)
+        if (cluster->nodes[i] != NULL)
+            local_nodes_stop_node(cluster, i, false);
+    if (cluster->sim != NULL) {
+        sim_destroy(cluster->sim);
         return;
     }
-    assert_int_equal(env_dir_remove(f->env, f->directory), 0);
-    env_destroy(f->env);
+    assert_int_equal(env_dir_remove(cluster->env, cluster->directory), 0);
+    env_destroy(cluster->env);
 }
 
-int fleet_set_up_one(void **state)
+int local_nodes_set_up_one(void **state)
 {
-    static struct fleet fleet;
-    *state = &fleet;
-    fleet_open(&fleet, 1, NULL);
+    static struct local_nodes cluster;
+    *state = &cluster;
+    local_nodes_open(&cluster, 1, NULL);
     return 0;
 }
 
-int fleet_tear_down(void **state)
+int local_nodes_tear_down(void **state)
 {
-    fleet_close(*state);
+    local_nodes_close(*state);
     return 0;
 }
 
@@ -199,7 +203,7 @@ struct leader_wait {
     uint32_t leader;
 };
 
-static bool ask_leader(void *data)
+static bool has_leader(void *data)
 {
     struct leader_wait *w = data;
     Flotilla__MetadataResponse *response = client_metadata(w->client, w->topic, 0);
@@ -213,7 +217,7 @@ static bool ask_leader(void *data)
 uint32_t find_leader(struct client *c, const char *topic, uint32_t partition, uint32_t not_node)
 {
     struct leader_wait w = {c, topic, partition, not_node, 0};
-    run_until(c->wire.env, ask_leader, &w, READY_MS);
+    run_until(c->wire.env, has_leader, &w, READY_MS);
     return w.leader;
 }
 

@@ -1,6 +1,8 @@
-/* Whole nodes in one process, with data directories of their own that go when the fleet is closed. They share
- * a real environment, or run on simulated hosts: waiting then takes no time, and what is waited for comes at
- * its exact moment. */
+/* A test cluster of complete nodes in one process. Each node has a temporary data directory, which
+ * local_nodes_close removes.
+ *
+ * The nodes either share one libuv event loop or run on simulated hosts. In a simulation, waiting takes no
+ * real time and timing is deterministic. All functions fail the test on an unexpected error. */
 #ifndef UNIT_SUPPORT_LOCAL_NODES_H
 #define UNIT_SUPPORT_LOCAL_NODES_H
 
@@ -8,50 +10,55 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/native_client.h"
 
-enum { FLEET_MAX = 3 };
+enum { LOCAL_NODES_MAX = 3 };
 
-struct fleet {
-    struct env *env; /* of a client: node 1's when simulated */
-    struct sim *sim; /* NULL: it is real */
-    struct sim_host *hosts[FLEET_MAX];
+struct local_nodes {
+    struct env *env; /* Environment for clients; node 1's in a simulation. */
+    struct sim *sim; /* NULL if the nodes run on the real event loop. */
+    struct sim_host *hosts[LOCAL_NODES_MAX];
     unsigned count;
-    struct node *nodes[FLEET_MAX]; /* node i + 1; NULL: stopped */
-    struct node_config configs[FLEET_MAX];
+    struct node *nodes[LOCAL_NODES_MAX]; /* Entry i is node i + 1, or NULL while that node is stopped. */
+    struct node_config configs[LOCAL_NODES_MAX];
     unsigned stopped;
     char directory[64];
 };
 
-/* Starts `count` nodes on free ports and waits until one of them has been elected controller. `adjust` may be
- * NULL. */
-void fleet_open(struct fleet *f, unsigned count, void (*adjust)(struct node_config *config));
-void fleet_open_simulated(struct fleet *f, uint64_t seed, unsigned count,
-                          void (*adjust)(struct node_config *config));
-/* kill -9, simulated. The memory of the node is lost. */
-void fleet_kill_node(struct fleet *f, unsigned index);
-/* In which node i + 1 runs, and a client beside it. */
-struct env *fleet_env(const struct fleet *f, unsigned index);
-void fleet_close(struct fleet *f);
-/* cmocka's: *state becomes a fleet of one node, which is all of its cluster. */
-int fleet_set_up_one(void **state);
-/* cmocka's: closes *state, a struct fleet. */
-int fleet_tear_down(void **state);
-/* A client that has said HELLO to node `index` + 1. */
-void fleet_connect(const struct fleet *f, unsigned index, struct client *c);
-void fleet_stop_node(struct fleet *f, unsigned index, bool planned);
-void fleet_start_node(struct fleet *f, unsigned index);
+/* Starts `count` nodes on free ports and waits until a controller is elected. `adjust` changes each node's
+ * configuration before the node starts; it may be NULL. */
+void local_nodes_open(struct local_nodes *cluster, unsigned count,
+                      void (*adjust)(struct node_config *config));
+void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                                void (*adjust)(struct node_config *config));
+/* Kills a simulated node as SIGKILL would. The node's memory is leaked, so tests/CMakeLists.txt turns off
+ * leak detection for tests that call this function. */
+void local_nodes_kill_node(struct local_nodes *cluster, unsigned index);
+/* Returns the environment of node `index` + 1. Clients of that node must use the same environment. */
+struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index);
+void local_nodes_close(struct local_nodes *cluster);
+/* Sets up a cmocka fixture: starts a single-node cluster and stores it in *state. */
+int local_nodes_set_up_one(void **state);
+/* Tears down a cmocka fixture: closes the struct local_nodes in *state. */
+int local_nodes_tear_down(void **state);
+/* Connects `c` to node `index` + 1 and completes the HELLO handshake. */
+void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c);
+void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
+void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
 
-/* Creates a topic through this client and waits until every partition has a leader; gives its id. */
+/* Creates a topic and waits until every partition has a leader. Stores the topic id in `id`. */
 void create_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas, uint8_t id[16]);
-/* The leader of a partition as this client's node knows it; waits for one, other than `not_node`. */
+/* Waits until the client's node reports a leader other than `not_node` for the partition, and returns the
+ * leader's node id. */
 uint32_t find_leader(struct client *c, const char *topic, uint32_t partition, uint32_t not_node);
-/* Produces one batch and gives the error; the base offset into `base_offset` unless it is NULL. */
+/* Produces one batch and returns the error code. Stores the base offset in `base_offset` unless that is
+ * NULL. */
 int produce(struct client *c, const uint8_t id[16], uint32_t partition, const char *prefix, unsigned count,
             int acks, int64_t *base_offset);
-/* Reads everything from `offset` to the high watermark; returns the number of records, whose values must be
- * PREFIX-N in order. */
+/* Fetches from `offset` to the high watermark and returns the number of records. The values must be PREFIX-0,
+ * PREFIX-1 and so on. */
 unsigned read_back(struct client *c, const uint8_t id[16], uint32_t partition, int64_t offset,
                    const char *prefix);
-/* Checks a payload of whole batches against PREFIX-N, N counting from `next`; returns the next N. */
+/* Checks that `payload` holds complete batches with the values PREFIX-N, where N counts up from `next`.
+ * Returns the N that follows the last record. */
 unsigned check_batches(const struct slice *payload, const char *prefix, unsigned next);
 
 #endif

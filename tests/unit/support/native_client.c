@@ -1,3 +1,4 @@
+/* Implements the native test client: framing and the matching of responses to requests. */
 #include "tests/unit/support/native_client.h"
 #include "proto/batch.h"
 #include <setjmp.h>
@@ -8,9 +9,9 @@
 
 #include <cmocka.h>
 
-/* ---- the stream ---- */
+/* ---- connection ---- */
 
-static void keep(struct client *c, struct frame *frame)
+static void queue_frame(struct client *c, struct frame *frame)
 {
     struct received *r = calloc(1, sizeof(*r));
     r->head = frame->head;
@@ -37,7 +38,7 @@ static void on_read(void *data, ssize_t n)
     }
     frame_reader_filled(&c->input, (size_t)n);
     while ((rv = native_frame_next(&c->input, &frame)) == 1)
-        keep(c, &frame);
+        queue_frame(c, &frame);
     assert_int_equal(rv, 0);
     frame_reader_settle(&c->input);
 }
@@ -83,16 +84,16 @@ uint64_t client_send(struct client *c, uint16_t type, const ProtobufCMessage *he
     return c->correlation;
 }
 
-/* ---- what came back ---- */
+/* ---- responses ---- */
 
 struct wanted {
     struct client *client;
     uint64_t correlation;
-    uint16_t type; /* 0: any */
+    uint16_t type; /* Frame type to match, or 0 to match the correlation id. */
     struct received *found;
 };
 
-static bool look(void *data)
+static bool find_wanted_frame(void *data)
 {
     struct wanted *w = data;
     QUEUE_FOREACH (node, &w->client->received) {
@@ -104,21 +105,21 @@ static bool look(void *data)
         }
     }
     if (w->client->wire.ended)
-        fail_msg("the node closed the connection before it answered");
+        fail_msg("the node closed the connection before it responded");
     return false;
 }
 
 struct received *client_wait(struct client *c, uint64_t correlation)
 {
     struct wanted w = {.client = c, .correlation = correlation};
-    wire_wait(&c->wire, look, &w);
+    wire_wait(&c->wire, find_wanted_frame, &w);
     return w.found;
 }
 
 struct received *client_wait_type(struct client *c, uint16_t type)
 {
     struct wanted w = {.client = c, .type = type};
-    wire_wait(&c->wire, look, &w);
+    wire_wait(&c->wire, find_wanted_frame, &w);
     return w.found;
 }
 
@@ -159,7 +160,8 @@ void *client_call(struct client *c, uint16_t type, const ProtobufCMessage *reque
     return message;
 }
 
-/* Every answer begins with its status, and this one has nothing else. */
+/* Frees `r` and returns its error code. Every response starts with a status field, so any response can be
+ * unpacked as a PingResponse, which has no other field. */
 static int take_status(struct client *c, struct received *r)
 {
     Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
@@ -175,7 +177,7 @@ int client_call_status(struct client *c, uint16_t type, const ProtobufCMessage *
     return take_status(c, call(c, type, request, NULL, 0));
 }
 
-void client_wait_refusal(struct client *c, int error)
+void client_wait_rejection(struct client *c, int error)
 {
     assert_int_equal(take_status(c, client_wait_type(c, FRAME_ERROR)), error);
 }

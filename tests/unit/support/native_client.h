@@ -1,5 +1,6 @@
-/* A bare client of the native protocol for tests: it sends what it is told, right or wrong, and keeps what
- * comes back. */
+/* A minimal client of the native protocol for tests. It sends requests unchanged, valid or not, and queues
+ * every received frame until the test takes it. Calls that wait run the event loop, and fail the test on a
+ * timeout. */
 #ifndef UNIT_SUPPORT_NATIVE_CLIENT_H
 #define UNIT_SUPPORT_NATIVE_CLIENT_H
 
@@ -21,42 +22,44 @@ struct client {
     struct frame_reader input;
     struct queue received;
     uint64_t correlation;
-    char message[256]; /* of the last status that client_call_status or client_wait_refusal has seen */
+    char message[256]; /* Status message from the last client_call_status or client_wait_rejection. */
 };
 
 void client_open(struct client *c, struct env *env, uint16_t port);
 void client_close(struct client *c);
 void client_send_bytes(struct client *c, const void *data, size_t size);
-/* Sends one frame; returns its correlation. */
+/* Sends one frame and returns its correlation id. */
 uint64_t client_send(struct client *c, uint16_t type, const ProtobufCMessage *header, const void *payload,
                      size_t size);
-/* Waits for the frame that answers `correlation`; received_free it. */
+/* Waits for the response with this correlation id. The caller frees it with received_free. */
 struct received *client_wait(struct client *c, uint64_t correlation);
-/* Waits for the next frame of this type. */
+/* Waits for the next frame of this type. The caller frees it with received_free. */
 struct received *client_wait_type(struct client *c, uint16_t type);
 void client_wait_end(struct client *c);
 void received_free(struct received *r);
 
-/* Sends, waits, unpacks; free with protobuf_c_message_free_unpacked(.., NULL). `payload` may be NULL. */
+/* Sends a request and returns the unpacked response, which the caller frees with
+ * protobuf_c_message_free_unpacked. `payload` may be NULL. */
 void *client_call(struct client *c, uint16_t type, const ProtobufCMessage *request, const void *payload,
                   size_t size, const ProtobufCMessageDescriptor *response);
 void *received_unpack(const struct received *r, const ProtobufCMessageDescriptor *descriptor);
-/* The same when only the answer's error matters. */
+/* Sends a request without a payload and returns the error code of the response. */
 int client_call_status(struct client *c, uint16_t type, const ProtobufCMessage *request);
-/* Returns once the node has taken everything that was sent before. */
+/* Sends a PING and waits for the response. By then the node has read all earlier requests. */
 void client_ping(struct client *c);
-/* Waits for the node to say what is wrong with this connection. */
-void client_wait_refusal(struct client *c, int error);
-/* What the node tells of one topic; free it. `known_view`: 0, or the view of an earlier answer. */
+/* Waits for an ERROR frame and checks that it has this error code. */
+void client_wait_rejection(struct client *c, int error);
+/* Returns the node's metadata for one topic; the caller frees it. `known_view` is the view number of an
+ * earlier response, or 0. */
 Flotilla__MetadataResponse *client_metadata(struct client *c, const char *topic, uint64_t known_view);
-/* HELLO with this client's versions; the answer's error. */
+/* Sends HELLO with the supported protocol versions and returns the error code of the response. */
 int client_hello(struct client *c);
-/* A connection that has said HELLO. */
+/* Connects to `port` and completes the HELLO handshake. */
 void client_start(struct client *c, struct env *env, uint16_t port);
 
-/* A topic's id as a field of a request, which references it. */
+/* Returns a protobuf field that refers to the topic id without copying it. */
 ProtobufCBinaryData topic_id_field(const uint8_t id[16]);
-/* One batch of `count` records with values "PREFIX-0", "PREFIX-1", ... */
+/* Builds a batch of `count` records with the values "PREFIX-0", "PREFIX-1" and so on. */
 void make_batch(struct bytes *out, const char *prefix, unsigned count, int64_t timestamp_ms);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements test connections and the helpers that run the event loop. */
 #include "tests/unit/support/wire.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,8 +21,9 @@ void run_until(struct env *env, bool (*done)(void *data), void *data, uint64_t t
     uint64_t deadline_ns = env_clock_ns(env) + timeout_ms * 1000000;
     while (!done(data)) {
         if (env_clock_ns(env) > deadline_ns)
-            fail_msg("waited %llu ms in vain", (unsigned long long)timeout_ms);
-        env_timer_start(env, &tick, 20 * 1000000, on_tick); /* looks again even when nothing happens */
+            fail_msg("timed out after %llu ms", (unsigned long long)timeout_ms);
+        /* The timer rechecks the condition even if no I/O occurs. */
+        env_timer_start(env, &tick, 20 * 1000000, on_tick);
         env_run_once(env, true);
     }
     env_timer_stop(env, &tick);
@@ -32,7 +34,7 @@ void wire_wait(struct wire *w, bool (*done)(void *data), void *data)
     run_until(w->env, done, data, WAIT_MS);
 }
 
-/* ---- the stream ---- */
+/* ---- connection ---- */
 
 static void on_connected(void *data, struct env_stream *stream, int status)
 {

@@ -1,4 +1,4 @@
-/* A test's end of a connection to a node, whatever is spoken on it. */
+/* A protocol-independent TCP connection from a test to a node, and helpers that run the event loop. */
 #ifndef UNIT_SUPPORT_WIRE_H
 #define UNIT_SUPPORT_WIRE_H
 
@@ -10,21 +10,21 @@ struct wire {
     const struct env_stream_callbacks *callbacks;
     void *data;
     bool connected, ended, closed;
-    int status; /* of connecting, or the stream's end */
+    int status; /* Result of the connect, or the error that ended the stream. */
 };
 
-/* Runs the loop until `done(data)`; fails the test after `timeout_ms`. */
+/* Runs the event loop until `done(data)` returns true. Fails the test after `timeout_ms`. */
 void run_until(struct env *env, bool (*done)(void *data), void *data, uint64_t timeout_ms);
-/* The same, for as long as a node on a busy machine may take. */
+/* Calls run_until with a timeout that is long enough for a busy machine. */
 void wire_wait(struct wire *w, bool (*done)(void *data), void *data);
 
-/* Connects to this machine and reads into `callbacks`, which get `data`. */
+/* Connects to `port` on the loopback address and starts reading. The callbacks receive `data`. */
 void wire_open(struct wire *w, struct env *env, uint16_t port, const struct env_stream_callbacks *callbacks,
                void *data);
 void wire_close(struct wire *w);
-/* Takes over the reference. */
+/* Sends `slice` and takes ownership of its reference. Write errors are ignored. */
 void wire_send(struct wire *w, struct slice slice);
-/* For the read callback: the stream has come to its end. */
+/* Records the end of the stream. The read callback must call this on EOF or an error. */
 void wire_ended(struct wire *w, int status);
 /* Waits until the node has closed the connection. */
 void wire_wait_end(struct wire *w);

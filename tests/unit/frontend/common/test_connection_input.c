@@ -1,4 +1,5 @@
-/* Connections take turns at having their requests read, and wait with them when memory is short. */
+/* Tests how connections read requests: fair scheduling, back pressure when memory is short, and the rate
+ * limit for slow senders. */
 #include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/common/connection.h"
@@ -12,13 +13,13 @@
 
 #include <cmocka.h>
 
-enum { MS = 1000000, FRAMES = 8, PAYLOAD = 10 * 1024, MANY = 100000, CLIENTS = 10 };
+enum { MS = 1000000, FRAMES = 8, PAYLOAD = 10 * 1024, MEMORY_LIMIT_BYTES = 100000, CLIENTS = 10 };
 
 struct client {
     struct connection base;
     const struct env_stream_callbacks *callbacks;
-    unsigned seen; /* frames */
-    bool refused;
+    unsigned seen; /* Number of frames processed. */
+    bool rejected;
 };
 
 static struct service service;
@@ -26,9 +27,9 @@ static struct server server;
 static struct node_config config;
 static struct client *clients[CLIENTS];
 static unsigned client_count;
-static uint64_t frame_ms; /* what one takes */
+static uint64_t frame_ms; /* Processing time of one frame. */
 
-/* ---- the stream ---- */
+/* ---- fake stream ---- */
 
 static void read_start(struct env_stream *stream, const struct env_stream_callbacks *callbacks, void *data)
 {
@@ -36,7 +37,7 @@ static void read_start(struct env_stream *stream, const struct env_stream_callba
     ((struct client *)data)->callbacks = callbacks;
 }
 
-static void nothing(struct env_stream *stream)
+static void do_nothing(struct env_stream *stream)
 {
     (void)stream;
 }
@@ -54,12 +55,12 @@ static void close_stream(struct env_stream *stream, void (*cb)(void *data), void
 }
 
 static const struct env_stream_ops stream_ops = {.read_start = read_start,
-                                                 .read_stop = nothing,
-                                                 .read_resume = nothing,
+                                                 .read_stop = do_nothing,
+                                                 .read_resume = do_nothing,
                                                  .peer = peer,
                                                  .close = close_stream};
 
-/* ---- the protocol ---- */
+/* ---- fake protocol ---- */
 
 static void open_client(struct connection *c)
 {
@@ -91,7 +92,7 @@ static const char *foreign(const void *first)
 static void say_why(struct connection *c, int error, const char *message)
 {
     (void)error, (void)message;
-    ((struct client *)c)->refused = true;
+    ((struct client *)c)->rejected = true;
 }
 
 static void detach(struct connection *c)
@@ -108,7 +109,7 @@ static const struct connection_protocol protocol = {.name = "test",
                                                     .end_waits = detach,
                                                     .detach = detach};
 
-/* ---- what the tests do ---- */
+/* ---- helpers ---- */
 
 static struct client *connect_client(void)
 {
@@ -123,13 +124,13 @@ static void receive(struct client *c, const void *data, size_t size)
 {
     while (size > 0) {
         unsigned char *into;
-        size_t room;
-        c->callbacks->alloc(c, &into, &room);
-        room = room < size ? room : size;
-        memcpy(into, data, room);
-        c->callbacks->read(c, (ssize_t)room);
-        data = (const char *)data + room;
-        size -= room;
+        size_t space;
+        c->callbacks->alloc(c, &into, &space);
+        space = space < size ? space : size;
+        memcpy(into, data, space);
+        c->callbacks->read(c, (ssize_t)space);
+        data = (const char *)data + space;
+        size -= space;
     }
 }
 
@@ -147,7 +148,7 @@ static int set_up(void **state)
 {
     (void)state;
     server = (struct server){.service = &service};
-    config = (struct node_config){.connection_bytes = 1024 * 1024, .clients_bytes = MANY};
+    config = (struct node_config){.connection_bytes = 1024 * 1024, .clients_bytes = MEMORY_LIMIT_BYTES};
     server.env = env_uv_create(1);
     server.config = &config;
     client_count = 0;
@@ -171,55 +172,55 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* ---- the tests ---- */
+/* ---- tests ---- */
 
-static void nobody_waits_for_all_that_another_has_to_say(void **state)
+static void test_busy_connection_does_not_starve_others(void **state)
 {
     (void)state;
     size_t all, one;
-    unsigned char *much = frames(FRAMES, 0, &all), *less = frames(1, PAYLOAD, &one);
-    struct client *busy = connect_client(), *modest = connect_client();
+    unsigned char *burst = frames(FRAMES, 0, &all), *large_frame = frames(1, PAYLOAD, &one);
+    struct client *busy = connect_client(), *other = connect_client();
     env_run_once(server.env, false);
     env_now_ns(server.env);
     frame_ms = 12;
-    receive(busy, much, all);
-    receive(modest, less, one);
-    while (modest->seen == 0)
+    receive(busy, burst, all);
+    receive(other, large_frame, one);
+    while (other->seen == 0)
         env_run_once(server.env, true);
     assert_true(busy->seen <= 3);
     while (busy->seen < FRAMES)
         env_run_once(server.env, true);
-    free(much);
-    free(less);
+    free(burst);
+    free(large_frame);
 }
 
-static void who_says_little_is_heard_at_once(void **state)
+static void test_small_request_behind_busy_connection_is_read_immediately(void **state)
 {
     (void)state;
     size_t all, one;
-    unsigned char *much = frames(FRAMES, 0, &all), *little = frames(1, 0, &one);
-    struct client *busy = connect_client(), *modest = connect_client();
+    unsigned char *burst = frames(FRAMES, 0, &all), *small_frame = frames(1, 0, &one);
+    struct client *busy = connect_client(), *other = connect_client();
     env_run_once(server.env, false);
     env_now_ns(server.env);
     frame_ms = 12;
-    receive(busy, much, all);
-    receive(modest, little, one);
-    assert_int_equal(modest->seen, 1);
-    free(much);
-    free(little);
+    receive(busy, burst, all);
+    receive(other, small_frame, one);
+    assert_int_equal(other->seen, 1);
+    free(burst);
+    free(small_frame);
 }
 
-static void whole_frames_wait_while_memory_is_short(void **state)
+static void test_complete_frames_over_memory_limit_are_deferred(void **state)
 {
     (void)state;
     size_t size;
     unsigned char *bytes = frames(FRAMES, PAYLOAD, &size);
     struct client *c = connect_client();
-    server.unsent_bytes = MANY + 1; /* the others' */
+    server.unsent_bytes = MEMORY_LIMIT_BYTES + 1; /* Other connections exceed the memory limit. */
     c->base.request_count = 1;
     c->base.charged_bytes = SERVER_MOST_SHARE_BYTES;
     receive(c, bytes, size);
-    assert_false(c->refused);
+    assert_false(c->rejected);
     assert_int_equal(c->seen, 0);
     c->base.request_count = 0;
     c->base.charged_bytes = 0;
@@ -229,28 +230,29 @@ static void whole_frames_wait_while_memory_is_short(void **state)
     free(bytes);
 }
 
-static void half_a_large_frame_does_not(void **state)
+static void test_large_partial_frame_over_memory_limit_is_rejected(void **state)
 {
     (void)state;
     size_t size;
     unsigned char *bytes = frames(1, FRAMES * PAYLOAD, &size);
     struct client *c = connect_client();
-    server.unsent_bytes = MANY + 1;
+    server.unsent_bytes = MEMORY_LIMIT_BYTES + 1;
     receive(c, bytes, size - 1);
     env_run_once(server.env, false);
-    assert_true(c->refused);
+    assert_true(c->rejected);
     free(bytes);
 }
 
-/* Each piece in a turn of its own. Returns how often the client had to wait with those who trickle. */
-static unsigned receive_in_pieces(struct client *c, unsigned count, size_t payload, size_t piece)
+/* Delivers `count` frames, one chunk per loop iteration. Returns how often the connection was queued as a
+ * slow sender. */
+static unsigned receive_in_chunks(struct client *c, unsigned count, size_t payload, size_t chunk)
 {
     size_t size;
     unsigned waits = 0, seen = c->seen;
     unsigned char *bytes = frames(count, payload, &size);
-    for (size_t at = 0; at < size; at += piece) {
+    for (size_t at = 0; at < size; at += chunk) {
         env_run_once(server.env, false);
-        receive(c, bytes + at, piece < size - at ? piece : size - at);
+        receive(c, bytes + at, chunk < size - at ? chunk : size - at);
         waits += !queue_empty(&server.trickle_line);
         while (c->base.paused)
             env_run_once(server.env, true);
@@ -260,18 +262,18 @@ static unsigned receive_in_pieces(struct client *c, unsigned count, size_t paylo
     return waits;
 }
 
-static void who_trickles_waits_and_is_heard(void **state)
+static void test_slow_sender_is_rate_limited_but_served(void **state)
 {
     (void)state;
-    assert_true(receive_in_pieces(connect_client(), 2, 50, 1) > 0);
+    assert_true(receive_in_chunks(connect_client(), 2, 50, 1) > 0);
 }
 
-static void all_who_trickle_get_their_turn(void **state)
+static void test_paused_slow_senders_are_all_resumed(void **state)
 {
     (void)state;
     size_t size;
     unsigned char *bytes = frames(1, PAYLOAD, &size);
-    config.clients_bytes = CLIENTS * MANY;
+    config.clients_bytes = CLIENTS * MEMORY_LIMIT_BYTES;
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct client *c = connect_client();
         for (size_t at = 0; at < size && !c->base.paused; at++)
@@ -284,13 +286,14 @@ static void all_who_trickle_get_their_turn(void **state)
         assert_true(connection_is_open(&clients[i]->base) && !clients[i]->base.paused);
 }
 
-static void small_frames_and_small_segments_are_no_trickle(void **state)
+static void test_small_frames_and_tcp_segments_are_not_rate_limited(void **state)
 {
     (void)state;
     struct client *c = connect_client();
-    assert_int_equal(receive_in_pieces(c, 20, 0, FRAME_HEAD_SIZE), 0);
-    assert_int_equal(receive_in_pieces(c, 20, FRAME_HEAD_SIZE, FRAME_HEAD_SIZE), 0); /* head, then body */
-    assert_int_equal(receive_in_pieces(c, 2, PAYLOAD, 536), 0); /* TCP's default segment */
+    assert_int_equal(receive_in_chunks(c, 20, 0, FRAME_HEAD_SIZE), 0);
+    /* The frame head and the body arrive separately. */
+    assert_int_equal(receive_in_chunks(c, 20, FRAME_HEAD_SIZE, FRAME_HEAD_SIZE), 0);
+    assert_int_equal(receive_in_chunks(c, 2, PAYLOAD, 536), 0); /* This is TCP's default segment size. */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -298,13 +301,13 @@ static void small_frames_and_small_segments_are_no_trickle(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(nobody_waits_for_all_that_another_has_to_say),
-        TEST(who_says_little_is_heard_at_once),
-        TEST(whole_frames_wait_while_memory_is_short),
-        TEST(half_a_large_frame_does_not),
-        TEST(who_trickles_waits_and_is_heard),
-        TEST(all_who_trickle_get_their_turn),
-        TEST(small_frames_and_small_segments_are_no_trickle),
+        TEST(test_busy_connection_does_not_starve_others),
+        TEST(test_small_request_behind_busy_connection_is_read_immediately),
+        TEST(test_complete_frames_over_memory_limit_are_deferred),
+        TEST(test_large_partial_frame_over_memory_limit_is_rejected),
+        TEST(test_slow_sender_is_rate_limited_but_served),
+        TEST(test_paused_slow_senders_are_all_resumed),
+        TEST(test_small_frames_and_tcp_segments_are_not_rate_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

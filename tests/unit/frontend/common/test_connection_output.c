@@ -1,4 +1,4 @@
-/* What a connection has gathered goes out in order, and a bounded part of it in each turn of the loop. */
+/* Tests that a connection writes its queued output in order, and only a limited amount per loop iteration. */
 #include "node/env/env_ops.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
@@ -10,34 +10,34 @@
 
 #include <cmocka.h>
 
-enum { KIB = 1024, TURN_BYTES = 256 * KIB, OUTPUT_MAX = 2 * 1024 * KIB };
+enum { KIB = 1024, ITERATION_BYTES = 256 * KIB, OUTPUT_MAX = 2 * 1024 * KIB };
 
-/* A stream that takes what it gets at once. */
+/* A fake stream that records every write and completes it immediately. */
 static struct {
     struct env_stream base;
     unsigned writes;
     size_t last_size;
     size_t size;
     unsigned char bytes[OUTPUT_MAX];
-} taken;
+} written;
 
 static struct env *env;
 static struct server server;
 static struct connection connection;
 static unsigned char next_byte;
 
-static int take(struct env_stream *stream, struct env_write *req, const struct slice *slices, unsigned n,
-                void (*cb)(struct env_write *req, int status))
+static int record_write(struct env_stream *stream, struct env_write *req, const struct slice *slices,
+                        unsigned n, void (*cb)(struct env_write *req, int status))
 {
     (void)stream;
-    taken.writes++;
-    taken.last_size = 0;
+    written.writes++;
+    written.last_size = 0;
     for (unsigned i = 0; i < n; i++) {
-        struct slice mine = slices[i];
-        memcpy(taken.bytes + taken.size, mine.data, mine.size);
-        taken.size += mine.size;
-        taken.last_size += mine.size;
-        slice_unref(&mine);
+        struct slice slice = slices[i];
+        memcpy(written.bytes + written.size, slice.data, slice.size);
+        written.size += slice.size;
+        written.last_size += slice.size;
+        slice_unref(&slice);
     }
     cb(req, 0);
     return 0;
@@ -48,7 +48,7 @@ static void nothing_to_do(struct connection *c)
     (void)c;
 }
 
-static const struct env_stream_ops stream_ops = {.write = take};
+static const struct env_stream_ops stream_ops = {.write = record_write};
 static const struct connection_protocol protocol = {.output_ready = nothing_to_do};
 
 static int set_up(void **state)
@@ -57,13 +57,13 @@ static int set_up(void **state)
     env = env_uv_create(1);
     memset(&server, 0, sizeof(server));
     memset(&connection, 0, sizeof(connection));
-    memset(&taken, 0, sizeof(taken));
+    memset(&written, 0, sizeof(written));
     next_byte = 0;
-    taken.base.ops = &stream_ops;
+    written.base.ops = &stream_ops;
     server.env = env;
     connection.protocol = &protocol;
     connection.server = &server;
-    connection.stream = &taken.base;
+    connection.stream = &written.base;
     connection.state = CONNECTION_OPEN;
     queue_init(&connection.writes);
     return 0;
@@ -79,7 +79,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void gather(size_t size)
+static void queue_output(size_t size)
 {
     struct buf *b = buf_create(size);
     for (size_t i = 0; i < size; i++)
@@ -89,66 +89,68 @@ static void gather(size_t size)
     connection_flush_later(&connection);
 }
 
-static void check_taken(size_t size)
+static void check_written(size_t size)
 {
-    assert_int_equal(taken.size, size);
+    assert_int_equal(written.size, size);
     assert_int_equal(connection.unsent_bytes, 0);
     for (size_t i = 0; i < size; i++)
-        if (taken.bytes[i] != (unsigned char)i)
-            fail_msg("byte %zu is not in its place", i);
+        if (written.bytes[i] != (unsigned char)i)
+            fail_msg("byte %zu is out of order", i);
 }
 
-/* Every turn sends something, and none too much. */
-static void run_to_the_end(size_t size)
+/* Runs the loop until `size` bytes are written. Each iteration must make progress and stay within the
+ * limit. */
+static void run_until_written(size_t size)
 {
-    while (taken.size < size) {
-        size_t before = taken.size;
+    while (written.size < size) {
+        size_t before = written.size;
         env_run_once(env, false);
-        assert_true(taken.size > before);
-        assert_true(taken.size - before <= 2 * TURN_BYTES); /* deferred work runs at both ends of a turn */
-        assert_true(taken.last_size <= TURN_BYTES);
+        assert_true(written.size > before);
+        /* Deferred work runs at both the start and the end of an iteration. */
+        assert_true(written.size - before <= 2 * ITERATION_BYTES);
+        assert_true(written.last_size <= ITERATION_BYTES);
     }
-    check_taken(size);
+    check_written(size);
 }
 
-static void little_goes_out_at_once(void **state)
+static void test_small_output_is_sent_in_one_write(void **state)
 {
     (void)state;
-    gather(10);
-    gather(100 * KIB);
+    queue_output(10);
+    queue_output(100 * KIB);
     env_run_once(env, false);
-    assert_int_equal(taken.writes, 1);
-    check_taken(10 + 100 * KIB);
+    assert_int_equal(written.writes, 1);
+    check_written(10 + 100 * KIB);
 }
 
-static void much_goes_out_in_turns(void **state)
+static void test_large_output_is_split_across_loop_iterations(void **state)
 {
     (void)state;
-    gather(100 * KIB);
-    gather(900 * KIB);
-    gather(1);
-    run_to_the_end(1000 * KIB + 1);
-    assert_int_equal(taken.writes, 4);
+    queue_output(100 * KIB);
+    queue_output(900 * KIB);
+    queue_output(1);
+    run_until_written(1000 * KIB + 1);
+    assert_int_equal(written.writes, 4);
 }
 
-static void what_comes_meanwhile_goes_behind(void **state)
+static void test_output_queued_during_a_write_stays_in_order(void **state)
 {
     (void)state;
-    gather(700 * KIB);
+    queue_output(700 * KIB);
     env_run_once(env, false);
-    gather(300 * KIB);
-    run_to_the_end(1000 * KIB);
+    queue_output(300 * KIB);
+    run_until_written(1000 * KIB);
 }
 
-static void a_closed_connection_forgets_the_rest(void **state)
+static void test_closed_connection_drops_unsent_output(void **state)
 {
     (void)state;
-    gather(700 * KIB);
+    queue_output(700 * KIB);
     env_run_once(env, false);
-    size_t sent = taken.size;
+    size_t sent = written.size;
     connection_drop_output(&connection);
     env_run_once(env, false);
-    assert_int_equal(taken.size, sent);
+    assert_int_equal(written.size, sent);
     assert_int_equal(connection.unsent_bytes, 0);
 }
 
@@ -157,10 +159,10 @@ static void a_closed_connection_forgets_the_rest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(little_goes_out_at_once),
-        TEST(much_goes_out_in_turns),
-        TEST(what_comes_meanwhile_goes_behind),
-        TEST(a_closed_connection_forgets_the_rest),
+        TEST(test_small_output_is_sent_in_one_write),
+        TEST(test_large_output_is_split_across_loop_iterations),
+        TEST(test_output_queued_during_a_write_stays_in_order),
+        TEST(test_closed_connection_drops_unsent_output),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
-/* A node serves the requests that it has received complete, however the connection ends. Over real sockets,
- * because the simulated network has no half-close. The node runs only while a test waits, so it finds all
- * bytes and the end of the connection at the same time. */
+/* Tests that a node serves every complete request that it has received, however the connection ends. Most
+ * tests use real sockets, because the simulated network has no half-close. The node runs only while a test
+ * waits, so it finds all bytes and the end of the connection at the same time. */
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
@@ -17,18 +17,18 @@
 
 enum {
     WAIT_MS = 20000,
-    LONG_POLL_MS = 60000, /* longer than a test waits */
-    PRODUCES = 100,       /* more than connection-bytes: the node pauses reading */
+    LONG_POLL_MS = 60000, /* Longer than any wait in these tests. */
+    PRODUCES = 100,       /* Enough requests to exceed connection-bytes, so the node pauses reading. */
     ACKS_ALL_REPLICAS = -1,
 };
 
 enum ending { HALF_CLOSE, CLOSE, RESET };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct client observer;
 static uint8_t topic_id[16];
-static struct bytes batch;    /* of one record */
-static struct bytes requests; /* to be sent */
+static struct bytes batch;    /* A batch of one record. */
+static struct bytes requests; /* Encoded requests that are not sent yet. */
 static struct bytes responses;
 static int64_t expected_records;
 
@@ -41,9 +41,9 @@ static void adjust(struct node_config *config)
 
 static int set_up_node(void **state)
 {
-    *state = &fleet;
-    fleet_open(&fleet, 1, adjust);
-    fleet_connect(&fleet, 0, &observer);
+    *state = &cluster;
+    local_nodes_open(&cluster, 1, adjust);
+    local_nodes_connect(&cluster, 0, &observer);
     create_topic(&observer, "orders", 1, 1, topic_id);
     bytes_init(&batch);
     bytes_init(&requests);
@@ -58,7 +58,7 @@ static int tear_down_node(void **state)
     bytes_close(&requests);
     bytes_close(&responses);
     client_close(&observer);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 /* ---- requests ---- */
@@ -90,7 +90,7 @@ static void add_kafka_metadata(void)
     add_kafka(KAFKA_API_METADATA, 12, &kafka_metadata_request_default);
 }
 
-/* Waits for more bytes than the topic has. */
+/* Adds a long-polling Fetch whose min_bytes exceeds the size of the topic. */
 static void add_kafka_long_poll(void)
 {
     struct kafka_fetch_request_partition partition = kafka_fetch_request_partition_default;
@@ -176,11 +176,11 @@ static bool is_served_and_closed(void *data)
                                                          &flotilla__list_offset_response__descriptor);
     bool served = response->offset == expected_records;
     flotilla__list_offset_response__free_unpacked(response, NULL);
-    return served && fleet.nodes[0]->server.connection_count == 1;
+    return served && cluster.nodes[0]->server.connection_count == 1;
 }
 
 /* Sends `requests`, ends the connection, and waits until the node has stored all records and released the
- * connection. After a half-close, `responses` holds what the node sent. */
+ * connection. After a half-close, `responses` holds the node's output. */
 static void send_and_end(uint16_t port, enum ending ending)
 {
     const struct sockaddr_in address = {
@@ -195,20 +195,20 @@ static void send_and_end(uint16_t port, enum ending ending)
         assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
     if (ending == HALF_CLOSE) {
         assert_int_equal(shutdown(fd, SHUT_WR), 0);
-        run_until(fleet.env, has_read_to_end, &fd, WAIT_MS);
+        run_until(cluster.env, has_read_to_end, &fd, WAIT_MS);
     }
     close(fd);
-    run_until(fleet.env, is_served_and_closed, NULL, WAIT_MS);
+    run_until(cluster.env, is_served_and_closed, NULL, WAIT_MS);
 }
 
 static void send_kafka(enum ending ending)
 {
-    send_and_end(node_kafka_port(fleet.nodes[0]), ending);
+    send_and_end(node_kafka_port(cluster.nodes[0]), ending);
 }
 
 static void send_native(enum ending ending)
 {
-    send_and_end(node_client_port(fleet.nodes[0]), ending);
+    send_and_end(node_client_port(cluster.nodes[0]), ending);
 }
 
 static unsigned count_kafka_responses(void)
@@ -327,13 +327,13 @@ static void low_quota(struct node_config *config)
 
 static bool has_no_connection(void *data)
 {
-    const struct fleet *f = data;
+    const struct local_nodes *f = data;
     return f->nodes[0]->server.connection_count == 0;
 }
 
 static bool has_no_request(void *data)
 {
-    const struct fleet *f = data;
+    const struct local_nodes *f = data;
     return f->nodes[0]->server.live_requests == 0;
 }
 
@@ -345,13 +345,13 @@ static bool has_request(void *data)
 static void test_kafka_requests_behind_quota_are_served_at_its_rate(void **state)
 {
     enum { COUNT = 50, ALL_MS = 120000 };
-    struct fleet simulated;
+    struct local_nodes simulated;
     struct kafka_client c;
     struct client reader;
     uint8_t id[16];
     (void)state;
-    fleet_open_simulated(&simulated, 1, 1, low_quota);
-    fleet_connect(&simulated, 0, &reader);
+    local_nodes_open_simulated(&simulated, 1, 1, low_quota);
+    local_nodes_connect(&simulated, 0, &reader);
     create_topic(&reader, "orders", 1, 1, id);
     client_close(&reader);
     kafka_client_open(&c, simulated.env, node_kafka_port(simulated.nodes[0]));
@@ -364,12 +364,12 @@ static void test_kafka_requests_behind_quota_are_served_at_its_rate(void **state
     kafka_client_close(&c);
     run_until(simulated.env, has_no_connection, &simulated, ALL_MS);
     assert_true(env_now_ms(simulated.env) - began_ms > COUNT * batch.size * 1000 / QUOTA_BYTES_PER_S);
-    fleet_connect(&simulated, 0, &reader);
+    local_nodes_connect(&simulated, 0, &reader);
     int64_t next_offset;
     assert_int_equal(produce(&reader, id, 0, "value", 1, ACKS_ALL_REPLICAS, &next_offset), 0);
     assert_int_equal(next_offset, COUNT);
     client_close(&reader);
-    fleet_close(&simulated);
+    local_nodes_close(&simulated);
 }
 
 static void test_closed_connection_with_stalled_request_is_released(void **state)
@@ -377,16 +377,16 @@ static void test_closed_connection_with_stalled_request_is_released(void **state
     enum { TIMEOUT_MS = 3 * CONNECTION_STALL_TIMEOUT_MS };
     struct kafka_create_topics_request_topic topic = kafka_create_topics_request_topic_default;
     struct kafka_create_topics_request request = kafka_create_topics_request_default;
-    struct fleet simulated;
+    struct local_nodes simulated;
     struct kafka_client c;
     (void)state;
     topic.name = kafka_string_of("without-quorum");
     topic.num_partitions = topic.replication_factor = 1;
     SET_ITEMS(request.topics, &topic, 1);
     request.timeout_ms = TIMEOUT_MS;
-    fleet_open_simulated(&simulated, 1, 3, NULL);
-    fleet_stop_node(&simulated, 1, false);
-    fleet_stop_node(&simulated, 2, false);
+    local_nodes_open_simulated(&simulated, 1, 3, NULL);
+    local_nodes_stop_node(&simulated, 1, false);
+    local_nodes_stop_node(&simulated, 2, false);
     kafka_client_open(&c, simulated.env, node_kafka_port(simulated.nodes[0]));
     kafka_client_send(&c, KAFKA_API_CREATE_TOPICS, 7, &request);
     run_until(simulated.env, has_request, &simulated, WAIT_MS);
@@ -394,7 +394,7 @@ static void test_closed_connection_with_stalled_request_is_released(void **state
     run_until(simulated.env, has_no_connection, &simulated, CONNECTION_STALL_TIMEOUT_MS + 1000);
     assert_true(has_request(&simulated));
     run_until(simulated.env, has_no_request, &simulated, TIMEOUT_MS);
-    fleet_close(&simulated);
+    local_nodes_close(&simulated);
 }
 
 int main(void)

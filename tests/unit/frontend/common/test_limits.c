@@ -1,4 +1,4 @@
-/* A node's bounds on connections, and on what they make it hold in memory. */
+/* Tests a node's limits on the number of connections and on the memory that they use. */
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
@@ -18,23 +18,23 @@ static void limit(struct node_config *config)
 
 static int set_up(void **state)
 {
-    static struct fleet fleet;
-    *state = &fleet;
-    fleet_open(&fleet, 1, limit);
+    static struct local_nodes cluster;
+    *state = &cluster;
+    local_nodes_open(&cluster, 1, limit);
     return 0;
 }
 
-static void one_connection_too_many_is_refused(void **state)
+static void test_connection_over_max_connections_is_rejected(void **state)
 {
-    struct fleet *f = *state;
-    struct client a, b, refused;
-    fleet_connect(f, 0, &a);
-    fleet_connect(f, 0, &b);
-    client_open(&refused, f->env, node_client_port(f->nodes[0]));
-    client_wait_refusal(&refused, ERR_OVERLOADED);
-    assert_non_null(strstr(refused.message, "max-connections"));
-    client_wait_end(&refused);
-    client_close(&refused);
+    struct local_nodes *cluster = *state;
+    struct client a, b, rejected;
+    local_nodes_connect(cluster, 0, &a);
+    local_nodes_connect(cluster, 0, &b);
+    client_open(&rejected, cluster->env, node_client_port(cluster->nodes[0]));
+    client_wait_rejection(&rejected, ERR_OVERLOADED);
+    assert_non_null(strstr(rejected.message, "max-connections"));
+    client_wait_end(&rejected);
+    client_close(&rejected);
     client_close(&b);
     client_close(&a);
 }
@@ -52,18 +52,19 @@ static bool all_sent(void *data)
     return env_stream_pending(((struct client *)data)->wire.stream) == 0;
 }
 
-/* They share what the node keeps for its clients: who goes over it is refused, the first may finish. */
-static void half_frames_are_bounded(void **state)
+/* Partial frames share the node's clients-bytes limit. The connection that exceeds it is rejected, and the
+ * earlier connection can complete its frame. */
+static void test_partial_frame_over_memory_limit_is_rejected(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     enum { MIB = 1024 * 1024, FRAME = 17 * MIB, FIRST_PART = 6 * MIB };
     struct client first, second;
-    fleet_connect(f, 0, &first);
-    fleet_connect(f, 0, &second);
+    local_nodes_connect(cluster, 0, &first);
+    local_nodes_connect(cluster, 0, &second);
     send_part(&first, FRAME, FIRST_PART);
-    run_until(f->env, all_sent, &first, 10000);
+    run_until(cluster->env, all_sent, &first, 10000);
     send_part(&second, FRAME, FRAME - 1);
-    client_wait_refusal(&second, ERR_OVERLOADED);
+    client_wait_rejection(&second, ERR_OVERLOADED);
     client_close(&second);
     unsigned char *rest = calloc(1, FRAME - FIRST_PART);
     client_send_bytes(&first, rest, FRAME - FIRST_PART);
@@ -72,16 +73,17 @@ static void half_frames_are_bounded(void **state)
     client_close(&first);
 }
 
-/* The node stops reading from who does not read, serves others, and goes on where it was. */
-static void who_does_not_read_is_waited_for(void **state)
+/* The node pauses a connection whose client does not read, serves other clients in the meantime, and resumes
+ * without losing a request. */
+static void test_client_that_stops_reading_is_paused_and_resumed(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     enum { FETCHES = 400 };
     struct client c, other;
     uint8_t id[16];
     uint64_t first = 0;
-    fleet_connect(f, 0, &c);
-    fleet_connect(f, 0, &other);
+    local_nodes_connect(cluster, 0, &c);
+    local_nodes_connect(cluster, 0, &other);
     create_topic(&c, "pressure", 1, 1, id);
     assert_int_equal(produce(&c, id, 0, "b", 5000, -1, NULL), 0);
     env_stream_read_stop(c.wire.stream);
@@ -103,11 +105,11 @@ static void who_does_not_read_is_waited_for(void **state)
     client_close(&c);
 }
 
-/* ---- answers that are far larger than their requests ---- */
+/* ---- responses that are far larger than their requests ---- */
 
-enum { OFFSETS = 200, METADATA_BYTES = 3900, ANSWER_BYTES_MAX = OFFSETS * 4000, QUESTIONS = 40 };
+enum { OFFSETS = 200, METADATA_BYTES = 3900, RESPONSE_BYTES_MAX = OFFSETS * 4000, REQUESTS = 40 };
 
-static bool commit_much(void *data)
+static bool commit_large_offsets(void *data)
 {
     static const uint8_t id[16] = {1};
     char metadata[METADATA_BYTES + 1] = "";
@@ -127,80 +129,81 @@ static bool commit_much(void *data)
     return client_call_status(data, FRAME_COMMIT_OFFSETS, &request.base) == 0;
 }
 
-struct asking {
+struct pipeline {
     struct client client;
     const struct server *server;
-    unsigned answered;
-    size_t most_unsent_bytes;
+    unsigned responses;
+    size_t peak_unsent_bytes;
 };
 
-static bool all_answered(void *data)
+static bool has_all_responses(void *data)
 {
-    struct asking *a = data;
-    if (a->server->unsent_bytes > a->most_unsent_bytes)
-        a->most_unsent_bytes = a->server->unsent_bytes;
-    for (; !queue_empty(&a->client.received); a->answered++) {
+    struct pipeline *a = data;
+    if (a->server->unsent_bytes > a->peak_unsent_bytes)
+        a->peak_unsent_bytes = a->server->unsent_bytes;
+    for (; !queue_empty(&a->client.received); a->responses++) {
         struct received *r = QUEUE_ENTRY(queue_first(&a->client.received), struct received, node);
-        Flotilla__PingResponse *answer = received_unpack(r, &flotilla__ping_response__descriptor);
-        assert_true(answer->status->error == 0 || answer->status->error == ERR_OVERLOADED);
-        flotilla__ping_response__free_unpacked(answer, NULL);
+        Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
+        assert_true(response->status->error == 0 || response->status->error == ERR_OVERLOADED);
+        flotilla__ping_response__free_unpacked(response, NULL);
         queue_remove(&r->node);
         received_free(r);
     }
-    return a->answered == QUESTIONS;
+    return a->responses == REQUESTS;
 }
 
-static void assert_answers_do_not_pile_up(struct fleet *f, uint16_t type, const ProtobufCMessage *request)
+static void assert_unsent_responses_are_limited(struct local_nodes *cluster, uint16_t type,
+                                                const ProtobufCMessage *request)
 {
-    struct asking a = {.server = &f->nodes[0]->server};
-    fleet_connect(f, 0, &a.client);
-    run_until(f->env, commit_much, &a.client, 10000);
-    for (int i = 0; i < QUESTIONS; i++)
+    struct pipeline a = {.server = &cluster->nodes[0]->server};
+    local_nodes_connect(cluster, 0, &a.client);
+    run_until(cluster->env, commit_large_offsets, &a.client, 10000);
+    for (int i = 0; i < REQUESTS; i++)
         client_send(&a.client, type, request, NULL, 0);
-    run_until(f->env, all_answered, &a, 60000);
+    run_until(cluster->env, has_all_responses, &a, 60000);
     assert_int_equal(client_call_status(&a.client, type, request), 0);
     client_close(&a.client);
-    assert_in_range(a.most_unsent_bytes, 0, f->configs[0].connection_bytes + ANSWER_BYTES_MAX);
+    assert_in_range(a.peak_unsent_bytes, 0, cluster->configs[0].connection_bytes + RESPONSE_BYTES_MAX);
 }
 
-static void fetched_offsets_do_not_pile_up(void **state)
+static void test_pipelined_fetch_offsets_stay_within_memory_limit(void **state)
 {
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     request.group = (char *)(uintptr_t) "much";
-    assert_answers_do_not_pile_up(*state, FRAME_FETCH_OFFSETS, &request.base);
+    assert_unsent_responses_are_limited(*state, FRAME_FETCH_OFFSETS, &request.base);
 }
 
-static void described_groups_do_not_pile_up(void **state)
+static void test_pipelined_describe_group_stays_within_memory_limit(void **state)
 {
     Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
     request.group = (char *)(uintptr_t) "much";
-    assert_answers_do_not_pile_up(*state, FRAME_DESCRIBE_GROUP, &request.base);
+    assert_unsent_responses_are_limited(*state, FRAME_DESCRIBE_GROUP, &request.base);
 }
 
-/* A batch is sent whole, however little was asked for. */
-static void batches_larger_than_asked_for_do_not_pile_up(void **state)
+/* A fetch returns a complete batch even if the batch exceeds max_bytes. */
+static void test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit(void **state)
 {
     struct client c;
     uint8_t id[16];
-    fleet_connect(*state, 0, &c);
+    local_nodes_connect(*state, 0, &c);
     create_topic(&c, "large", 1, 1, id);
     assert_int_equal(produce(&c, id, 0, "b", 40000, -1, NULL), 0);
     client_close(&c);
     Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
     request.topic_id = topic_id_field(id);
     request.max_bytes = 1;
-    assert_answers_do_not_pile_up(*state, FRAME_FETCH, &request.base);
+    assert_unsent_responses_are_limited(*state, FRAME_FETCH, &request.base);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_connection_too_many_is_refused),
-        cmocka_unit_test(half_frames_are_bounded),
-        cmocka_unit_test(who_does_not_read_is_waited_for),
-        cmocka_unit_test(fetched_offsets_do_not_pile_up),
-        cmocka_unit_test(described_groups_do_not_pile_up),
-        cmocka_unit_test(batches_larger_than_asked_for_do_not_pile_up),
+        cmocka_unit_test(test_connection_over_max_connections_is_rejected),
+        cmocka_unit_test(test_partial_frame_over_memory_limit_is_rejected),
+        cmocka_unit_test(test_client_that_stops_reading_is_paused_and_resumed),
+        cmocka_unit_test(test_pipelined_fetch_offsets_stay_within_memory_limit),
+        cmocka_unit_test(test_pipelined_describe_group_stays_within_memory_limit),
+        cmocka_unit_test(test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit),
     };
-    return cmocka_run_group_tests(tests, set_up, fleet_tear_down);
+    return cmocka_run_group_tests(tests, set_up, local_nodes_tear_down);
 }

@@ -1,5 +1,5 @@
-/* The HTTP port by itself: answers come from the loop, errors are plain text, and it stops with requests
- * under way. */
+/* Tests the HTTP server in isolation: responses from the event loop, invalid requests, connection and memory
+ * limits, and shutdown with open connections. */
 #include "node/frontend/http/endpoints.h"
 #include <errno.h>
 #include <netinet/in.h>
@@ -15,20 +15,20 @@
 struct fixture {
     struct env *env;
     struct http *http;
-    unsigned asked;
+    unsigned requests;
     bool stopped;
     char path[256];
-    size_t room;
+    size_t available_bytes;
 };
 
-enum { LARGE = 40 * 1024 * 1024, ROOM_OF_ALL = 64 * 1024 * 1024 };
+enum { LARGE = 40 * 1024 * 1024, TOTAL_BODY_BYTES = 64 * 1024 * 1024 };
 
-static bool answer(void *data, const char *path, struct http_answer *out)
+static bool handle_request(void *data, const char *path, struct http_answer *out)
 {
     struct fixture *f = data;
-    f->asked++;
-    f->room = out->max_body_bytes;
-    if (strcmp(path, "/long") == 0 && f->asked < 3) {
+    f->requests++;
+    f->available_bytes = out->max_body_bytes;
+    if (strcmp(path, "/long") == 0 && f->requests < 3) {
         bytes_append(&out->body, "oh, ", 4);
         return false;
     }
@@ -44,7 +44,7 @@ static void start_with_limit(struct fixture *f, unsigned connections_max)
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
-    const struct http_options options = {f->env, "127.0.0.1", 0, answer, f, connections_max};
+    const struct http_options options = {f->env, "127.0.0.1", 0, handle_request, f, connections_max};
     assert_int_equal(http_start(&options, &f->http), 0);
     assert_int_not_equal(http_port(f->http), 0);
 }
@@ -67,13 +67,13 @@ static void stop(struct fixture *f)
     env_destroy(f->env);
 }
 
-/* ---- a client: sends a text, gathers what comes until the other side closes ---- */
+/* ---- a client that sends a text and reads until the server closes the connection ---- */
 
 struct client {
     struct env_stream *stream;
     struct env_write write;
     const char *text;
-    char got[8192];
+    char input[8192];
     size_t size;
     bool ended;
 };
@@ -81,8 +81,8 @@ struct client {
 static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct client *c = data;
-    *into = (unsigned char *)c->got + c->size;
-    *size = sizeof(c->got) - c->size - 1;
+    *into = (unsigned char *)c->input + c->size;
+    *size = sizeof(c->input) - c->size - 1;
 }
 
 static void on_read(void *data, ssize_t n)
@@ -130,35 +130,35 @@ static void exchange(struct client *c, struct fixture *f, const char *text)
 
 #define CLOSE "Host: x\r\nConnection: close\r\n\r\n"
 
-static void test_answers(void **state)
+static void test_get_and_head_return_the_handler_response(void **state)
 {
     (void)state;
     struct fixture f;
     struct client c;
     start(&f);
     exchange(&c, &f, "GET /metrics?x=1 HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "HTTP/1.1 200"));
-    assert_non_null(strstr(c.got, "\r\n\r\nhello\n"));
+    assert_non_null(strstr(c.input, "HTTP/1.1 200"));
+    assert_non_null(strstr(c.input, "\r\n\r\nhello\n"));
     assert_string_equal(f.path, "/metrics");
     exchange(&c, &f, "GET /missing HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "HTTP/1.1 404"));
+    assert_non_null(strstr(c.input, "HTTP/1.1 404"));
     exchange(&c, &f, "HEAD / HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "HTTP/1.1 200"));
-    assert_null(strstr(c.got, "hello"));
-    assert_int_equal(f.asked, 3);
+    assert_non_null(strstr(c.input, "HTTP/1.1 200"));
+    assert_null(strstr(c.input, "hello"));
+    assert_int_equal(f.requests, 3);
     stop(&f);
 }
 
-static void test_wrong_requests(void **state)
+static void test_invalid_requests_do_not_reach_the_handler(void **state)
 {
     (void)state;
     struct fixture f;
     struct client c;
     start(&f);
     exchange(&c, &f, "POST /metrics HTTP/1.1\r\nContent-Length: 3\r\n" CLOSE "abc");
-    assert_non_null(strstr(c.got, "HTTP/1.1 405"));
+    assert_non_null(strstr(c.input, "HTTP/1.1 405"));
     exchange(&c, &f, "\x01\x02nonsense\r\n\r\n");
-    assert_int_equal(f.asked, 0);
+    assert_int_equal(f.requests, 0);
     stop(&f);
 }
 
@@ -183,11 +183,11 @@ static void assert_health_check_passes_after(const char *text, bool is_request)
         sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
         assert_int_equal(connect(sockets[i], (struct sockaddr *)&to, sizeof(to)), 0);
         assert_int_equal(send(sockets[i], text, strlen(text), MSG_NOSIGNAL), strlen(text));
-        while (is_request && f.asked <= i)
+        while (is_request && f.requests <= i)
             env_run_once(f.env, true);
     }
     exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "hello"));
+    assert_non_null(strstr(c.input, "hello"));
     /* This connection is among the first 128 and still open, so the check did not wait for their timeout. */
     ssize_t received;
     while ((received = recv(sockets[120], &byte, 1, MSG_DONTWAIT)) > 0)
@@ -219,56 +219,57 @@ static void test_health_check_with_unread_responses_passes(void **state)
         sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
         assert_int_equal(connect(sockets[i], (struct sockaddr *)&to, sizeof(to)), 0);
         assert_int_equal(send(sockets[i], request, strlen(request), MSG_NOSIGNAL), strlen(request));
-        while (f.asked <= i)
+        while (f.requests <= i)
             env_run_once(f.env, true);
     }
     size_t total = 0;
-    for (ssize_t n; (n = read(sockets[0], c.got, sizeof(c.got))) > 0;)
+    for (ssize_t n; (n = read(sockets[0], c.input, sizeof(c.input))) > 0;)
         total += (size_t)n;
-    assert_true(total < LARGE); /* the second connection evicted the first */
+    assert_true(total < LARGE); /* The second connection evicted the first. */
     exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "hello"));
+    assert_non_null(strstr(c.input, "hello"));
     close(sockets[0]);
     close(sockets[1]);
     stop(&f);
 }
 
-static void test_answer_in_steps(void **state)
+static void test_response_built_in_steps_is_complete(void **state)
 {
     (void)state;
     struct fixture f;
     struct client c;
     start(&f);
     exchange(&c, &f, "GET /long HTTP/1.1\r\n" CLOSE);
-    assert_non_null(strstr(c.got, "\r\n\r\noh, oh, hello\n"));
-    assert_int_equal(f.asked, 3);
+    assert_non_null(strstr(c.input, "\r\n\r\noh, oh, hello\n"));
+    assert_int_equal(f.requests, 3);
     stop(&f);
 }
 
-/* What nobody reads takes room, until its reader is gone. */
-static void test_unread_answers_leave_less_room(void **state)
+/* An unread response counts against the memory limit until its client disconnects. */
+static void test_unread_response_counts_against_memory_limit(void **state)
 {
     (void)state;
     static const char request[] = "GET /large HTTP/1.1\r\n" CLOSE;
     struct fixture f;
     struct client c;
     start(&f);
-    int lazy = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int stalled = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in to = address_of(&f);
-    assert_int_equal(connect(lazy, (struct sockaddr *)&to, sizeof(to)), 0);
-    assert_int_equal(write(lazy, request, strlen(request)), strlen(request));
-    while (f.asked == 0)
+    assert_int_equal(connect(stalled, (struct sockaddr *)&to, sizeof(to)), 0);
+    assert_int_equal(write(stalled, request, strlen(request)), strlen(request));
+    while (f.requests == 0)
         env_run_once(f.env, true);
     exchange(&c, &f, "GET / HTTP/1.1\r\n" CLOSE);
-    assert_in_range(f.room, 0, ROOM_OF_ALL - LARGE);
-    close(lazy);
-    while (f.room <= ROOM_OF_ALL)
+    assert_in_range(f.available_bytes, 0, TOTAL_BODY_BYTES - LARGE);
+    close(stalled);
+    while (f.available_bytes <= TOTAL_BODY_BYTES)
         exchange(&c, &f, "GET / HTTP/1.1\r\n" CLOSE);
     stop(&f);
 }
 
-/* Thousands of metrics are printed in steps, and given up when there is no room for them. */
-static void test_metrics_without_room(void **state)
+/* Thousands of metrics are printed in several steps. The endpoint returns 503 if no memory is available for
+ * them. */
+static void test_metrics_over_memory_limit_return_503(void **state)
 {
     (void)state;
     enum { MANY = 2000 };
@@ -279,35 +280,35 @@ static void test_metrics_without_room(void **state)
     metrics_init(&metrics);
     for (unsigned i = 0; i < MANY; i++)
         metrics_add_counter(&metrics, &metric[i], "many", "Many.", NULL, &value);
-    for (size_t room = 0; room <= SIZE_MAX / 2; room += SIZE_MAX / 2) {
-        struct http_answer answer = {.status = 200, .max_body_bytes = room};
+    for (size_t available_bytes = 0; available_bytes <= SIZE_MAX / 2; available_bytes += SIZE_MAX / 2) {
+        struct http_answer response = {.status = 200, .max_body_bytes = available_bytes};
         unsigned steps = 1;
-        while (!endpoints_answer(&endpoints, "/metrics", &answer))
+        while (!endpoints_answer(&endpoints, "/metrics", &response))
             steps++;
-        assert_int_equal(answer.status, room == 0 ? 503 : 200);
-        assert_true(room == 0 ? steps == 1 : steps > 1);
-        bytes_close(&answer.body);
+        assert_int_equal(response.status, available_bytes == 0 ? 503 : 200);
+        assert_true(available_bytes == 0 ? steps == 1 : steps > 1);
+        bytes_close(&response.body);
     }
     for (unsigned i = 0; i < MANY; i++)
         metrics_remove(&metric[i]);
     metrics_close(&metrics);
 }
 
-static void test_port_in_use(void **state)
+static void test_start_with_used_port_or_unknown_host_fails(void **state)
 {
     (void)state;
     struct fixture f;
     struct http *second;
     start(&f);
-    const struct http_options options = {f.env, "127.0.0.1", http_port(f.http), answer, &f, 128};
+    const struct http_options options = {f.env, "127.0.0.1", http_port(f.http), handle_request, &f, 128};
     assert_int_equal(http_start(&options, &second), ERR_ADDRESS_IN_USE);
-    const struct http_options nowhere = {f.env, "no.such.host.invalid", 0, answer, &f, 128};
+    const struct http_options nowhere = {f.env, "no.such.host.invalid", 0, handle_request, &f, 128};
     assert_int_equal(http_start(&nowhere, &second), ERR_UNREACHABLE);
     stop(&f);
 }
 
-/* Clients that never finish their request do not hold the end up. */
-static void test_stops_with_open_clients(void **state)
+/* Clients that are idle or never finish their request do not delay the shutdown. */
+static void test_stop_with_open_connections_closes_them(void **state)
 {
     (void)state;
     struct fixture f;
@@ -315,7 +316,7 @@ static void test_stops_with_open_clients(void **state)
     start(&f);
     client_open(&half, &f, "GET / HTTP/1.1\r\nHo");
     client_open(&idle, &f, "GET / HTTP/1.1\r\nHost: x\r\n\r\n");
-    while (f.asked == 0)
+    while (f.requests == 0)
         env_run_once(f.env, true);
     http_stop(f.http, on_stopped, &f);
     while (!f.stopped || !half.ended || !idle.ended)
@@ -328,15 +329,15 @@ static void test_stops_with_open_clients(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_wrong_requests),
+        cmocka_unit_test(test_get_and_head_return_the_handler_response),
+        cmocka_unit_test(test_invalid_requests_do_not_reach_the_handler),
         cmocka_unit_test(test_health_check_with_idle_connections_passes),
         cmocka_unit_test(test_health_check_with_unread_responses_passes),
-        cmocka_unit_test(test_answer_in_steps),
-        cmocka_unit_test(test_unread_answers_leave_less_room),
-        cmocka_unit_test(test_metrics_without_room),
-        cmocka_unit_test(test_port_in_use),
-        cmocka_unit_test(test_stops_with_open_clients),
+        cmocka_unit_test(test_response_built_in_steps_is_complete),
+        cmocka_unit_test(test_unread_response_counts_against_memory_limit),
+        cmocka_unit_test(test_metrics_over_memory_limit_return_503),
+        cmocka_unit_test(test_start_with_used_port_or_unknown_host_fails),
+        cmocka_unit_test(test_stop_with_open_connections_closes_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* What Kafka's tools are told of a cluster: nodes, partitions, directories, leaders; and every version of an
- * administrative API is spoken. */
+/* Tests the Kafka APIs that describe a cluster (nodes, partitions, log directories and leaders), including
+ * their behavior with stale cluster metadata. */
 #include "node/app/node_internal.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/error.h"
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void the_cluster_is_described(void **state)
+static void test_describe_cluster_returns_brokers_and_controller(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_cluster_request request = kafka_describe_cluster_request_default;
@@ -21,7 +21,7 @@ static void the_cluster_is_described(void **state)
         assert_int_equal(response.error_code, 0);
         assert_int_equal(response.brokers.count, 1);
         assert_int_equal(response.controller_id, 1);
-        assert_int_equal(response.brokers.items[0].port, node_kafka_port(n->fleet.nodes[0]));
+        assert_int_equal(response.brokers.items[0].port, node_kafka_port(n->cluster.nodes[0]));
     }
     request.endpoint_type = 2;
     kafka_client_call(&n->client, KAFKA_API_DESCRIBE_CLUSTER, 1, &request, &response);
@@ -46,7 +46,7 @@ describe_partitions(struct kafka_node *n, int32_t limit,
     return response;
 }
 
-static void partitions_are_described_piece_by_piece(void **state)
+static void test_describe_topic_partitions_over_limit_is_paginated(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_topic_partitions_request_cursor cursor = {kafka_string_of("b"), 1};
@@ -74,7 +74,7 @@ static void partitions_are_described_piece_by_piece(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "b"), 0);
 }
 
-static void log_directories_are_described(void **state)
+static void test_describe_log_dirs_lists_existing_partitions(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_log_dirs_request_topic topic = {kafka_string_of("dirs"), {(int32_t[]){1, 7}, 2}};
@@ -85,12 +85,12 @@ static void log_directories_are_described(void **state)
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&n->client, KAFKA_API_DESCRIBE_LOG_DIRS, 4, &request, &response);
     assert_int_equal(response.results.count, 1);
-    assert_kafka_string(response.results.items[0].log_dir, n->fleet.configs[0].data_dir);
+    assert_kafka_string(response.results.items[0].log_dir, n->cluster.configs[0].data_dir);
     assert_true(response.results.items[0].usable_bytes > 0);
     assert_int_equal(response.results.items[0].topics.count, 1);
     assert_int_equal(response.results.items[0].topics.items[0].partitions.count, 1);
     assert_int_equal(response.results.items[0].topics.items[0].partitions.items[0].partition_index, 1);
-    request.topics.count = KAFKA_NULL; /* all, the internal one too */
+    request.topics.count = KAFKA_NULL; /* Null selects all topics, including the internal one. */
     kafka_client_call(&n->client, KAFKA_API_DESCRIBE_LOG_DIRS, 1, &request, &response);
     assert_int_equal(response.results.items[0].topics.count, 2);
     assert_kafka_string(response.results.items[0].topics.items[1].name, "dirs");
@@ -98,7 +98,7 @@ static void log_directories_are_described(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "dirs"), 0);
 }
 
-static void who_leads_where_he_should_is_not_elected(void **state)
+static void test_elect_leaders_with_preferred_leader_reports_election_not_needed(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_elect_leaders_request_topic topic = {kafka_string_of("elect"), {(int32_t[]){0, 9}, 2}};
@@ -116,15 +116,16 @@ static void who_leads_where_he_should_is_not_elected(void **state)
         assert_int_equal(t->partition_result.items[1].error_code, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     }
     request.election_type = 0;
-    request.topic_partitions.count = KAFKA_NULL; /* all of which nothing is to be said */
+    /* Null selects all partitions and omits those that need no election. */
+    request.topic_partitions.count = KAFKA_NULL;
     kafka_client_call(&n->client, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
     for (int32_t i = 0; i < response.replica_election_results.count; i++)
         assert_int_equal(response.replica_election_results.items[i].partition_result.count, 0);
     assert_int_equal(kafka_client_delete_topic(&n->client, "elect"), 0);
 }
 
-/* Empty requests, as the golden files have them, are answered at every version. */
-static void every_version_is_answered(void **state)
+/* Every supported version of each administrative API responds to an empty request. */
+static void test_admin_apis_respond_at_every_version(void **state)
 {
     struct kafka_node *n = *state;
     static const int16_t keys[] = {
@@ -143,65 +144,65 @@ static void every_version_is_answered(void **state)
         }
 }
 
-/* ---- tables that may be behind ---- */
+/* ---- stale cluster metadata ---- */
 
 enum { SEED = 42, WAIT_MS = 20000 };
 
-static void connect_to_first(struct fleet *fleet, struct kafka_client *c)
+static void connect_to_first(struct local_nodes *cluster, struct kafka_client *c)
 {
-    kafka_client_open(c, fleet->env, node_kafka_port(fleet->nodes[0]));
+    kafka_client_open(c, cluster->env, node_kafka_port(cluster->nodes[0]));
 }
 
 static void open_with_a_topic(struct kafka_node *n, unsigned nodes)
 {
-    fleet_open_simulated(&n->fleet, SEED, nodes, NULL);
-    connect_to_first(&n->fleet, &n->client);
-    kafka_client_need_topic(&n->client, "known");
+    local_nodes_open_simulated(&n->cluster, SEED, nodes, NULL);
+    connect_to_first(&n->cluster, &n->client);
+    kafka_client_ensure_topic(&n->client, "known");
 }
 
-static void fail_first_metadata_replica(struct fleet *fleet)
+static void fail_first_metadata_replica(struct local_nodes *cluster)
 {
-    raft_group_fail(consensus_group(fleet->nodes[0]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
-    sim_run_for(fleet->sim, 1000000);
+    raft_group_fail(consensus_group(cluster->nodes[0]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    sim_run_for(cluster->sim, 1000000);
 }
 
-static bool has_answer_or_ended(void *data)
+static bool has_response_or_ended(void *data)
 {
     struct kafka_client *c = data;
     return c->input.size > 0 || c->wire.ended;
 }
 
-static bool is_answered(struct fleet *fleet, int16_t key, const void *request)
+static bool gets_response(struct local_nodes *cluster, int16_t key, const void *request)
 {
     struct kafka_client c;
-    connect_to_first(fleet, &c);
+    connect_to_first(cluster, &c);
     kafka_client_send(&c, key, newest_version(key), request);
-    wire_wait(&c.wire, has_answer_or_ended, &c);
-    bool answered = c.input.size > 0;
+    wire_wait(&c.wire, has_response_or_ended, &c);
+    bool responded = c.input.size > 0;
     kafka_client_close(&c);
-    return answered;
+    return responded;
 }
 
-static void assert_all_topics_are_told(struct fleet *fleet, bool told)
+static void assert_lists_all_topics(struct local_nodes *cluster, bool expected)
 {
     struct kafka_metadata_request metadata = kafka_metadata_request_default;
     struct kafka_describe_topic_partitions_request describe = kafka_describe_topic_partitions_request_default;
 
     metadata.topics.count = KAFKA_NULL;
-    assert_int_equal(is_answered(fleet, KAFKA_API_METADATA, &metadata), told);
-    assert_int_equal(is_answered(fleet, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, &describe), told);
+    assert_int_equal(gets_response(cluster, KAFKA_API_METADATA, &metadata), expected);
+    assert_int_equal(gets_response(cluster, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, &describe), expected);
 }
 
-static void a_node_that_hears_of_no_new_topics_does_not_list_all(void **state)
+static void test_listing_all_topics_with_failed_metadata_replica_closes_connection(void **state)
 {
     (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 3);
-    fail_first_metadata_replica(&n.fleet);
-    assert_all_topics_are_told(&n.fleet, false);
-    kafka_client_need_topic(&n.client, "known");
+    fail_first_metadata_replica(&n.cluster);
+    assert_lists_all_topics(&n.cluster, false);
+    kafka_client_ensure_topic(&n.client, "known");
     kafka_client_close(&n.client);
-    fleet_close(&n.fleet);
+    local_nodes_close(&n.cluster);
 }
 
 static bool has_no_controller(void *data)
@@ -209,20 +210,21 @@ static bool has_no_controller(void *data)
     return cluster_controller(data) == 0;
 }
 
-static void all_topics_are_listed_without_a_controller(void **state)
+static void test_listing_all_topics_without_controller_succeeds(void **state)
 {
     (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 3);
-    fleet_stop_node(&n.fleet, 1, false);
-    fleet_stop_node(&n.fleet, 2, false);
-    run_until(n.fleet.env, has_no_controller, n.fleet.nodes[0]->cluster, WAIT_MS);
-    assert_all_topics_are_told(&n.fleet, true);
+    local_nodes_stop_node(&n.cluster, 1, false);
+    local_nodes_stop_node(&n.cluster, 2, false);
+    run_until(n.cluster.env, has_no_controller, n.cluster.nodes[0]->cluster, WAIT_MS);
+    assert_lists_all_topics(&n.cluster, true);
     kafka_client_close(&n.client);
-    fleet_close(&n.fleet);
+    local_nodes_close(&n.cluster);
 }
 
-/* The topic may have grown without this node. LEADER_NOT_AVAILABLE would be fatal to Java's consumer. */
+/* The topic may have gained partitions that this node has not seen. LEADER_NOT_AVAILABLE would be fatal to
+ * the Java consumer. */
 static void test_fetch_of_unknown_partition_without_controller_is_retriable(void **state)
 {
     (void)state;
@@ -232,9 +234,9 @@ static void test_fetch_of_unknown_partition_without_controller_is_retriable(void
     struct kafka_fetch_request request = kafka_fetch_request_default;
     struct kafka_fetch_response response;
     open_with_a_topic(&n, 3);
-    fleet_stop_node(&n.fleet, 1, false);
-    fleet_stop_node(&n.fleet, 2, false);
-    run_until(n.fleet.env, has_no_controller, n.fleet.nodes[0]->cluster, WAIT_MS);
+    local_nodes_stop_node(&n.cluster, 1, false);
+    local_nodes_stop_node(&n.cluster, 2, false);
+    run_until(n.cluster.env, has_no_controller, n.cluster.nodes[0]->cluster, WAIT_MS);
     partition.partition = 100;
     topic.topic = kafka_string_of("known");
     SET_ITEMS(topic.partitions, &partition, 1);
@@ -243,18 +245,18 @@ static void test_fetch_of_unknown_partition_without_controller_is_retriable(void
     assert_int_equal(response.responses.items[0].partitions.items[0].error_code,
                      KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     kafka_client_close(&n.client);
-    fleet_close(&n.fleet);
+    local_nodes_close(&n.cluster);
 }
 
-static void the_only_node_misses_no_topic(void **state)
+static void test_listing_all_topics_on_single_node_with_failed_metadata_replica_succeeds(void **state)
 {
     (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 1);
-    fail_first_metadata_replica(&n.fleet);
-    assert_all_topics_are_told(&n.fleet, true);
+    fail_first_metadata_replica(&n.cluster);
+    assert_lists_all_topics(&n.cluster, true);
     kafka_client_close(&n.client);
-    fleet_close(&n.fleet);
+    local_nodes_close(&n.cluster);
 }
 
 static bool try_commit(void *data)
@@ -284,7 +286,7 @@ static int64_t committed_offset(struct kafka_client *c)
     return response.topics.items[0].partitions.items[0].committed_offset;
 }
 
-static void no_offset_is_deleted_while_a_topic_may_yet_come(void **state)
+static void test_offset_delete_of_unknown_topic_with_stale_metadata_deletes_nothing(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -297,7 +299,7 @@ static void no_offset_is_deleted_while_a_topic_may_yet_come(void **state)
     request.group_id = kafka_string_of("g");
     SET_ITEMS(request.topics, topics, 2);
     open_with_a_topic(&n, 1);
-    run_until(n.fleet.env, try_commit, &n.client, WAIT_MS);
+    run_until(n.cluster.env, try_commit, &n.client, WAIT_MS);
     kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_NONE);
     assert_int_equal(response.topics.items[1].partitions.items[0].error_code,
@@ -305,7 +307,7 @@ static void no_offset_is_deleted_while_a_topic_may_yet_come(void **state)
     assert_int_equal(committed_offset(&n.client), -1);
 
     assert_true(try_commit(&n.client));
-    fail_first_metadata_replica(&n.fleet);
+    fail_first_metadata_replica(&n.cluster);
     kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
     assert_int_equal(committed_offset(&n.client), 7);
@@ -314,22 +316,22 @@ static void no_offset_is_deleted_while_a_topic_may_yet_come(void **state)
     kafka_client_call(&n.client, KAFKA_API_OFFSET_DELETE, 0, &request, &response);
     assert_int_equal(committed_offset(&n.client), -1);
     kafka_client_close(&n.client);
-    fleet_close(&n.fleet);
+    local_nodes_close(&n.cluster);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_cluster_is_described),
-        cmocka_unit_test(partitions_are_described_piece_by_piece),
-        cmocka_unit_test(log_directories_are_described),
-        cmocka_unit_test(who_leads_where_he_should_is_not_elected),
-        cmocka_unit_test(every_version_is_answered),
-        cmocka_unit_test(a_node_that_hears_of_no_new_topics_does_not_list_all),
-        cmocka_unit_test(all_topics_are_listed_without_a_controller),
+        cmocka_unit_test(test_describe_cluster_returns_brokers_and_controller),
+        cmocka_unit_test(test_describe_topic_partitions_over_limit_is_paginated),
+        cmocka_unit_test(test_describe_log_dirs_lists_existing_partitions),
+        cmocka_unit_test(test_elect_leaders_with_preferred_leader_reports_election_not_needed),
+        cmocka_unit_test(test_admin_apis_respond_at_every_version),
+        cmocka_unit_test(test_listing_all_topics_with_failed_metadata_replica_closes_connection),
+        cmocka_unit_test(test_listing_all_topics_without_controller_succeeds),
         cmocka_unit_test(test_fetch_of_unknown_partition_without_controller_is_retriable),
-        cmocka_unit_test(the_only_node_misses_no_topic),
-        cmocka_unit_test(no_offset_is_deleted_while_a_topic_may_yet_come),
+        cmocka_unit_test(test_listing_all_topics_on_single_node_with_failed_metadata_replica_succeeds),
+        cmocka_unit_test(test_offset_delete_of_unknown_topic_with_stale_metadata_deletes_nothing),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,4 +1,4 @@
-/* The Kafka door itself: versions, and what is no request. */
+/* Tests Kafka connections: version negotiation and malformed input. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-static void a_newer_client_learns_our_versions(void **state)
+static void test_api_versions_with_unsupported_version_lists_supported_versions(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -23,39 +23,42 @@ static void a_newer_client_learns_our_versions(void **state)
     assert_int_equal(response.error_code, KAFKA_ERR_INVALID_REQUEST);
 }
 
-static void close_after(const struct kafka_node *n, const void *bytes, size_t size)
+static void assert_closed_after(const struct kafka_node *n, const void *bytes, size_t size)
 {
     struct kafka_client other;
-    kafka_client_open(&other, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
+    kafka_client_open(&other, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
     kafka_client_send_bytes(&other, bytes, size);
     kafka_client_wait_end(&other);
     kafka_client_close(&other);
 }
 
-static void what_is_no_request_closes_the_connection(void **state)
+static void test_malformed_request_closes_only_its_connection(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
-    close_after(n, "GET / HTTP/1.1\r\n\r\n", 18);
-    close_after(n, "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 11);
-    close_after(n, "\x7f\xff\xff\xff\x00\x00\x00\x00\x00\x00\x00\x00", 12); /* over 100 MiB */
-    close_after(n, "\x00\x00\x00\x02\x00\x00", 6);                          /* no room for a header */
-    close_after(n, "\x00\x00\x00\x0a\x00\x04\x00\x00\x00\x00\x00\x01\xff\xff",
-                14); /* LeaderAndIsr: never spoken */
-    close_after(n, "\x00\x00\x00\x0a\x00\x03\x00\x63\x00\x00\x00\x01\xff\xff", 14); /* Metadata 99 */
-    close_after(n, "\x00\x00\x00\x0e\x00\x03\x00\x01\x00\x00\x00\x01\xff\xff\x7f\xff\xff\xff",
-                18); /* endless array */
+    assert_closed_after(n, "GET / HTTP/1.1\r\n\r\n", 18);
+    assert_closed_after(n, "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 11);
+    /* The length exceeds 100 MiB. */
+    assert_closed_after(n, "\x7f\xff\xff\xff\x00\x00\x00\x00\x00\x00\x00\x00", 12);
+    assert_closed_after(n, "\x00\x00\x00\x02\x00\x00", 6); /* The frame is too short for a header. */
+    assert_closed_after(n, "\x00\x00\x00\x0a\x00\x04\x00\x00\x00\x00\x00\x01\xff\xff",
+                        14); /* LeaderAndIsr is not supported. */
+    /* Metadata has no version 99. */
+    assert_closed_after(n, "\x00\x00\x00\x0a\x00\x03\x00\x63\x00\x00\x00\x01\xff\xff", 14);
+    assert_closed_after(n, "\x00\x00\x00\x0e\x00\x03\x00\x01\x00\x00\x00\x01\xff\xff\x7f\xff\xff\xff",
+                        18); /* An array claims INT32_MAX elements. */
     struct kafka_api_versions_request request = kafka_api_versions_request_default;
     struct kafka_api_versions_response response;
-    kafka_client_call(c, KAFKA_API_API_VERSIONS, 0, &request, &response); /* the others are served */
+    /* The node still serves other connections. */
+    kafka_client_call(c, KAFKA_API_API_VERSIONS, 0, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_NONE);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_newer_client_learns_our_versions),
-        cmocka_unit_test(what_is_no_request_closes_the_connection),
+        cmocka_unit_test(test_api_versions_with_unsupported_version_lists_supported_versions),
+        cmocka_unit_test(test_malformed_request_closes_only_its_connection),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

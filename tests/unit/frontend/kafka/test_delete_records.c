@@ -1,4 +1,4 @@
-/* Records that a Kafka client has deleted are gone for everybody, and after a restart. */
+/* Tests that DeleteRecords advances the log start offset, and that the new offset survives a restart. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
@@ -57,7 +57,7 @@ static int16_t fetch_error(struct kafka_node *n, const char *name, int64_t offse
     return response.responses.items[0].partitions.items[0].error_code;
 }
 
-static void deleted_records_stay_deleted(void **state)
+static void test_delete_records_advances_log_start_offset_durably(void **state)
 {
     struct kafka_node *n = *state;
     const char *name = "shortened";
@@ -65,15 +65,15 @@ static void deleted_records_stay_deleted(void **state)
     kafka_client_create_topic(&n->client, name, 1, 1);
     for (int i = 0; i < 3; i++)
         kafka_node_produce(n, name, RECORDS);
-    struct deleted d = delete_records(n, 0, name, 0, 7); /* within a batch */
+    struct deleted d = delete_records(n, 0, name, 0, 7); /* Offset 7 is inside a batch. */
     assert_int_equal(d.error, 0);
     assert_int_equal(d.low_watermark, 7);
     assert_int_equal(list_offset(n, name, -2), 7);
-    assert_int_equal(list_offset(n, name, 0), 7); /* by time */
+    assert_int_equal(list_offset(n, name, 0), 7); /* This is a lookup by timestamp. */
     assert_int_equal(list_offset(n, name, -1), 3 * RECORDS);
     assert_int_equal(fetch_error(n, name, 6), KAFKA_ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(fetch_error(n, name, 7), 0);
-    d = delete_records(n, 2, name, 0, 3); /* never back */
+    d = delete_records(n, 2, name, 0, 3); /* The log start offset never decreases. */
     assert_int_equal(d.error, 0);
     assert_int_equal(d.low_watermark, 7);
     assert_int_equal(delete_records(n, 2, name, 0, 3 * RECORDS + 1).error, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
@@ -86,7 +86,7 @@ static void deleted_records_stay_deleted(void **state)
     kafka_node_produce(n, name, RECORDS);
     assert_int_equal(list_offset(n, name, -2), 7);
     assert_int_equal(fetch_error(n, name, 6), KAFKA_ERR_OFFSET_OUT_OF_RANGE);
-    d = delete_records(n, 1, name, 0, -1); /* all there is */
+    d = delete_records(n, 1, name, 0, -1); /* Offset -1 deletes all records. */
     assert_int_equal(d.low_watermark, 4 * RECORDS);
     assert_int_equal(list_offset(n, name, -2), 4 * RECORDS);
     assert_int_equal(kafka_node_produce(n, name, RECORDS), 4 * RECORDS);
@@ -96,7 +96,7 @@ static void deleted_records_stay_deleted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(deleted_records_stay_deleted),
+        cmocka_unit_test(test_delete_records_advances_log_start_offset_durably),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

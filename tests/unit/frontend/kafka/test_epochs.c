@@ -1,4 +1,4 @@
-/* Where each leader's records end: Kafka clients ask before they go on behind another leader. */
+/* Tests OffsetForLeaderEpoch, which Kafka clients use to detect log truncation after a leader change. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
@@ -19,7 +19,7 @@ static struct epoch_end end_of_epoch(struct kafka_node *n, int16_t version, int3
                                      int32_t current, int32_t epoch)
 {
     struct kafka_offset_for_leader_epoch_request_partition p = {partition, current, epoch};
-    struct kafka_offset_for_leader_epoch_request_topic topic = {kafka_string_of("reigns"), {&p, 1}};
+    struct kafka_offset_for_leader_epoch_request_topic topic = {kafka_string_of("epochs"), {&p, 1}};
     struct kafka_offset_for_leader_epoch_request request = kafka_offset_for_leader_epoch_request_default;
     struct kafka_offset_for_leader_epoch_response response;
 
@@ -32,7 +32,7 @@ static struct epoch_end end_of_epoch(struct kafka_node *n, int16_t version, int3
 
 static int32_t current_epoch(struct kafka_node *n)
 {
-    struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of("reigns")};
+    struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of("epochs")};
     struct kafka_metadata_request request = kafka_metadata_request_default;
     struct kafka_metadata_response response;
 
@@ -41,18 +41,18 @@ static int32_t current_epoch(struct kafka_node *n)
     return response.topics.items[0].partitions.items[0].leader_epoch;
 }
 
-/* Each start of the node begins one. */
-static void the_end_of_each_epoch_is_known(void **state)
+/* Each start of the node begins a new leader epoch. */
+static void test_offset_for_leader_epoch_returns_end_of_each_epoch(void **state)
 {
     struct kafka_node *n = *state;
     int32_t epochs[3];
     struct epoch_end end;
 
-    kafka_client_create_topic(&n->client, "reigns", 1, 1);
+    kafka_client_create_topic(&n->client, "epochs", 1, 1);
     for (int i = 0; i < 3; i++) {
         if (i > 0)
             kafka_node_restart(n);
-        assert_int_equal(kafka_node_produce(n, "reigns", RECORDS), i * RECORDS);
+        assert_int_equal(kafka_node_produce(n, "epochs", RECORDS), i * RECORDS);
         epochs[i] = current_epoch(n);
         assert_true(i == 0 || epochs[i] > epochs[i - 1]);
     }
@@ -62,10 +62,10 @@ static void the_end_of_each_epoch_is_known(void **state)
         assert_int_equal(end.epoch, epochs[i]);
         assert_int_equal(end.offset, (i + 1) * RECORDS);
     }
-    end = end_of_epoch(n, 4, 0, epochs[2], 0); /* before all there is */
+    end = end_of_epoch(n, 4, 0, epochs[2], 0); /* Epoch 0 precedes all records. */
     assert_int_equal(end.epoch, 0);
     assert_int_equal(end.offset, 0);
-    end = end_of_epoch(n, 4, 0, -1, epochs[2] + 1); /* not yet */
+    end = end_of_epoch(n, 4, 0, -1, epochs[2] + 1); /* This epoch has not begun yet. */
     assert_int_equal(end.epoch, -1);
     assert_int_equal(end.offset, -1);
     assert_int_equal(end_of_epoch(n, 4, 0, epochs[2] - 1, 0).error, KAFKA_ERR_FENCED_LEADER_EPOCH);
@@ -73,18 +73,19 @@ static void the_end_of_each_epoch_is_known(void **state)
     assert_int_equal(end_of_epoch(n, 4, 8, -1, 0).error, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-/* Of an empty partition the end is known at once: one after the other, and not one within the other. */
-static void epochs_of_many_empty_partitions_need_little_stack(void **state)
+/* The lookup completes synchronously for an empty partition. The handler must iterate over such partitions,
+ * because recursion would overflow the stack. */
+static void test_offset_for_leader_epoch_of_many_empty_partitions_does_not_overflow_stack(void **state)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 30000, STACK_BYTES = 512 * 1024 };
     static struct kafka_offset_for_leader_epoch_request_partition partitions[TIMES];
-    struct kafka_offset_for_leader_epoch_request_topic topic = {kafka_string_of("silent"), {0}};
+    struct kafka_offset_for_leader_epoch_request_topic topic = {kafka_string_of("empty"), {0}};
     struct kafka_offset_for_leader_epoch_request request = kafka_offset_for_leader_epoch_request_default;
     struct kafka_offset_for_leader_epoch_response response;
     struct rlimit before, small;
 
-    kafka_client_create_topic(&n->client, "silent", 1, 1);
+    kafka_client_create_topic(&n->client, "empty", 1, 1);
     assert_int_equal(getrlimit(RLIMIT_STACK, &before), 0);
     small = (struct rlimit){STACK_BYTES, before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_STACK, &small), 0);
@@ -102,8 +103,8 @@ static void epochs_of_many_empty_partitions_need_little_stack(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_end_of_each_epoch_is_known),
-        cmocka_unit_test(epochs_of_many_empty_partitions_need_little_stack),
+        cmocka_unit_test(test_offset_for_leader_epoch_returns_end_of_each_epoch),
+        cmocka_unit_test(test_offset_for_leader_epoch_of_many_empty_partitions_does_not_overflow_stack),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,4 +1,4 @@
-/* What clients are told of leaders whose node dies, at the moment when it does. */
+/* Tests the responses that Kafka clients get immediately after a leader or a group coordinator fails. */
 #include "proto/kafka/errors.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/kafka_client.h"
@@ -8,12 +8,12 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, ROLL_CALL_MS = 50, AT_ONCE_MS = 5, COMMITTED = 42 };
+enum { NODES = 3, LIVENESS_PROBE_MS = 50, UNDELAYED_MS = 5, COMMITTED = 42 };
 
 static const char topic_name[] = "moving";
-static struct fleet fleet;
+static struct local_nodes cluster;
 
-static void ask(struct kafka_client *c, struct kafka_metadata_response *response)
+static void request_metadata(struct kafka_client *c, struct kafka_metadata_response *response)
 {
     struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of(topic_name)};
     struct kafka_metadata_request request = kafka_metadata_request_default;
@@ -21,16 +21,16 @@ static void ask(struct kafka_client *c, struct kafka_metadata_response *response
     kafka_client_call(c, KAFKA_API_METADATA, 12, &request, response);
 }
 
-static uint32_t ask_leader(struct kafka_client *c)
+static uint32_t query_leader(struct kafka_client *c)
 {
     struct kafka_metadata_response response;
-    ask(c, &response);
+    request_metadata(c, &response);
     const struct kafka_metadata_response_partition *p = &response.topics.items[0].partitions.items[0];
     assert_int_equal(p->error_code, 0);
     return (uint32_t)p->leader_id;
 }
 
-static uint32_t ask_coordinator(struct kafka_client *c)
+static uint32_t query_coordinator(struct kafka_client *c)
 {
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
     struct kafka_find_coordinator_response response;
@@ -43,79 +43,80 @@ static uint32_t ask_coordinator(struct kafka_client *c)
 static int32_t count_nodes(struct kafka_client *c)
 {
     struct kafka_metadata_response response;
-    ask(c, &response);
+    request_metadata(c, &response);
     return response.brokers.count;
 }
 
 static void open_node(struct kafka_client *c, uint32_t node)
 {
-    kafka_client_open(c, fleet_env(&fleet, node - 1), node_kafka_port(fleet.nodes[node - 1]));
+    kafka_client_open(c, local_nodes_env(&cluster, node - 1), node_kafka_port(cluster.nodes[node - 1]));
 }
 
-/* A client that is connected to another node than the one that `who` names, which is given. */
-static uint32_t begin_beside(struct kafka_client *c, uint64_t seed, uint32_t (*who)(struct kafka_client *c))
+/* Starts the cluster and returns the node id that `find_node` reports. Connects `c` to a different node. */
+static uint32_t start_with_client_elsewhere(struct kafka_client *c, uint64_t seed,
+                                            uint32_t (*find_node)(struct kafka_client *c))
 {
     struct kafka_client first;
     print_message("seed %llu\n", (unsigned long long)seed);
-    fleet_open_simulated(&fleet, seed, NODES, NULL);
+    local_nodes_open_simulated(&cluster, seed, NODES, NULL);
     open_node(&first, 1);
     kafka_client_create_topic(&first, topic_name, 1, NODES);
-    uint32_t node = who(&first);
+    uint32_t node = find_node(&first);
     kafka_client_close(&first);
     open_node(c, node % NODES + 1);
-    assert_int_equal(who(c), node);
+    assert_int_equal(find_node(c), node);
     return node;
 }
 
-static uint32_t begin(struct kafka_client *c, uint64_t seed)
+static uint32_t start(struct kafka_client *c, uint64_t seed)
 {
-    return begin_beside(c, seed, ask_leader);
+    return start_with_client_elsewhere(c, seed, query_leader);
 }
 
-static void end(struct kafka_client *c)
+static void stop(struct kafka_client *c)
 {
     kafka_client_close(c);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
-/* The client may hear of a death before the node that it asks. Sent back to the dead leader, it would lose a
- * second. */
-static void nobody_is_sent_to_a_leader_that_has_just_died(void **state)
+/* The client may detect the failure before the node that it queries does. A redirect to the dead leader would
+ * cost the client a second. */
+static void test_metadata_after_leader_crash_does_not_return_dead_leader(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
-        uint32_t dead = begin(&c, seed);
-        fleet_kill_node(&fleet, dead - 1);
-        assert_int_not_equal(ask_leader(&c), dead);
-        end(&c);
+        uint32_t dead = start(&c, seed);
+        local_nodes_kill_node(&cluster, dead - 1);
+        assert_int_not_equal(query_leader(&c), dead);
+        stop(&c);
     }
 }
 
-/* What clients do with one that is not named any more is theirs; it should not be while they look for
- * leaders. */
-static void a_lost_node_is_named_for_a_while(void **state)
+/* Clients differ in how they handle a broker that disappears from the metadata, so a dead node stays listed
+ * while clients search for the new leaders. */
+static void test_dead_broker_stays_in_metadata_for_a_grace_period(void **state)
 {
     (void)state;
     struct kafka_client c;
-    uint32_t dead = begin(&c, 1);
-    fleet_kill_node(&fleet, dead - 1);
+    uint32_t dead = start(&c, 1);
+    local_nodes_kill_node(&cluster, dead - 1);
     assert_int_equal(count_nodes(&c), NODES);
-    sim_run_for(fleet.sim, (uint64_t)60 * 1000000000);
+    sim_run_for(cluster.sim, (uint64_t)60 * 1000000000);
     assert_int_equal(count_nodes(&c), NODES - 1);
-    end(&c);
+    stop(&c);
 }
 
-/* A coordinator is a leader like any other. */
-static void nobody_is_sent_to_a_coordinator_that_has_just_died(void **state)
+/* A group coordinator is a partition leader, so FindCoordinator must not return a dead node either. */
+static void test_find_coordinator_after_crash_does_not_return_dead_node(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
-        uint32_t dead = begin_beside(&c, seed, ask_coordinator);
-        fleet_kill_node(&fleet, dead - 1);
-        assert_int_not_equal(ask_coordinator(&c), dead);
-        end(&c);
+        uint32_t dead = start_with_client_elsewhere(&c, seed, query_coordinator);
+        local_nodes_kill_node(&cluster, dead - 1);
+        assert_int_not_equal(query_coordinator(&c), dead);
+        stop(&c);
     }
 }
 
@@ -128,21 +129,21 @@ static void test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready(void **s
         struct kafka_client c, member;
         struct kafka_heartbeat_request request = kafka_heartbeat_request_default;
         struct kafka_heartbeat_response response;
-        uint32_t dead = begin_beside(&c, seed, ask_coordinator);
+        uint32_t dead = start_with_client_elsewhere(&c, seed, query_coordinator);
         kafka_client_close(&c);
         open_node(&c, (dead + (uint32_t)seed % 2) % NODES +
-                          1); /* the loser of the election names the winner first */
-        sim_run_for(fleet.sim, 1000000000);
+                          1); /* The loser of the election is the first node to report the winner. */
+        sim_run_for(cluster.sim, 1000000000);
         for (unsigned i = 0; i < NODES; i++)
-            sim_disk_latency(fleet.hosts[i], SYNC_NS, SYNC_NS);
-        fleet_kill_node(&fleet, dead - 1);
-        open_node(&member, ask_coordinator(&c));
+            sim_disk_latency(cluster.hosts[i], SYNC_NS, SYNC_NS);
+        local_nodes_kill_node(&cluster, dead - 1);
+        open_node(&member, query_coordinator(&c));
         request.group_id = kafka_string_of("members");
         request.member_id = kafka_string_of("unknown");
         kafka_client_call(&member, KAFKA_API_HEARTBEAT, 3, &request, &response);
         assert_int_equal(response.error_code, KAFKA_ERR_UNKNOWN_MEMBER_ID);
         kafka_client_close(&member);
-        end(&c);
+        stop(&c);
     }
 }
 
@@ -167,17 +168,17 @@ static void test_commit_to_new_coordinator_waits_until_it_is_ready(void **state)
     enum { SYNC_NS = 20 * 1000000 };
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct kafka_client c, member;
-        uint32_t dead = begin_beside(&c, seed, ask_coordinator);
+        uint32_t dead = start_with_client_elsewhere(&c, seed, query_coordinator);
         kafka_client_close(&c);
         open_node(&c, (dead + (uint32_t)seed % 2) % NODES + 1);
-        sim_run_for(fleet.sim, 1000000000);
+        sim_run_for(cluster.sim, 1000000000);
         for (unsigned i = 0; i < NODES; i++)
-            sim_disk_latency(fleet.hosts[i], SYNC_NS, SYNC_NS);
-        fleet_kill_node(&fleet, dead - 1);
-        open_node(&member, ask_coordinator(&c));
+            sim_disk_latency(cluster.hosts[i], SYNC_NS, SYNC_NS);
+        local_nodes_kill_node(&cluster, dead - 1);
+        open_node(&member, query_coordinator(&c));
         assert_int_equal(commit_offset(&member, topic_name), KAFKA_ERR_NONE);
         kafka_client_close(&member);
-        end(&c);
+        stop(&c);
     }
 }
 
@@ -191,25 +192,25 @@ static int16_t describe_group(struct kafka_client *c)
     return response.groups.items[0].error_code;
 }
 
-/* The coordinator does not know yet that it is cut off, and its successor may already have changed the group.
- */
+/* The coordinator has not detected its isolation yet, and its successor may already have changed the
+ * group. */
 static void test_describe_groups_on_isolated_coordinator_fails(void **state)
 {
     (void)state;
     struct kafka_client c;
-    uint32_t coordinator = begin_beside(&c, 1, ask_coordinator);
+    uint32_t coordinator = start_with_client_elsewhere(&c, 1, query_coordinator);
     kafka_client_close(&c);
     open_node(&c, coordinator);
     assert_int_equal(describe_group(&c), KAFKA_ERR_NONE);
     for (unsigned i = 0; i < NODES; i++)
         if (i != coordinator - 1)
-            sim_link_cut(fleet.hosts[i], fleet.hosts[coordinator - 1]);
+            sim_link_cut(cluster.hosts[i], cluster.hosts[coordinator - 1]);
     assert_int_equal(describe_group(&c), KAFKA_ERR_NOT_COORDINATOR);
-    end(&c);
+    stop(&c);
 }
 
-/* The error, or 0 and the right offset. */
-static int16_t ask_offset(struct kafka_client *c, const char *name)
+/* Sends OffsetFetch and returns the error code. On success, checks that the offset is COMMITTED. */
+static int16_t fetch_offset(struct kafka_client *c, const char *name)
 {
     int32_t index = 0;
     struct kafka_offset_fetch_request_topic topic = {kafka_string_of(name), {&index, 1}};
@@ -223,61 +224,62 @@ static int16_t ask_offset(struct kafka_client *c, const char *name)
     return response.error_code;
 }
 
-/* Its own metadata has stopped with its disk's failure: of later topics it knows the committed offsets, not
- * the names. "Nothing is committed" would send their readers to an end of the topic. */
-static void a_coordinator_that_does_not_know_a_topic_says_so(void **state)
+/* A disk failure stops the coordinator's metadata replica, so the coordinator has the committed offsets of a
+ * newer topic but not its name. Reporting "no committed offset" would make consumers reset to the start or
+ * the end of the topic. */
+static void test_offset_fetch_with_stale_metadata_returns_retriable_error(void **state)
 {
     (void)state;
-    unsigned unsure = 0;
+    unsigned retriable_errors = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
-        uint32_t first = begin_beside(&c, seed, ask_coordinator), second = first % NODES + 1;
+        uint32_t first = start_with_client_elsewhere(&c, seed, query_coordinator), second = first % NODES + 1;
         kafka_client_close(&c);
         open_node(&c, first);
-        sim_disk_fail_syncs(fleet.hosts[second - 1], 1000000);
+        sim_disk_fail_syncs(cluster.hosts[second - 1], 1000000);
         kafka_client_create_topic(&c, "late", 1, NODES);
-        sim_disk_fail_syncs(fleet.hosts[second - 1], 0);
+        sim_disk_fail_syncs(cluster.hosts[second - 1], 0);
         assert_int_equal(commit_offset(&c, "late"), 0);
         kafka_client_close(&c);
-        fleet_kill_node(&fleet, first - 1);
+        local_nodes_kill_node(&cluster, first - 1);
         open_node(&c, second);
         for (unsigned i = 0; i < 100; i++) {
-            unsure += ask_offset(&c, "late") == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+            retriable_errors += fetch_offset(&c, "late") == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
             assert_int_not_equal(commit_offset(&c, "late"), KAFKA_ERR_LEADER_NOT_AVAILABLE);
-            sim_run_for(fleet.sim, 10000000);
+            sim_run_for(cluster.sim, 10000000);
         }
-        end(&c);
+        stop(&c);
     }
-    assert_true(unsure > 0);
+    assert_true(retriable_errors > 0);
 }
 
-static void a_silent_node_is_not_waited_for_long(void **state)
+static void test_metadata_with_frozen_leader_responds_within_probe_timeout(void **state)
 {
     (void)state;
     struct kafka_client c;
-    uint32_t silent = begin(&c, 1);
+    uint32_t frozen = start(&c, 1);
     uint64_t start_ns = env_clock_ns(c.wire.env);
-    ask_leader(&c);
-    assert_in_range(env_clock_ns(c.wire.env) - start_ns, 0, AT_ONCE_MS * 1000000);
-    sim_host_freeze(fleet.hosts[silent - 1]);
+    query_leader(&c);
+    assert_in_range(env_clock_ns(c.wire.env) - start_ns, 0, UNDELAYED_MS * 1000000);
+    sim_host_freeze(cluster.hosts[frozen - 1]);
     start_ns = env_clock_ns(c.wire.env);
-    ask_leader(&c);
-    assert_in_range(env_clock_ns(c.wire.env) - start_ns, 0, (ROLL_CALL_MS + AT_ONCE_MS) * 1000000);
-    sim_host_thaw(fleet.hosts[silent - 1]);
-    end(&c);
+    query_leader(&c);
+    assert_in_range(env_clock_ns(c.wire.env) - start_ns, 0, (LIVENESS_PROBE_MS + UNDELAYED_MS) * 1000000);
+    sim_host_thaw(cluster.hosts[frozen - 1]);
+    stop(&c);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_coordinator_that_does_not_know_a_topic_says_so),
-        cmocka_unit_test(nobody_is_sent_to_a_leader_that_has_just_died),
-        cmocka_unit_test(nobody_is_sent_to_a_coordinator_that_has_just_died),
+        cmocka_unit_test(test_offset_fetch_with_stale_metadata_returns_retriable_error),
+        cmocka_unit_test(test_metadata_after_leader_crash_does_not_return_dead_leader),
+        cmocka_unit_test(test_find_coordinator_after_crash_does_not_return_dead_node),
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_describe_groups_on_isolated_coordinator_fails),
-        cmocka_unit_test(a_lost_node_is_named_for_a_while),
-        cmocka_unit_test(a_silent_node_is_not_waited_for_long),
+        cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
+        cmocka_unit_test(test_metadata_with_frozen_leader_responds_within_probe_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* A Kafka client that asks for much does not keep the others waiting. On a simulated clock. */
+/* Tests that expensive requests from one Kafka client do not delay other clients. The clock is simulated. */
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/kafka/kafka_frontend.h"
@@ -29,20 +29,20 @@ static void adjust(struct node_config *config)
 
 static void connect_to_node(struct kafka_client *c)
 {
-    kafka_client_open(c, node.fleet.env, node_kafka_port(node.fleet.nodes[0]));
+    kafka_client_open(c, node.cluster.env, node_kafka_port(node.cluster.nodes[0]));
 }
 
 static int set_up(void **state)
 {
     *state = &node;
-    fleet_open_simulated(&node.fleet, SEED, 1, adjust);
-    server = &node.fleet.nodes[0]->server;
+    local_nodes_open_simulated(&node.cluster, SEED, 1, adjust);
+    server = &node.cluster.nodes[0]->server;
     connect_to_node(&node.client);
     connect_to_node(&greedy);
-    kafka_client_need_topic(&node.client, "t");
+    kafka_client_ensure_topic(&node.client, "t");
     kafka_node_produce(&node, "t", 1);
-    kafka_node_produce(&node, "t", 10000); /* the first record leaves the cache */
-    sim_disk_read_latency(node.fleet.hosts[0], READ_NS);
+    kafka_node_produce(&node, "t", 10000); /* This evicts the first record from the cache. */
+    sim_disk_read_latency(node.cluster.hosts[0], READ_NS);
     return 0;
 }
 
@@ -53,7 +53,7 @@ static int tear_down(void **state)
     return kafka_node_tear_down(state);
 }
 
-/* ---- searches by time ---- */
+/* ---- lookups by timestamp ---- */
 
 static int32_t send_searches(struct kafka_client *c, int32_t count)
 {
@@ -99,11 +99,11 @@ static bool has_one_connection(void *data)
 static int32_t begin_long_search(void)
 {
     int32_t correlation = send_searches(&greedy, LONG_LIST);
-    run_until(node.fleet.env, has_request, NULL, WAIT_MS);
+    run_until(node.cluster.env, has_request, NULL, WAIT_MS);
     return correlation;
 }
 
-static void one_search_passes_a_long_list_of_them(void **state)
+static void test_single_timestamp_lookup_overtakes_a_long_list(void **state)
 {
     (void)state;
     int32_t correlation = begin_long_search();
@@ -112,29 +112,29 @@ static void one_search_passes_a_long_list_of_them(void **state)
     assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
 }
 
-static void nothing_is_searched_for_a_client_that_has_gone(void **state)
+static void test_timestamp_lookups_stop_when_client_disconnects(void **state)
 {
     (void)state;
-    uint64_t from_ns = sim_now_ns(node.fleet.sim);
+    uint64_t from_ns = sim_now_ns(node.cluster.sim);
     begin_long_search();
     kafka_client_close(&greedy);
-    run_until(node.fleet.env, has_one_connection, NULL, WAIT_MS);
+    run_until(node.cluster.env, has_one_connection, NULL, WAIT_MS);
     search(1, KAFKA_ERR_NONE);
     assert_int_equal(server->requests_bytes, 0);
-    assert_in_range((sim_now_ns(node.fleet.sim) - from_ns) / READ_NS, 0, LONG_LIST / 100);
+    assert_in_range((sim_now_ns(node.cluster.sim) - from_ns) / READ_NS, 0, LONG_LIST / 100);
 }
 
-static void a_busy_node_takes_no_further_long_list(void **state)
+static void test_long_list_over_memory_limit_is_rejected(void **state)
 {
     (void)state;
     int32_t correlation = begin_long_search();
-    node.fleet.nodes[0]->config.clients_bytes = server->requests_bytes * 3 / 2;
+    node.cluster.nodes[0]->config.clients_bytes = server->requests_bytes * 3 / 2;
     search(LONG_LIST, KAFKA_ERR_REQUEST_TIMED_OUT);
     assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
     search(LONG_LIST, KAFKA_ERR_NONE);
 }
 
-/* ---- requests that have queued up ---- */
+/* ---- queued requests ---- */
 
 enum { QUEUED = 100 };
 
@@ -145,7 +145,7 @@ static uint64_t listings(void)
     return kafka_frontend(server)->requests[KAFKA_API_LIST_GROUPS];
 }
 
-/* Each ListGroups takes a millisecond. */
+/* Returns the simulated time plus one millisecond for each ListGroups request that the node has served. */
 static uint64_t clock_with_listings_ns(struct env *env)
 {
     return simulated_ops->clock_ns(env) + listings() * NS_PER_MS;
@@ -166,19 +166,19 @@ static int32_t send_waiting_fetch(struct kafka_client *c)
 }
 
 struct progress {
-    uint64_t seen, most_in_a_turn;
+    uint64_t seen, max_per_iteration;
 };
 
 static bool all_are_listed(void *data)
 {
     struct progress *p = data;
-    if (listings() - p->seen > p->most_in_a_turn)
-        p->most_in_a_turn = listings() - p->seen;
+    if (listings() - p->seen > p->max_per_iteration)
+        p->max_per_iteration = listings() - p->seen;
     p->seen = listings();
     return p->seen == QUEUED;
 }
 
-static void requests_behind_one_that_waited_do_not_run_in_one_turn(void **state)
+static void test_requests_queued_behind_long_poll_span_several_loop_iterations(void **state)
 {
     (void)state;
     struct kafka_list_groups_request request = kafka_list_groups_request_default;
@@ -194,13 +194,14 @@ static void requests_behind_one_that_waited_do_not_run_in_one_turn(void **state)
     ops = *simulated_ops;
     ops.clock_ns = clock_with_listings_ns;
     server->env->ops = &ops;
-    run_until(node.fleet.env, all_are_listed, &progress, WAIT_MS);
+    run_until(node.cluster.env, all_are_listed, &progress, WAIT_MS);
     server->env->ops = simulated_ops;
-    assert_in_range(progress.most_in_a_turn, 1, 10);
+    assert_in_range(progress.max_per_iteration, 1, 10);
     kafka_client_wait(&greedy, fetch, KAFKA_API_FETCH, 11, &fetched);
     for (int32_t i = 1; i <= QUEUED; i++)
         kafka_client_wait(&greedy, fetch + i, KAFKA_API_LIST_GROUPS, 4, &listed);
-    kafka_client_call(&greedy, KAFKA_API_LIST_GROUPS, 4, &request, &listed); /* it is read from again */
+    /* The node reads from the connection again. */
+    kafka_client_call(&greedy, KAFKA_API_LIST_GROUPS, 4, &request, &listed);
 }
 
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
@@ -208,10 +209,10 @@ static void requests_behind_one_that_waited_do_not_run_in_one_turn(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(one_search_passes_a_long_list_of_them),
-        TEST(nothing_is_searched_for_a_client_that_has_gone),
-        TEST(a_busy_node_takes_no_further_long_list),
-        TEST(requests_behind_one_that_waited_do_not_run_in_one_turn),
+        TEST(test_single_timestamp_lookup_overtakes_a_long_list),
+        TEST(test_timestamp_lookups_stop_when_client_disconnects),
+        TEST(test_long_list_over_memory_limit_is_rejected),
+        TEST(test_requests_queued_behind_long_poll_span_several_loop_iterations),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

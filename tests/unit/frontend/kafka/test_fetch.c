@@ -1,5 +1,5 @@
-/* A Kafka fetch of old records on a slow disk: what is there after half a second is the answer. On a
- * simulated clock. */
+/* Tests Kafka fetches of uncached records on a slow disk: after half a second the node responds with the
+ * records that it has read so far. The clock is simulated. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
@@ -16,10 +16,10 @@ enum {
     TOPICS = 40,
     CACHE_BYTES = 64 * 1024,
     READ_MS = 100,
-    GATHER_MAX_MS = 500, /* PASS_MAX_MS in service/data/fetch_pass.c */
+    READ_PASS_MAX_MS = 500, /* Equals PASS_MAX_MS in service/data/fetch_pass.c. */
 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct kafka_client client;
 static char names[TOPICS][16];
 
@@ -28,7 +28,7 @@ static void small_cache(struct node_config *config)
     config->cache_bytes = CACHE_BYTES;
 }
 
-/* Of one record. */
+/* Produces one record with a value of `value_size` bytes. */
 static void produce_bytes(const char *name, size_t value_size)
 {
     static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
@@ -48,15 +48,15 @@ static void produce_bytes(const char *name, size_t value_size)
     bytes_close(&batch);
 }
 
-/* One old record per topic, which has left the cache. */
+/* Gives each topic one record, and evicts it from the cache with a second, larger record. */
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, 1, small_cache);
-    kafka_client_open(&client, fleet.env, node_kafka_port(fleet.nodes[0]));
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, 1, small_cache);
+    kafka_client_open(&client, cluster.env, node_kafka_port(cluster.nodes[0]));
     for (unsigned i = 0; i < TOPICS; i++) {
         snprintf(names[i], sizeof(names[i]), "old-%u", i);
-        kafka_client_need_topic(&client, names[i]);
+        kafka_client_ensure_topic(&client, names[i]);
         produce_bytes(names[i], 1000);
         produce_bytes(names[i], CACHE_BYTES + 1);
     }
@@ -66,11 +66,11 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     kafka_client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
-/* Asks for the topics from `first` on; how many of them have records in the answer, which are the first ones
- * of those that were asked for. */
+/* Fetches the topics from index `first` on. Returns the number of topics with records in the response; these
+ * must be the first topics of the request. */
 static unsigned fetch_from(unsigned first, int32_t min_bytes)
 {
     static struct kafka_fetch_request_topic topics[TOPICS];
@@ -78,7 +78,7 @@ static unsigned fetch_from(unsigned first, int32_t min_bytes)
     struct kafka_fetch_request request = kafka_fetch_request_default;
     struct kafka_fetch_response response;
     unsigned with_records = 0;
-    p.partition_max_bytes = 2000; /* the first batch only */
+    p.partition_max_bytes = 2000; /* Only the first batch fits. */
     for (unsigned i = first; i < TOPICS; i++) {
         topics[i] = kafka_fetch_request_topic_default;
         topics[i].topic = kafka_string_of(names[i]);
@@ -90,10 +90,10 @@ static unsigned fetch_from(unsigned first, int32_t min_bytes)
     request.max_wait_ms = 10000;
     kafka_client_call(&client, KAFKA_API_FETCH, 11, &request, &response);
     for (int32_t i = 0; i < response.responses.count; i++) {
-        const struct kafka_fetch_response_partition *answer =
+        const struct kafka_fetch_response_partition *result =
             &response.responses.items[i].partitions.items[0];
-        assert_int_equal(answer->error_code, KAFKA_ERR_NONE);
-        if (answer->records.size > 0)
+        assert_int_equal(result->error_code, KAFKA_ERR_NONE);
+        if (result->records.size > 0)
             assert_int_equal(with_records++, i);
     }
     return with_records;
@@ -101,30 +101,31 @@ static unsigned fetch_from(unsigned first, int32_t min_bytes)
 
 static uint64_t elapsed_ms(uint64_t since_ns)
 {
-    return (env_clock_ns(fleet.env) - since_ns) / 1000000;
+    return (env_clock_ns(cluster.env) - since_ns) / 1000000;
 }
 
-static void slow_reads_are_answered_in_pieces(void **state)
+static void test_fetch_on_slow_disk_returns_partial_results(void **state)
 {
     (void)state;
-    sim_disk_read_latency(fleet.hosts[0], READ_MS * UINT64_C(1000000));
-    unsigned rounds = 0;
-    for (unsigned first = 0; first < TOPICS; rounds++) {
-        uint64_t start_ns = env_clock_ns(fleet.env);
+    sim_disk_read_latency(cluster.hosts[0], READ_MS * UINT64_C(1000000));
+    unsigned fetches = 0;
+    for (unsigned first = 0; first < TOPICS; fetches++) {
+        uint64_t start_ns = env_clock_ns(cluster.env);
         unsigned n = fetch_from(first, 1);
         assert_true(n > 0);
         first += n;
-        assert_true(first == TOPICS || elapsed_ms(start_ns) >= GATHER_MAX_MS);
-        assert_in_range(elapsed_ms(start_ns), 0, GATHER_MAX_MS + 3 * READ_MS);
+        assert_true(first == TOPICS || elapsed_ms(start_ns) >= READ_PASS_MAX_MS);
+        assert_in_range(elapsed_ms(start_ns), 0, READ_PASS_MAX_MS + 3 * READ_MS);
     }
-    assert_true(rounds > 1);
+    assert_true(fetches > 1);
 }
 
-/* Nothing yet is no answer: the bound is on what follows the first records. */
-static void the_first_records_are_waited_for(void **state)
+/* The time limit applies only after the first records have been read, so a slow disk causes no empty
+ * response. */
+static void test_fetch_on_very_slow_disk_waits_for_first_records(void **state)
 {
     (void)state;
-    sim_disk_read_latency(fleet.hosts[0], 2 * GATHER_MAX_MS * UINT64_C(1000000));
+    sim_disk_read_latency(cluster.hosts[0], 2 * READ_PASS_MAX_MS * UINT64_C(1000000));
     unsigned n = fetch_from(0, 1);
     assert_in_range(n, 1, TOPICS - 1);
 }
@@ -132,8 +133,9 @@ static void the_first_records_are_waited_for(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(slow_reads_are_answered_in_pieces, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_first_records_are_waited_for, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_fetch_on_slow_disk_returns_partial_results, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_fetch_on_very_slow_disk_waits_for_first_records, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

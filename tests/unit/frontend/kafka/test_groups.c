@@ -1,5 +1,5 @@
-/* Groups through the Kafka door: what real clients do not do, or not reliably; and what native tools see of
- * them. */
+/* Tests consumer groups over the Kafka protocol: cases that real clients do not trigger reliably, and how the
+ * native protocol describes these groups. */
 #include "node/base/memory.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static void commits_round_trip(void **state)
+static void test_offset_fetch_returns_committed_offsets(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -19,7 +19,7 @@ static void commits_round_trip(void **state)
     struct kafka_offset_commit_request_topic topic = kafka_offset_commit_request_topic_default;
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
     struct kafka_offset_commit_response committed;
-    kafka_client_need_topic(c, "commits");
+    kafka_client_ensure_topic(c, "commits");
     partition.committed_offset = 42;
     partition.committed_leader_epoch = 3;
     partition.committed_metadata = kafka_string_of("note");
@@ -29,8 +29,8 @@ static void commits_round_trip(void **state)
     SET_ITEMS(commit.topics, &topic, 1);
     kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 8, &commit, &committed);
     assert_int_equal(committed.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_NONE);
-    commit.generation_id = 5; /* of a group without members */
-    commit.member_id = kafka_string_of("nobody");
+    commit.generation_id = 5; /* The group has no members, so no generation is valid. */
+    commit.member_id = kafka_string_of("unknown");
     kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 8, &commit, &committed);
     assert_int_not_equal(committed.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_NONE);
 
@@ -45,9 +45,9 @@ static void commits_round_trip(void **state)
     assert_true(kafka_string_is(p->metadata, "note"));
 
     int32_t indexes[] = {7, 0};
-    struct kafka_offset_fetch_request_topic asked[] = {{kafka_string_of("commits"), {indexes, 2}},
-                                                       {kafka_string_of("nowhere"), {indexes, 1}}};
-    SET_ITEMS(fetch.topics, asked, 2);
+    struct kafka_offset_fetch_request_topic requested[] = {{kafka_string_of("commits"), {indexes, 2}},
+                                                           {kafka_string_of("nowhere"), {indexes, 1}}};
+    SET_ITEMS(fetch.topics, requested, 2);
     kafka_client_call(c, KAFKA_API_OFFSET_FETCH, 6, &fetch, &fetched);
     p = fetched.topics.items[0].partitions.items;
     assert_int_equal(p[0].partition_index, 7);
@@ -84,7 +84,7 @@ static void assert_commit_round_trips(struct kafka_client *c, const char *group,
 static void test_offset_commit_unusual_values_are_stored(void **state)
 {
     struct kafka_client *c = &((struct kafka_node *)*state)->client;
-    kafka_client_need_topic(c, "commits");
+    kafka_client_ensure_topic(c, "commits");
     assert_commit_round_trips(c, "unusual", -1, kafka_string_of(""));
     assert_commit_round_trips(c, "unusual", -2, kafka_string_of(""));
     assert_commit_round_trips(c, "unusual", INT64_MIN, kafka_string_of(""));
@@ -98,9 +98,9 @@ static void test_describe_authorized_operations_requested_lists_all(void **state
         TOPIC_OPERATIONS = 3576,
         GROUP_OPERATIONS = 3400,
         CLUSTER_OPERATIONS = 8096
-    }; /* as in Kafka 4.3 */
+    }; /* These are the bit masks that Kafka 4.3 returns. */
     struct kafka_client *c = &((struct kafka_node *)*state)->client;
-    kafka_client_need_topic(c, "commits");
+    kafka_client_ensure_topic(c, "commits");
 
     struct kafka_metadata_request metadata = kafka_metadata_request_default;
     struct kafka_metadata_response topics;
@@ -118,10 +118,10 @@ static void test_describe_authorized_operations_requested_lists_all(void **state
     assert_int_equal(partitions.topics.items[0].topic_authorized_operations, TOPIC_OPERATIONS);
 
     struct kafka_describe_cluster_request describe_cluster = kafka_describe_cluster_request_default;
-    struct kafka_describe_cluster_response cluster;
+    struct kafka_describe_cluster_response description;
     describe_cluster.include_cluster_authorized_operations = true;
-    kafka_client_call(c, KAFKA_API_DESCRIBE_CLUSTER, 1, &describe_cluster, &cluster);
-    assert_int_equal(cluster.cluster_authorized_operations, CLUSTER_OPERATIONS);
+    kafka_client_call(c, KAFKA_API_DESCRIBE_CLUSTER, 1, &describe_cluster, &description);
+    assert_int_equal(description.cluster_authorized_operations, CLUSTER_OPERATIONS);
 
     struct kafka_string group_id = kafka_string_of("g");
     struct kafka_describe_groups_request describe_groups = {{&group_id, 1}, true};
@@ -156,7 +156,7 @@ static void join_alone(struct kafka_client *c, struct member *m, const char *gro
     m->generation = joined.generation_id;
 }
 
-/* The only member gives itself `assigned`. */
+/* Sends a SyncGroup in which the only member assigns `assigned` to itself. Returns the correlation id. */
 static int32_t send_sync(struct kafka_client *c, const struct member *m, const char *group,
                          const void *assigned, int32_t size)
 {
@@ -187,7 +187,7 @@ static void join_and_assign(struct kafka_client *c, struct member *m, const char
     wait_for_assignment(c, send_sync(c, m, group, assigned, size), assigned, size);
 }
 
-static void a_group_of_one(void **state)
+static void test_group_with_one_member_accepts_heartbeats_and_rejects_deletion(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -195,23 +195,23 @@ static void a_group_of_one(void **state)
     join_and_assign(c, &m, "alone", "all", 3);
 
     struct kafka_heartbeat_request heartbeat = kafka_heartbeat_request_default;
-    struct kafka_heartbeat_response beaten;
+    struct kafka_heartbeat_response heartbeat_response;
     heartbeat.group_id = kafka_string_of("alone");
     heartbeat.member_id = kafka_string_of(m.id);
     heartbeat.generation_id = m.generation;
-    kafka_client_call(c, KAFKA_API_HEARTBEAT, 4, &heartbeat, &beaten);
-    assert_int_equal(beaten.error_code, KAFKA_ERR_NONE);
+    kafka_client_call(c, KAFKA_API_HEARTBEAT, 4, &heartbeat, &heartbeat_response);
+    assert_int_equal(heartbeat_response.error_code, KAFKA_ERR_NONE);
 
     struct kafka_string name = kafka_string_of("alone");
-    struct kafka_delete_groups_request forget = kafka_delete_groups_request_default;
-    struct kafka_delete_groups_response forgotten;
-    SET_ITEMS(forget.groups_names, &name, 1);
-    kafka_client_call(c, KAFKA_API_DELETE_GROUPS, 2, &forget, &forgotten);
-    assert_int_equal(forgotten.results.items[0].error_code, KAFKA_ERR_NON_EMPTY_GROUP);
+    struct kafka_delete_groups_request deletion = kafka_delete_groups_request_default;
+    struct kafka_delete_groups_response deleted;
+    SET_ITEMS(deletion.groups_names, &name, 1);
+    kafka_client_call(c, KAFKA_API_DELETE_GROUPS, 2, &deletion, &deleted);
+    assert_int_equal(deleted.results.items[0].error_code, KAFKA_ERR_NON_EMPTY_GROUP);
 }
 
-/* An answer without the assignments for which there was no room would say that nothing is assigned. */
-static void a_description_is_whole_or_refused(void **state)
+/* A response that omitted the assignments that do not fit would falsely report members without partitions. */
+static void test_describe_groups_with_oversized_response_closes_connection(void **state)
 {
     struct kafka_node *n = *state;
     enum { ASSIGNED_BYTES = 500000, TIMES = 40 };
@@ -224,14 +224,14 @@ static void a_description_is_whole_or_refused(void **state)
     for (int i = 0; i < TIMES; i++)
         names[i] = kafka_string_of("large");
     SET_ITEMS(request.groups, names, TIMES);
-    kafka_client_open(&greedy, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
+    kafka_client_open(&greedy, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
     kafka_client_send(&greedy, KAFKA_API_DESCRIBE_GROUPS, 5, &request);
     kafka_client_wait_end(&greedy);
     kafka_client_close(&greedy);
 }
 
-/* The group would keep it when its members are gone, on every replica. */
-static void a_long_protocol_type_is_refused(void **state)
+/* Every replica stores the protocol type even after the members have left, so its length is limited. */
+static void test_join_group_with_long_protocol_type_is_rejected(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_join_group_request join = kafka_join_group_request_default;
@@ -247,20 +247,21 @@ static void a_long_protocol_type_is_refused(void **state)
     assert_int_equal(joined.error_code, KAFKA_ERR_INVALID_REQUEST);
 }
 
-/* Its next request may remove it while the group still goes through those that wait for an answer. */
-static void a_member_may_leave_right_behind_its_sync(void **state)
+/* The pipelined LeaveGroup may remove the member while the group is still iterating over the members that
+ * await a SyncGroup response. */
+static void test_leave_group_pipelined_behind_sync_group_succeeds(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct member m;
     struct kafka_leave_group_request leave = kafka_leave_group_request_default;
-    struct kafka_leave_group_request_member who = kafka_leave_group_request_member_default;
+    struct kafka_leave_group_request_member member = kafka_leave_group_request_member_default;
     struct kafka_leave_group_response left;
     join_alone(c, &m, "hasty");
     int32_t sync = send_sync(c, &m, "hasty", "all", 3);
-    who.member_id = kafka_string_of(m.id);
+    member.member_id = kafka_string_of(m.id);
     leave.group_id = kafka_string_of("hasty");
-    SET_ITEMS(leave.members, &who, 1);
+    SET_ITEMS(leave.members, &member, 1);
     int32_t leaving = kafka_client_send(c, KAFKA_API_LEAVE_GROUP, 4, &leave);
     wait_for_assignment(c, sync, "all", 3);
     kafka_client_wait(c, leaving, KAFKA_API_LEAVE_GROUP, 4, &left);
@@ -272,7 +273,7 @@ static Flotilla__DescribeGroupResponse *describe_natively(const struct kafka_nod
     struct client native;
     Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
     request.group = (char *)(uintptr_t)group;
-    fleet_connect(&n->fleet, 0, &native);
+    local_nodes_connect(&n->cluster, 0, &native);
     Flotilla__DescribeGroupResponse *response =
         client_call(&native, FRAME_DESCRIBE_GROUP, &request.base, NULL, 0,
                     &flotilla__describe_group_response__descriptor);
@@ -282,25 +283,25 @@ static Flotilla__DescribeGroupResponse *describe_natively(const struct kafka_nod
     return response;
 }
 
-/* `flotilla group describe` tells who reads what, whichever client it is. */
-static void native_tools_see_what_a_consumer_is_given(void **state)
+/* `flotilla group describe` shows the assigned partitions of Kafka consumers too. */
+static void test_native_describe_group_shows_kafka_assignments(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
-    static const char assigned[] = "\0\3"      /* version */
-                                   "\0\0\0\2"  /* topics */
-                                   "\0\5given" /* one with */
-                                   "\0\0\0\2"  /* two partitions */
-                                   "\0\0\0\0"  /* the first */
-                                   "\0\0\0\2"  /* the third */
-                                   "\0\4gone"  /* and one that was deleted */
+    static const char assigned[] = "\0\3"      /* Version 3. */
+                                   "\0\0\0\2"  /* Two topics. */
+                                   "\0\5given" /* Name of the first topic. */
+                                   "\0\0\0\2"  /* Two partitions. */
+                                   "\0\0\0\0"  /* Partition 0. */
+                                   "\0\0\0\2"  /* Partition 2. */
+                                   "\0\4gone"  /* Name of a topic that no longer exists. */
                                    "\0\0\0\1\0\0\0\0"
-                                   "\377\377\377\377"; /* no user data */
+                                   "\377\377\377\377"; /* No user data. */
     struct member m;
     kafka_client_create_topic(c, "given", 3, 1);
     join_and_assign(c, &m, "readers", assigned, sizeof(assigned) - 1);
-    Flotilla__DescribeGroupResponse *told = describe_natively(n, "readers");
-    const Flotilla__GroupMember *member = told->members[0];
+    Flotilla__DescribeGroupResponse *described = describe_natively(n, "readers");
+    const Flotilla__GroupMember *member = described->members[0];
     assert_string_equal(member->member_id, m.id);
     assert_string_equal(member->host, "127.0.0.1");
     assert_in_range(member->heartbeat_age_ms, 0, 5000);
@@ -308,27 +309,29 @@ static void native_tools_see_what_a_consumer_is_given(void **state)
     assert_int_equal(member->assigned[0]->n_partitions, 2);
     assert_int_equal(member->assigned[0]->partitions[0], 0);
     assert_int_equal(member->assigned[0]->partitions[1], 2);
-    flotilla__describe_group_response__free_unpacked(told, NULL);
+    flotilla__describe_group_response__free_unpacked(described, NULL);
 
-    join_and_assign(c, &m, "cut", assigned, 20); /* which is all that can be said of it */
-    told = describe_natively(n, "cut");
-    assert_int_equal(told->members[0]->n_assigned, 0);
-    flotilla__describe_group_response__free_unpacked(told, NULL);
+    join_and_assign(c, &m, "cut", assigned, 20); /* A truncated assignment is reported as empty. */
+    described = describe_natively(n, "cut");
+    assert_int_equal(described->members[0]->n_assigned, 0);
+    flotilla__describe_group_response__free_unpacked(described, NULL);
 
-    enum { NAMELESS = 6, ENDLESS = 500000 }; /* the loop has other things to do than to read all of it */
-    unsigned char *endless = calloc(1, sizeof(assigned) + NAMELESS * ENDLESS);
-    store_be32(endless + 2, ENDLESS + 1);
-    memcpy(endless + 6 + NAMELESS * ENDLESS, assigned + 6, sizeof(assigned) - 7);
-    join_and_assign(c, &m, "endless", endless, (int32_t)sizeof(assigned) - 1 + NAMELESS * ENDLESS);
-    told = describe_natively(n, "endless");
-    assert_int_equal(told->members[0]->n_assigned, 0);
-    flotilla__describe_group_response__free_unpacked(told, NULL);
-    free(endless);
+    /* Parsing an assignment this long would block the event loop, so the node stops early. */
+    enum { EMPTY_TOPIC_BYTES = 6, EMPTY_TOPICS = 500000 };
+    unsigned char *oversized = calloc(1, sizeof(assigned) + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
+    store_be32(oversized + 2, EMPTY_TOPICS + 1);
+    memcpy(oversized + 6 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS, assigned + 6, sizeof(assigned) - 7);
+    join_and_assign(c, &m, "endless", oversized,
+                    (int32_t)sizeof(assigned) - 1 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
+    described = describe_natively(n, "endless");
+    assert_int_equal(described->members[0]->n_assigned, 0);
+    flotilla__describe_group_response__free_unpacked(described, NULL);
+    free(oversized);
 }
 
-/* ---- after their time ---- */
+/* ---- expiry ---- */
 
-static void forget_soon(struct node_config *config)
+static void short_retention(struct node_config *config)
 {
     config->group_initial_delay_ms = 0;
     config->offsets_retention_ms = 500;
@@ -345,15 +348,16 @@ static bool no_group_is_left(void *data)
     return response.groups.count == 0;
 }
 
-/* Tools make up a name each time; without this the coordinator would be full of them one day. */
-static void a_group_that_nobody_uses_is_forgotten(void **state)
+/* Tools generate a new group name for each run. Without expiry the coordinator would eventually reach its
+ * limit of groups. */
+static void test_empty_group_expires_after_retention(void **state)
 {
     (void)state;
-    struct fleet fleet;
+    struct local_nodes cluster;
     struct kafka_client c;
-    fleet_open(&fleet, 1, forget_soon);
-    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
-    kafka_client_need_topic(&c, "__consumer_offsets");
+    local_nodes_open(&cluster, 1, short_retention);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
+    kafka_client_ensure_topic(&c, "__consumer_offsets");
     for (unsigned i = 0; i < 2; i++) {
         char group[32];
         struct member m;
@@ -366,24 +370,24 @@ static void a_group_that_nobody_uses_is_forgotten(void **state)
         leave.member_id = kafka_string_of(m.id);
         kafka_client_call(&c, KAFKA_API_LEAVE_GROUP, 2, &leave, &left);
         assert_int_equal(left.error_code, KAFKA_ERR_NONE);
-        run_until(fleet.env, no_group_is_left, &c, 20000);
+        run_until(cluster.env, no_group_is_left, &c, 20000);
     }
     kafka_client_close(&c);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(commits_round_trip),
+        cmocka_unit_test(test_offset_fetch_returns_committed_offsets),
         cmocka_unit_test(test_offset_commit_unusual_values_are_stored),
         cmocka_unit_test(test_describe_authorized_operations_requested_lists_all),
-        cmocka_unit_test(a_group_of_one),
-        cmocka_unit_test(a_description_is_whole_or_refused),
-        cmocka_unit_test(a_long_protocol_type_is_refused),
-        cmocka_unit_test(a_member_may_leave_right_behind_its_sync),
-        cmocka_unit_test(a_group_that_nobody_uses_is_forgotten),
-        cmocka_unit_test(native_tools_see_what_a_consumer_is_given),
+        cmocka_unit_test(test_group_with_one_member_accepts_heartbeats_and_rejects_deletion),
+        cmocka_unit_test(test_describe_groups_with_oversized_response_closes_connection),
+        cmocka_unit_test(test_join_group_with_long_protocol_type_is_rejected),
+        cmocka_unit_test(test_leave_group_pipelined_behind_sync_group_succeeds),
+        cmocka_unit_test(test_empty_group_expires_after_retention),
+        cmocka_unit_test(test_native_describe_group_shows_kafka_assignments),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

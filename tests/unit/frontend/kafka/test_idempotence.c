@@ -1,5 +1,5 @@
-/* Idempotent producers on the Kafka port: pipelined batches behind a rejection, the first batch of a
- * producer, expiry, and the memory limit. Nodes run on simulated hosts. */
+/* Tests idempotent producers over the Kafka protocol: pipelined batches behind a rejection, the first batch
+ * of a producer, expiry, and the memory limit. Nodes run on simulated hosts. */
 #include "node/frontend/kafka/data/unacked.h"
 #include "node/partition/producer_state.h"
 #include "proto/kafka/errors.h"
@@ -21,8 +21,8 @@ enum {
     OUT_OF_ORDER = KAFKA_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER,
 };
 
-static struct fleet fleet;
-static struct kafka_client clients[NODES]; /* one per node */
+static struct local_nodes cluster;
+static struct kafka_client clients[NODES]; /* One client per node. */
 
 struct producer {
     const char *topic;
@@ -39,12 +39,12 @@ struct result {
 
 static void connect_to(unsigned node)
 {
-    kafka_client_open(&clients[node], fleet_env(&fleet, node), node_kafka_port(fleet.nodes[node]));
+    kafka_client_open(&clients[node], local_nodes_env(&cluster, node), node_kafka_port(cluster.nodes[node]));
 }
 
 static void start(unsigned nodes, void (*adjust)(struct node_config *config))
 {
-    fleet_open_simulated(&fleet, 1, nodes, adjust);
+    local_nodes_open_simulated(&cluster, 1, nodes, adjust);
     for (unsigned i = 0; i < nodes; i++)
         connect_to(i);
     kafka_client_create_topic(&clients[0], "t", 1, (int16_t)nodes);
@@ -53,22 +53,22 @@ static void start(unsigned nodes, void (*adjust)(struct node_config *config))
 static int stop(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < fleet.count; i++)
-        if (fleet.nodes[i] != NULL)
+    for (unsigned i = 0; i < cluster.count; i++)
+        if (cluster.nodes[i] != NULL)
             kafka_client_close(&clients[i]);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
     return 0;
 }
 
 static void wait_ms(uint64_t ms)
 {
-    sim_run_for(fleet.sim, ms * NS_PER_MS);
+    sim_run_for(cluster.sim, ms * NS_PER_MS);
 }
 
 static void stop_node(unsigned node)
 {
     kafka_client_close(&clients[node]);
-    fleet_stop_node(&fleet, node, true);
+    local_nodes_stop_node(&cluster, node, true);
     wait_ms(1000);
 }
 
@@ -91,7 +91,7 @@ static struct producer new_producer(const char *topic)
     kafka_client_call(&clients[0], KAFKA_API_INIT_PRODUCER_ID, 4, &request, &response);
     assert_int_equal(response.error_code, 0);
     return (struct producer){
-        .topic = topic, .id = response.producer_id, .timestamp_ms = env_wall_ms(fleet.env)};
+        .topic = topic, .id = response.producer_id, .timestamp_ms = env_wall_ms(cluster.env)};
 }
 
 static struct result send_to(unsigned node, const struct producer *p, int32_t sequence)
@@ -121,7 +121,8 @@ static struct result send_to(unsigned node, const struct producer *p, int32_t se
 
 /* ---- batches behind a rejection ---- */
 
-/* Stores sequence 0. Both followers reject sequence 1; one of them becomes the leader and is returned. */
+/* Stores sequence 0 and has both followers reject sequence 1. Then stops the leader and returns the index of
+ * the new leader. */
 static unsigned reject_then_lead(const struct producer *p)
 {
     unsigned old = leader_seen_by(0);
@@ -182,7 +183,7 @@ static void test_gap_that_is_never_retried_becomes_out_of_order(void **state)
     struct producer p = new_producer("t");
     unsigned leader = reject_then_lead(&p);
     wait_ms(UNACKED_ABANDON_MS + 1000);
-    assert_rejected(leader, &p, 2, RETRY_LATER); /* it may have been pipelined long ago */
+    assert_rejected(leader, &p, 2, RETRY_LATER); /* The batch may have been pipelined long ago. */
     assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
@@ -229,10 +230,10 @@ static void test_leader_without_a_majority_reports_no_gap(void **state)
     unsigned leader = leader_seen_by(0);
     assert_stored(leader, &p, 0, 0);
     for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
-        sim_host_freeze(fleet.hosts[i]);
+        sim_host_freeze(cluster.hosts[i]);
     assert_rejected(leader, &p, 2, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     for (unsigned i = (leader + 1) % NODES; i != leader; i = (i + 1) % NODES)
-        sim_host_thaw(fleet.hosts[i]);
+        sim_host_thaw(cluster.hosts[i]);
 }
 
 /* ---- the first batch ---- */
@@ -250,7 +251,7 @@ static void test_first_batch_cannot_be_overtaken(void **state)
     assert_stored(0, &p, 1, 1);
 }
 
-/* OUT_OF_ORDER_SEQUENCE_NUMBER for its oldest batch would be fatal to a librdkafka producer. */
+/* OUT_OF_ORDER_SEQUENCE_NUMBER for the oldest in-flight batch would be fatal to a librdkafka producer. */
 static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
 {
     (void)state;
@@ -259,7 +260,7 @@ static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
     assert_stored(0, &p, 0, 0);
     assert_int_equal(kafka_client_delete_topic(&clients[0], "t"), 0);
     stop_node(0);
-    fleet_start_node(&fleet, 0);
+    local_nodes_start_node(&cluster, 0);
     wait_ms(2000);
     connect_to(0);
     assert_rejected(0, &p, 1, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
@@ -281,7 +282,7 @@ static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **s
         assert_stored(0, &p, sequence, sequence);
     assert_rejected(0, &p, 1, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
     stop_node(0);
-    fleet_start_node(&fleet, 0);
+    local_nodes_start_node(&cluster, 0);
     wait_ms(2000);
     connect_to(0);
     assert_rejected(0, &p, 0, KAFKA_ERR_DUPLICATE_SEQUENCE_NUMBER);
@@ -312,16 +313,16 @@ static void test_expiry_reaches_followers_and_survives_a_restart(void **state)
 {
     (void)state;
     start(NODES, expire_after_a_minute);
-    struct producer idle = new_producer("t"), forgotten = new_producer("t"), active = new_producer("t");
+    struct producer idle = new_producer("t"), expired = new_producer("t"), active = new_producer("t");
     unsigned old = leader_seen_by(0), follower = (old + 1) % NODES;
     assert_stored(old, &idle, 0, 0);
-    assert_stored(old, &forgotten, 0, 1);
+    assert_stored(old, &expired, 0, 1);
     wait_ms(MINUTE_MS / 2);
     assert_stored(old, &active, 0, 2);
     wait_ms(MINUTE_MS / 2 + 3000);
     for (unsigned i = follower; i != old; i = (i + 1) % NODES) {
         stop_node(i);
-        fleet_start_node(&fleet, i);
+        local_nodes_start_node(&cluster, i);
         wait_ms(2000);
         connect_to(i);
     }
@@ -329,7 +330,7 @@ static void test_expiry_reaches_followers_and_survives_a_restart(void **state)
     unsigned leader = leader_seen_by(follower);
     assert_stored(leader, &active, 0, 2);
     assert_stored(leader, &idle, 1, 3);
-    assert_stored(leader, &forgotten, 7, 4);
+    assert_stored(leader, &expired, 7, 4);
 }
 
 static void limit_producers(struct node_config *config)
@@ -363,7 +364,7 @@ static void test_memory_limit_rejects_new_producers_and_keeps_the_active_ones(vo
     assert_stored(0, &first, 1, stored);
 }
 
-/* ---- the tracker alone ---- */
+/* ---- the table of unacknowledged batches ---- */
 
 static struct unacked_sequences reject(struct unacked_table *t, int32_t partition, int32_t sequence)
 {

@@ -1,5 +1,5 @@
-/* What a Kafka client asked of a leader still holds when another node leads; and leaders are asked back home.
- */
+/* Tests leader changes over the Kafka protocol: DeleteRecords across a failover, preferred leader elections,
+ * and the leaders of new topics. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -12,31 +12,32 @@
 enum { NODES = 3, TIMEOUT_MS = 20000, RECORDS = 10, DELETED = 4 };
 
 static const char topic_name[] = "moving";
-static struct fleet fleet;
+static struct local_nodes cluster;
 
-/* Nobody is to be voted out because the machine is busy: here every leader goes as planned. */
-static void patient(struct node_config *config)
+/* Sets a long election timeout, so a busy machine causes no election. All leader changes in these tests are
+ * planned. */
+static void long_election_timeout(struct node_config *config)
 {
     config->election_timeout_ms = 3000;
 }
 
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open(&fleet, NODES, patient);
+    *state = &cluster;
+    local_nodes_open(&cluster, NODES, long_election_timeout);
     return 0;
 }
 
 static void open_node(struct kafka_client *c, uint32_t node)
 {
-    kafka_client_open(c, fleet.env, node_kafka_port(fleet.nodes[node - 1]));
+    kafka_client_open(c, cluster.env, node_kafka_port(cluster.nodes[node - 1]));
 }
 
 /* ---- single requests ---- */
 
-/* The leader and the preferred one; 0: nobody leads. */
+/* The node ids of a partition's current and preferred leaders. `current` is 0 if there is no leader. */
 struct leaders {
-    uint32_t now;
+    uint32_t current;
     uint32_t preferred;
 };
 
@@ -80,11 +81,11 @@ static void fetch_at(struct kafka_client *c, int16_t version, struct kafka_fetch
     struct kafka_fetch_request_partition p = kafka_fetch_request_partition_default;
     struct kafka_fetch_request_topic topic = kafka_fetch_request_topic_default;
     struct kafka_fetch_request request = kafka_fetch_request_default;
-    struct kafka_metadata_request_topic asked = {{{0}}, kafka_string_of(topic_name)};
+    struct kafka_metadata_request_topic requested = {{{0}}, kafka_string_of(topic_name)};
     struct kafka_metadata_request metadata = kafka_metadata_request_default;
     struct kafka_metadata_response known;
 
-    SET_ITEMS(metadata.topics, &asked, 1);
+    SET_ITEMS(metadata.topics, &requested, 1);
     kafka_client_call(c, KAFKA_API_METADATA, 12, &metadata, &known);
     topic.topic_id = known.topics.items[0].topic_id;
     SET_ITEMS(topic.partitions, &p, 1);
@@ -104,7 +105,7 @@ static int16_t delete_records(struct kafka_client *c, int64_t offset)
     return response.topics.items[0].partitions.items[0].error_code;
 }
 
-/* Of the log's start; -1: the node does not lead. */
+/* Returns the log start offset, or -1 if the node is not the leader. */
 static int64_t start_offset(struct kafka_client *c)
 {
     struct kafka_list_offsets_request_partition p = {0, -1, -2};
@@ -117,7 +118,7 @@ static int64_t start_offset(struct kafka_client *c)
     return response.topics.items[0].partitions.items[0].offset;
 }
 
-/* Who does not lead says who does, and where. */
+/* Checks that the follower `node` rejects Produce and Fetch with the id and the address of the leader. */
 static void check_hints(uint32_t node, uint32_t leader)
 {
     struct kafka_produce_response produced;
@@ -133,35 +134,35 @@ static void check_hints(uint32_t node, uint32_t leader)
     assert_int_equal(p->current_leader->leader_id, leader);
     assert_int_equal(produced.node_endpoints.count, 1);
     assert_int_equal(produced.node_endpoints.items[0].node_id, leader);
-    assert_int_equal(produced.node_endpoints.items[0].port, node_kafka_port(fleet.nodes[leader - 1]));
+    assert_int_equal(produced.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
     fetch_at(&c, 16, &fetched);
     const struct kafka_fetch_response_partition *f = &fetched.responses.items[0].partitions.items[0];
     assert_int_equal(f->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     assert_non_null(f->current_leader);
     assert_int_equal(f->current_leader->leader_id, leader);
     assert_int_equal(fetched.node_endpoints.count, 1);
-    assert_int_equal(fetched.node_endpoints.items[0].port, node_kafka_port(fleet.nodes[leader - 1]));
+    assert_int_equal(fetched.node_endpoints.items[0].port, node_kafka_port(cluster.nodes[leader - 1]));
     kafka_client_close(&c);
 }
 
 /* ---- waiting ---- */
 
 struct wanted_leader {
-    uint32_t ask;
+    uint32_t queried_node;
     uint32_t not_node;
-    uint32_t leads; /* result */
+    uint32_t leader; /* Output: the node id of the leader. */
 };
 
-static bool other_leads(void *data)
+static bool has_other_leader(void *data)
 {
     struct wanted_leader *w = data;
-    w->leads = leaders_as_seen_by(w->ask).now;
-    return w->leads != 0 && w->leads != w->not_node;
+    w->leader = leaders_as_seen_by(w->queried_node).current;
+    return w->leader != 0 && w->leader != w->not_node;
 }
 
-/* A new topic's preferred leader is named before it has been elected, which takes its time on a busy machine:
- * what it says until then, clients repeat. */
-static bool is_taken(void *data)
+/* Produces a batch and returns true if it was stored. Metadata reports the preferred leader of a new topic
+ * before that node is elected, so it may return NOT_LEADER_OR_FOLLOWER for a while on a busy machine. */
+static bool try_produce(void *data)
 {
     int16_t error = produce_records(data);
     assert_true(error == 0 || error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
@@ -175,13 +176,13 @@ static bool starts_at_deleted(void *data)
     open_node(&c, *leader);
     int64_t offset = start_offset(&c);
     kafka_client_close(&c);
-    assert_true(offset == -1 || offset == DELETED); /* never what was deleted */
+    assert_true(offset == -1 || offset == DELETED); /* Deleted records never reappear. */
     return offset == DELETED;
 }
 
 /* ---- tests ---- */
 
-static void test_deleted_records_and_elections_over_leaders(void **state)
+static void test_log_start_offset_survives_failover_and_preferred_election(void **state)
 {
     struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
     struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
@@ -192,41 +193,41 @@ static void test_deleted_records_and_elections_over_leaders(void **state)
     open_node(&c, 1);
     kafka_client_create_topic(&c, topic_name, 1, NODES);
     kafka_client_close(&c);
-    struct leaders at_first = leaders_as_seen_by(1);
-    uint32_t other = at_first.now % NODES + 1;
-    assert_int_equal(at_first.now, at_first.preferred);
+    struct leaders initial = leaders_as_seen_by(1);
+    uint32_t other = initial.current % NODES + 1;
+    assert_int_equal(initial.current, initial.preferred);
 
-    open_node(&c, at_first.now);
-    run_until(fleet.env, is_taken, &c, TIMEOUT_MS);
+    open_node(&c, initial.current);
+    run_until(cluster.env, try_produce, &c, TIMEOUT_MS);
     assert_int_equal(delete_records(&c, DELETED), 0);
     assert_int_equal(start_offset(&c), DELETED);
     kafka_client_close(&c);
-    open_node(&c, other); /* which does not lead */
+    open_node(&c, other); /* This node is a follower. */
     assert_int_equal(delete_records(&c, DELETED + 1), KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     kafka_client_close(&c);
-    struct wanted_leader knows = {.ask = other};
-    run_until(fleet.env, other_leads, &knows, TIMEOUT_MS);
-    check_hints(other, at_first.now);
+    struct wanted_leader known_leader = {.queried_node = other};
+    run_until(cluster.env, has_other_leader, &known_leader, TIMEOUT_MS);
+    check_hints(other, initial.current);
 
-    fleet_stop_node(&fleet, at_first.now - 1, true);
-    struct wanted_leader w = {.ask = other, .not_node = at_first.now};
-    run_until(fleet.env, other_leads, &w, TIMEOUT_MS);
-    run_until(fleet.env, starts_at_deleted, &w.leads, TIMEOUT_MS);
+    local_nodes_stop_node(&cluster, initial.current - 1, true);
+    struct wanted_leader w = {.queried_node = other, .not_node = initial.current};
+    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
+    run_until(cluster.env, starts_at_deleted, &w.leader, TIMEOUT_MS);
 
-    fleet_start_node(&fleet, at_first.now - 1);
-    open_node(&c, w.leads);
+    local_nodes_start_node(&cluster, initial.current - 1);
+    open_node(&c, w.leader);
     SET_ITEMS(request.topic_partitions, &elected, 1);
     request.timeout_ms = TIMEOUT_MS;
     kafka_client_call(&c, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
     assert_int_equal(response.replica_election_results.items[0].partition_result.items[0].error_code, 0);
     kafka_client_close(&c);
-    assert_int_equal(leaders_as_seen_by(w.leads).now, at_first.preferred);
-    run_until(fleet.env, starts_at_deleted, &at_first.preferred, TIMEOUT_MS);
+    assert_int_equal(leaders_as_seen_by(w.leader).current, initial.preferred);
+    run_until(cluster.env, starts_at_deleted, &initial.preferred, TIMEOUT_MS);
 }
 
-/* An election that cannot succeed is answered when its time is over, and one whose client has gone does not
- * keep the node from stopping. */
-static void test_elections_that_wait(void **state)
+/* An election that cannot succeed fails at its timeout. A pending election whose client has disconnected does
+ * not block the node's shutdown. */
+static void test_elect_leaders_with_preferred_replica_down_times_out(void **state)
 {
     struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
     struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
@@ -234,10 +235,10 @@ static void test_elections_that_wait(void **state)
     struct kafka_client c;
 
     (void)state;
-    uint32_t home = leaders_as_seen_by(1).preferred, other = home % NODES + 1;
-    fleet_stop_node(&fleet, home - 1, true);
-    struct wanted_leader w = {.ask = other, .not_node = home};
-    run_until(fleet.env, other_leads, &w, TIMEOUT_MS);
+    uint32_t preferred_node = leaders_as_seen_by(1).preferred, other = preferred_node % NODES + 1;
+    local_nodes_stop_node(&cluster, preferred_node - 1, true);
+    struct wanted_leader w = {.queried_node = other, .not_node = preferred_node};
+    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
     open_node(&c, other);
     SET_ITEMS(request.topic_partitions, &elected, 1);
     request.timeout_ms = 300;
@@ -249,8 +250,9 @@ static void test_elections_that_wait(void **state)
     kafka_client_close(&c);
 }
 
-/* NULL: for all topics. */
-static void ask_for(struct kafka_client *c, const char *name, struct kafka_metadata_response *response)
+/* Requests the metadata of one topic, or of all topics if `name` is NULL. */
+static void request_metadata(struct kafka_client *c, const char *name,
+                             struct kafka_metadata_response *response)
 {
     struct kafka_metadata_request_topic topic = {{{0}}, kafka_string_of(name != NULL ? name : "")};
     struct kafka_metadata_request request = kafka_metadata_request_default;
@@ -260,12 +262,13 @@ static void ask_for(struct kafka_client *c, const char *name, struct kafka_metad
     kafka_client_call(c, KAFKA_API_METADATA, 12, &request, response);
 }
 
-/* Who asks for all topics is not kept waiting: a new topic may be missing, but not have nobody to turn to. */
-static void check_all_are_led(struct kafka_client *c)
+/* Checks that every listed partition has a leader. A request for all topics does not wait, so it may omit a
+ * new topic, but it must not list one without leaders. */
+static void check_all_have_leaders(struct kafka_client *c)
 {
     struct kafka_metadata_response response;
 
-    ask_for(c, NULL, &response);
+    request_metadata(c, NULL, &response);
     for (int32_t i = 0; i < response.topics.count; i++) {
         const struct kafka_metadata_response_topic *t = &response.topics.items[i];
         for (int32_t k = 0; k < t->partitions.count; k++) {
@@ -275,15 +278,15 @@ static void check_all_are_led(struct kafka_client *c)
     }
 }
 
-/* Whether the first answer named the leader. An election that takes longer than an answer waits is told as
- * such, on a machine with much else to do; that the topic does not exist must never be said. */
-static bool is_known_at_once(struct kafka_client *c, const char *name)
+/* Returns true if the first response contained the leader. On a busy machine the election may outlast the
+ * request, which yields LEADER_NOT_AVAILABLE, but the topic must never be reported as unknown. */
+static bool first_response_has_leader(struct kafka_client *c, const char *name)
 {
     enum { ATTEMPTS = 40 };
     struct kafka_metadata_response response;
 
     for (unsigned attempt = 1; attempt <= ATTEMPTS; attempt++) {
-        ask_for(c, name, &response);
+        request_metadata(c, name, &response);
         const struct kafka_metadata_response_topic *t = &response.topics.items[0];
         assert_int_equal(t->error_code, 0);
         assert_int_equal(t->partitions.count, 1);
@@ -295,9 +298,9 @@ static bool is_known_at_once(struct kafka_client *c, const char *name)
     return false;
 }
 
-/* Some clients give up when a node has not heard of what another has just created. With one replica it
- * stands before the other nodes have. */
-static void test_a_new_topic_is_known_to_every_node(void **state)
+/* Some clients fail if one node does not know a topic that another node has just created. A topic with one
+ * replica is ready before the other nodes have applied its creation. */
+static void test_new_topic_is_known_to_every_node(void **state)
 {
     enum { ROUNDS = 20, LATE_MAX = ROUNDS / 2 };
     struct kafka_client clients[NODES];
@@ -312,17 +315,18 @@ static void test_a_new_topic_is_known_to_every_node(void **state)
         snprintf(name, sizeof(name), "new-%u", round);
         kafka_client_create_topic(&clients[round % NODES], name, 1, 1);
         for (unsigned k = 1; k < NODES; k++)
-            late += !is_known_at_once(&clients[(round + k) % NODES], name);
+            late += !first_response_has_leader(&clients[(round + k) % NODES], name);
     }
     assert_true(late <= LATE_MAX);
-    ask_for(&clients[0], "never-created", &response);
+    request_metadata(&clients[0], "never-created", &response);
     assert_int_equal(response.topics.items[0].error_code, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
     for (uint32_t i = 0; i < NODES; i++)
         kafka_client_close(&clients[i]);
 }
 
-/* The one that answers knows the leaders; the others hear of them at about that time. */
-static void test_a_new_topic_has_leaders_everywhere(void **state)
+/* The node that responds to CreateTopics knows the leaders, and the other nodes learn them at about the same
+ * time. */
+static void test_new_topic_is_listed_with_leaders_on_every_node(void **state)
 {
     enum { ROUNDS = 20, PARTITIONS = 6 };
     struct kafka_client clients[NODES];
@@ -335,7 +339,7 @@ static void test_a_new_topic_has_leaders_everywhere(void **state)
         snprintf(name, sizeof(name), "led-%u", round);
         kafka_client_create_topic(&clients[round % NODES], name, PARTITIONS, NODES);
         for (uint32_t i = 0; i < NODES; i++)
-            check_all_are_led(&clients[i]);
+            check_all_have_leaders(&clients[i]);
     }
     for (uint32_t i = 0; i < NODES; i++)
         kafka_client_close(&clients[i]);
@@ -344,10 +348,10 @@ static void test_a_new_topic_has_leaders_everywhere(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_new_topic_is_known_to_every_node),
-        cmocka_unit_test(test_a_new_topic_has_leaders_everywhere),
-        cmocka_unit_test(test_deleted_records_and_elections_over_leaders),
-        cmocka_unit_test(test_elections_that_wait),
+        cmocka_unit_test(test_new_topic_is_known_to_every_node),
+        cmocka_unit_test(test_new_topic_is_listed_with_leaders_on_every_node),
+        cmocka_unit_test(test_log_start_offset_survives_failover_and_preferred_election),
+        cmocka_unit_test(test_elect_leaders_with_preferred_replica_down_times_out),
     };
-    return cmocka_run_group_tests(tests, setup, fleet_tear_down);
+    return cmocka_run_group_tests(tests, setup, local_nodes_tear_down);
 }

@@ -1,4 +1,5 @@
-/* A Kafka request with a long list costs what its reading costs, however much there is to compare it with. */
+/* Tests that the CPU time of a Kafka request with a long list is dominated by parsing, however many topics,
+ * groups or offsets the node has. */
 #include "node/coordinator/offsets/offsets.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -11,28 +12,28 @@
 
 enum { LONG_LIST = KAFKA_REQUEST_MAX_COUNT - 1, MANY = 300 };
 
-static double processor_ms(void)
+static double cpu_time_ms(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
     return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
 }
 
-/* What a request costs, its client included: the least of three. */
+/* Returns the CPU time of a request, including the client's share, as the minimum of three runs. */
 static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
 {
     double least = 0;
     for (int i = 0; i < 3; i++) {
         _Alignas(max_align_t) unsigned char response[512];
-        double from_ms = processor_ms();
+        double from_ms = cpu_time_ms();
         kafka_client_call(&n->client, key, newest_version(key), request, response);
-        double ms = processor_ms() - from_ms;
+        double ms = cpu_time_ms() - from_ms;
         least = i == 0 || ms < least ? ms : least;
     }
     return least;
 }
 
-static void one_request_gets_no_topic_again_and_again(void **state)
+static void test_metadata_with_repeated_topic_lists_it_once(void **state)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 50 };
@@ -51,8 +52,8 @@ static void one_request_gets_no_topic_again_and_again(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "repeated"), 0);
 }
 
-/* A long list is not compared with all there is. */
-static void a_long_list_of_partitions_costs_no_more_than_its_reading(void **state)
+/* The node must not compare each list entry with every partition. */
+static void test_describe_log_dirs_cost_is_independent_of_partition_count(void **state)
 {
     struct kafka_node *n = *state;
     static int32_t indexes[LONG_LIST];
@@ -64,13 +65,13 @@ static void a_long_list_of_partitions_costs_no_more_than_its_reading(void **stat
         indexes[i] = MANY;
     SET_ITEMS(topic.partitions, indexes, LONG_LIST);
     SET_ITEMS(request.topics, &topic, 1);
-    double nothing = cost_ms(n, KAFKA_API_DESCRIBE_LOG_DIRS, &request);
+    double baseline_ms = cost_ms(n, KAFKA_API_DESCRIBE_LOG_DIRS, &request);
     topic.topic = kafka_string_of("wide");
-    assert_true(cost_ms(n, KAFKA_API_DESCRIBE_LOG_DIRS, &request) < 5 * nothing);
+    assert_true(cost_ms(n, KAFKA_API_DESCRIBE_LOG_DIRS, &request) < 5 * baseline_ms);
     assert_int_equal(kafka_client_delete_topic(&n->client, "wide"), 0);
 }
 
-static void commit_of(struct kafka_node *n, const char *group)
+static void commit_offset(struct kafka_node *n, const char *group)
 {
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
     struct kafka_offset_commit_request_topic topic = {kafka_string_of("watched"), {&partition, 1}};
@@ -95,7 +96,7 @@ static int32_t count_groups(struct kafka_node *n, const char *state, const char 
     return response.groups.count;
 }
 
-static void a_long_list_of_states_costs_no_more_than_its_reading(void **state)
+static void test_list_groups_filter_cost_is_independent_of_group_count(void **state)
 {
     struct kafka_node *n = *state;
     static struct kafka_string states[LONG_LIST];
@@ -105,21 +106,21 @@ static void a_long_list_of_states_costs_no_more_than_its_reading(void **state)
     for (int i = 0; i < LONG_LIST; i++)
         states[i] = kafka_string_of("empti");
     SET_ITEMS(request.states_filter, states, LONG_LIST);
-    double nothing = cost_ms(n, KAFKA_API_LIST_GROUPS, &request);
+    double baseline_ms = cost_ms(n, KAFKA_API_LIST_GROUPS, &request);
     kafka_client_create_topic(&n->client, "watched", 1, 1);
     for (int i = 0; i < MANY; i++) {
         snprintf(name, sizeof(name), "group-%d", i);
-        commit_of(n, name);
+        commit_offset(n, name);
     }
     assert_int_equal(count_groups(n, NULL, NULL), MANY);
     assert_int_equal(count_groups(n, "empty", "Classic"), MANY);
     assert_int_equal(count_groups(n, "Stable", NULL), 0);
     assert_int_equal(count_groups(n, NULL, "consumer"), 0);
-    assert_true(cost_ms(n, KAFKA_API_LIST_GROUPS, &request) < 5 * nothing);
+    assert_true(cost_ms(n, KAFKA_API_LIST_GROUPS, &request) < 5 * baseline_ms);
 }
 
-/* Each deletion is a record for every offset of the group. */
-static void a_group_is_deleted_once_however_often_it_is_named(void **state)
+/* Each deletion writes one record per offset of the group, so duplicates would be expensive. */
+static void test_delete_groups_with_repeated_name_deletes_once(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_string names[] = {kafka_string_of("again"), kafka_string_of("agai"),
@@ -127,8 +128,8 @@ static void a_group_is_deleted_once_however_often_it_is_named(void **state)
     struct kafka_delete_groups_request request = kafka_delete_groups_request_default;
     struct kafka_delete_groups_response response;
 
-    kafka_client_need_topic(&n->client, "watched");
-    commit_of(n, "again");
+    kafka_client_ensure_topic(&n->client, "watched");
+    commit_offset(n, "again");
     SET_ITEMS(request.groups_names, names, 3);
     kafka_client_call(&n->client, KAFKA_API_DELETE_GROUPS, 2, &request, &response);
     assert_int_equal(response.results.count, 2);
@@ -137,7 +138,7 @@ static void a_group_is_deleted_once_however_often_it_is_named(void **state)
     assert_int_equal(response.results.items[1].error_code, KAFKA_ERR_GROUP_ID_NOT_FOUND);
 }
 
-/* As many as one commit takes, from partition `first` on. */
+/* Commits the maximum number of offsets per request, starting at partition `first`. */
 static void commit_many(struct kafka_node *n, const char *group, uint32_t first)
 {
     static Flotilla__CommitOffset offsets[OFFSETS_COMMIT_MAX], *list[OFFSETS_COMMIT_MAX];
@@ -154,13 +155,13 @@ static void commit_many(struct kafka_node *n, const char *group, uint32_t first)
     commit.group = (char *)(uintptr_t)group;
     commit.offsets = list;
     commit.n_offsets = OFFSETS_COMMIT_MAX;
-    fleet_connect(&n->fleet, 0, &native);
+    local_nodes_connect(&n->cluster, 0, &native);
     assert_int_equal(client_call_status(&native, FRAME_COMMIT_OFFSETS, &commit.base), 0);
     client_close(&native);
 }
 
-/* The first of a thousand consumers does not wait for the offsets of all the others. */
-static void one_offset_of_many_costs_no_more_than_one_of_none(void **state)
+/* In a group of a thousand consumers, fetching one offset must not scan the offsets of all the others. */
+static void test_offset_fetch_cost_is_independent_of_group_size(void **state)
 {
     struct kafka_node *n = *state;
     int32_t index = 0;
@@ -171,25 +172,25 @@ static void one_offset_of_many_costs_no_more_than_one_of_none(void **state)
     group.group_id = kafka_string_of("small");
     SET_ITEMS(group.topics, &topic, 1);
     SET_ITEMS(request.groups, &group, 1);
-    double nothing = cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
+    double baseline_ms = cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
     commit_many(n, "large", 0);
     group.group_id = kafka_string_of("large");
-    assert_true(cost_ms(n, KAFKA_API_OFFSET_FETCH, &request) < 5 * nothing);
+    assert_true(cost_ms(n, KAFKA_API_OFFSET_FETCH, &request) < 5 * baseline_ms);
 }
 
-static double refusal_cost_ms(struct kafka_node *n, int16_t key, const void *request)
+static double rejection_cost_ms(struct kafka_node *n, int16_t key, const void *request)
 {
     struct kafka_client greedy;
-    kafka_client_open(&greedy, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
-    double from_ms = processor_ms();
+    kafka_client_open(&greedy, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
+    double from_ms = cpu_time_ms();
     kafka_client_send(&greedy, key, newest_version(key), request);
     kafka_client_wait_end(&greedy);
-    double ms = processor_ms() - from_ms;
+    double ms = cpu_time_ms() - from_ms;
     kafka_client_close(&greedy);
     return ms;
 }
 
-static void no_offsets_are_gathered_for_an_answer_that_is_too_large_already(void **state)
+static void test_offset_fetch_stops_once_response_is_too_large(void **state)
 {
     struct kafka_node *n = *state;
     enum { TOO_MANY = 20, MOST = 1000, COMMITS = 5 };
@@ -204,20 +205,20 @@ static void no_offsets_are_gathered_for_an_answer_that_is_too_large_already(void
         groups[i].topics.count = KAFKA_NULL;
     }
     SET_ITEMS(request.groups, groups, TOO_MANY);
-    double few = refusal_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
+    double baseline_ms = rejection_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
     SET_ITEMS(request.groups, groups, MOST);
-    assert_in_range(refusal_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request), 0, 4 * few);
+    assert_in_range(rejection_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request), 0, 4 * baseline_ms);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_request_gets_no_topic_again_and_again),
-        cmocka_unit_test(a_long_list_of_partitions_costs_no_more_than_its_reading),
-        cmocka_unit_test(a_long_list_of_states_costs_no_more_than_its_reading),
-        cmocka_unit_test(a_group_is_deleted_once_however_often_it_is_named),
-        cmocka_unit_test(one_offset_of_many_costs_no_more_than_one_of_none),
-        cmocka_unit_test(no_offsets_are_gathered_for_an_answer_that_is_too_large_already),
+        cmocka_unit_test(test_metadata_with_repeated_topic_lists_it_once),
+        cmocka_unit_test(test_describe_log_dirs_cost_is_independent_of_partition_count),
+        cmocka_unit_test(test_list_groups_filter_cost_is_independent_of_group_count),
+        cmocka_unit_test(test_delete_groups_with_repeated_name_deletes_once),
+        cmocka_unit_test(test_offset_fetch_cost_is_independent_of_group_size),
+        cmocka_unit_test(test_offset_fetch_stops_once_response_is_too_large),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,5 +1,5 @@
-/* A node without room for a Kafka client's batch lets it wait; what the same connection sends behind it waits
- * as well, however small. */
+/* Tests that a batch waits when the node has no capacity for it, and that later batches on the same
+ * connection wait behind it, however small they are. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -8,11 +8,11 @@
 
 #include <cmocka.h>
 
-enum { VERSION = 9, ROOM = 4096, LARGE = 3000, SMALL = 10, BATCHES = 4, NO_PRODUCER = -1 };
+enum { VERSION = 9, CAPACITY_BYTES = 4096, LARGE = 3000, SMALL = 10, BATCHES = 4, NO_PRODUCER = -1 };
 
-static void leave_little_room(struct node_config *config)
+static void limit_capacity(struct node_config *config)
 {
-    config->produce_bytes = ROOM;
+    config->produce_bytes = CAPACITY_BYTES;
 }
 
 static int32_t send_batch(struct kafka_client *c, const char *topic, size_t value_size, int64_t producer_id,
@@ -33,7 +33,7 @@ static int32_t send_batch(struct kafka_client *c, const char *topic, size_t valu
     return correlation;
 }
 
-static void assert_answer(struct kafka_client *c, int32_t correlation, int16_t error, int64_t offset)
+static void assert_response(struct kafka_client *c, int32_t correlation, int16_t error, int64_t offset)
 {
     struct kafka_produce_response response;
     kafka_client_wait(c, correlation, KAFKA_API_PRODUCE, VERSION, &response);
@@ -43,8 +43,8 @@ static void assert_answer(struct kafka_client *c, int32_t correlation, int16_t e
     assert_int_equal(p->base_offset, offset);
 }
 
-/* The first batch fills the node, so that there is no room for the second. In the second round the partition
- * knows the producer. */
+/* Sends four pipelined batches and checks their offsets. The first batch fills the node's capacity, so the
+ * second must wait. In round 1 the partition already knows the producer. */
 static void assert_order_is_kept(struct kafka_client *c, const char *topic, int64_t producer_id,
                                  int32_t round)
 {
@@ -55,52 +55,54 @@ static void assert_order_is_kept(struct kafka_client *c, const char *topic, int6
         sent[i] = i == 0 ? send_batch(c, topic, sizes[i], NO_PRODUCER, 0)
                          : send_batch(c, topic, sizes[i], producer_id, sequence++);
     for (int32_t i = 0; i < BATCHES; i++)
-        assert_answer(c, sent[i], KAFKA_ERR_NONE, round * BATCHES + i);
+        assert_response(c, sent[i], KAFKA_ERR_NONE, round * BATCHES + i);
 }
 
-static void small_batches_do_not_pass_a_large_one(void **state)
+static void test_small_batches_do_not_overtake_waiting_large_batch(void **state)
 {
     (void)state;
-    struct fleet fleet;
+    struct local_nodes cluster;
     struct kafka_client c;
-    fleet_open(&fleet, 1, leave_little_room);
-    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
-    kafka_client_need_topic(&c, "plain");
-    kafka_client_need_topic(&c, "idempotent");
+    local_nodes_open(&cluster, 1, limit_capacity);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
+    kafka_client_ensure_topic(&c, "plain");
+    kafka_client_ensure_topic(&c, "idempotent");
     for (int32_t round = 0; round < 2; round++) {
         assert_order_is_kept(&c, "plain", NO_PRODUCER, round);
         assert_order_is_kept(&c, "idempotent", 77, round);
     }
     kafka_client_close(&c);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
-/* The name of its topic has gone with the request. */
-static void a_batch_does_not_wait_beyond_its_answer(void **state)
+/* A batch that has timed out must not be retried: its topic name was freed with the request. */
+static void test_waiting_batch_after_timeout_is_not_stored(void **state)
 {
     (void)state;
-    enum { SYNC_NS = 2 * 1000000 }; /* there is room after the answer, and before it would be tried again */
-    struct fleet fleet;
+    /* Capacity becomes free after the timeout response and before the next retry. */
+    enum { SYNC_NS = 2 * 1000000 };
+    struct local_nodes cluster;
     struct kafka_client c;
-    fleet_open_simulated(&fleet, 1, 1, leave_little_room);
-    kafka_client_open(&c, fleet.env, node_kafka_port(fleet.nodes[0]));
-    kafka_client_need_topic(&c, "t");
-    sim_disk_latency(fleet.hosts[0], SYNC_NS, SYNC_NS);
+    local_nodes_open_simulated(&cluster, 1, 1, limit_capacity);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
+    kafka_client_ensure_topic(&c, "t");
+    sim_disk_latency(cluster.hosts[0], SYNC_NS, SYNC_NS);
     int32_t first = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
     c.produce_timeout_ms = 1;
     int32_t impatient = send_batch(&c, "t", LARGE, NO_PRODUCER, 0);
     c.produce_timeout_ms = 0;
     int32_t last = send_batch(&c, "t", SMALL, NO_PRODUCER, 0);
-    assert_answer(&c, first, KAFKA_ERR_NONE, 0);
-    assert_answer(&c, impatient, KAFKA_ERR_REQUEST_TIMED_OUT, -1);
-    assert_answer(&c, last, KAFKA_ERR_NONE, 1);
+    assert_response(&c, first, KAFKA_ERR_NONE, 0);
+    assert_response(&c, impatient, KAFKA_ERR_REQUEST_TIMED_OUT, -1);
+    assert_response(&c, last, KAFKA_ERR_NONE, 1);
     kafka_client_close(&c);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(small_batches_do_not_pass_a_large_one),
-                                       cmocka_unit_test(a_batch_does_not_wait_beyond_its_answer)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_small_batches_do_not_overtake_waiting_large_batch),
+        cmocka_unit_test(test_waiting_batch_after_timeout_is_not_stored)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

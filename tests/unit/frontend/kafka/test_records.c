@@ -1,4 +1,5 @@
-/* Records through the Kafka door: what real clients do not do, or not reliably. */
+/* Tests Produce, Fetch and ListOffsets over the Kafka protocol, with cases that real clients do not trigger
+ * reliably. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -73,16 +74,16 @@ static const struct kafka_fetch_response_partition *wait_fetch(struct kafka_clie
     return &response->responses.items[0].partitions.items[0];
 }
 
-static void records_come_back(void **state)
+static void test_fetch_returns_produced_batches(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct kafka_fetch_response response;
     struct batch_header header;
-    kafka_client_need_topic(c, "records");
+    kafka_client_ensure_topic(c, "records");
     assert_int_equal(produce_some(c, "records", 10).offset, 0);
     assert_int_equal(produce_some(c, "records", 5).offset, 10);
-    /* From inside the first batch: the whole batch, however little was asked for. */
+    /* A fetch from the middle of a batch returns the complete batch, even if it exceeds the size limit. */
     const struct kafka_fetch_response_partition *p =
         wait_fetch(c, send_fetch(c, "records", 7, 1, 1000, 11), 11, &response);
     assert_int_equal(p->error_code, KAFKA_ERR_NONE);
@@ -97,7 +98,7 @@ static void records_come_back(void **state)
 
 enum { MANY = 6, MANY_RECORDS = 5000 };
 
-/* Asks for all the topics, the last first, and for one in between that does not exist. */
+/* Fetches all topics in reverse order, followed by one topic that does not exist. */
 static void fetch_many(struct kafka_client *c, char names[][16], int32_t max_bytes,
                        struct kafka_fetch_response *response)
 {
@@ -118,7 +119,7 @@ static void fetch_many(struct kafka_client *c, char names[][16], int32_t max_byt
     assert_int_equal(response->responses.count, MANY + 1);
 }
 
-/* Returns how many records there are, of batches that follow each other. */
+/* Returns the number of records, and checks that the batches are contiguous and have valid CRCs. */
 static int64_t count_records(const struct kafka_fetch_response_partition *p)
 {
     struct batch_header header;
@@ -133,8 +134,9 @@ static int64_t count_records(const struct kafka_fetch_response_partition *p)
     return count;
 }
 
-/* Read at once, from files and from memory, each gets its own records and all stay in their order. */
-static void many_partitions_in_one_answer(void **state)
+/* The partitions are read concurrently, from files and from the cache. The response must have the right
+ * records for each partition, in the order of the request. */
+static void test_fetch_of_many_partitions_keeps_request_order(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -142,7 +144,7 @@ static void many_partitions_in_one_answer(void **state)
     struct kafka_fetch_response response;
     for (unsigned i = 0; i < MANY; i++) {
         snprintf(names[i], sizeof(names[i]), "many-%u", i);
-        kafka_client_need_topic(c, names[i]);
+        kafka_client_ensure_topic(c, names[i]);
         assert_int_equal(produce_some(c, names[i], MANY_RECORDS + i).error, KAFKA_ERR_NONE);
         assert_int_equal(produce_some(c, names[i], MANY_RECORDS).error, KAFKA_ERR_NONE);
     }
@@ -152,36 +154,37 @@ static void many_partitions_in_one_answer(void **state)
                          2 * MANY_RECORDS + MANY - 1 - i);
     assert_int_equal(response.responses.items[MANY].partitions.items[0].error_code,
                      KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
-    fetch_many(c, names, 1, &response); /* the first batch of the first one, although it is larger */
+    /* Only the first batch is returned, although it exceeds the limit. */
+    fetch_many(c, names, 1, &response);
     assert_int_equal(count_records(&response.responses.items[0].partitions.items[0]),
                      MANY_RECORDS + MANY - 1);
     for (unsigned i = 1; i < MANY; i++)
         assert_int_equal(response.responses.items[i].partitions.items[0].records.size, 0);
 }
 
-static void a_waiting_fetch_hears_of_new_records(void **state)
+static void test_long_poll_fetch_returns_new_records(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct kafka_client reader;
     struct kafka_fetch_response response;
-    kafka_client_need_topic(c, "long-poll");
-    kafka_client_open(&reader, n->fleet.env, node_kafka_port(n->fleet.nodes[0]));
+    kafka_client_ensure_topic(c, "long-poll");
+    kafka_client_open(&reader, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
     int32_t waits = send_fetch(&reader, "long-poll", 0, 1, 60000, 11);
     assert_int_equal(produce_some(c, "long-poll", 3).error, KAFKA_ERR_NONE);
     assert_true(wait_fetch(&reader, waits, 11, &response)->records.size > 0);
     kafka_client_close(&reader);
 }
 
-/* A fetch that waits holds back what comes after it on the same connection. */
-static void answers_come_in_the_order_of_the_requests(void **state)
+/* A waiting fetch delays later responses on the same connection. */
+static void test_responses_follow_request_order(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct kafka_api_versions_request request = kafka_api_versions_request_default;
     struct kafka_api_versions_response versions;
     struct kafka_fetch_response response;
-    kafka_client_need_topic(c, "order");
+    kafka_client_ensure_topic(c, "order");
     int32_t first = send_fetch(c, "order", 0, 1, 100, 4);
     int32_t second = kafka_client_send(c, KAFKA_API_API_VERSIONS, 0, &request);
     const struct kafka_fetch_response_partition *p = wait_fetch(c, first, 4, &response);
@@ -189,22 +192,22 @@ static void answers_come_in_the_order_of_the_requests(void **state)
     kafka_client_wait(c, second, KAFKA_API_API_VERSIONS, 0, &versions);
 }
 
-static void bad_batches_are_refused(void **state)
+static void test_produce_with_invalid_batch_is_rejected(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct bytes batch;
-    kafka_client_need_topic(c, "bad");
+    kafka_client_ensure_topic(c, "bad");
     build_batch(&batch, 3, 1000, &plain);
     assert_int_equal(produce_bytes(c, "bad", &batch, 2, 9).error, KAFKA_ERR_INVALID_REQUIRED_ACKS);
     assert_int_equal(produce_bytes(c, "bad", &batch, -1, 2).error, KAFKA_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT);
     assert_int_equal(produce_bytes(c, "nowhere", &batch, -1, 9).error, KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
-    kafka_client_need_topic(c, "__consumer_offsets");
+    kafka_client_ensure_topic(c, "__consumer_offsets");
     assert_int_equal(produce_bytes(c, "__consumer_offsets", &batch, -1, 9).error,
                      KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
     batch.data[batch.size - 1] ^= 1;
     assert_int_equal(produce_bytes(c, "bad", &batch, -1, 9).error, KAFKA_ERR_CORRUPT_MESSAGE);
-    batch.data[16] = 1; /* the magic */
+    batch.data[16] = 1; /* Byte 16 is the magic (format version). */
     assert_int_equal(produce_bytes(c, "bad", &batch, -1, 9).error, KAFKA_ERR_INVALID_RECORD);
     bytes_close(&batch);
     build_batch(&batch, 3, 1000, &plain);
@@ -218,15 +221,15 @@ static void bad_batches_are_refused(void **state)
     assert_int_equal(produce_some(c, "bad", 1).offset, 0);
 }
 
-/* A repeat gets the first answer. */
-static void idempotent_producers_repeat(void **state)
+/* A retried batch gets the offset of the original. */
+static void test_idempotent_retry_returns_original_offset(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
     struct kafka_init_producer_id_request request = kafka_init_producer_id_request_default;
     struct kafka_init_producer_id_response response;
     struct bytes batch;
-    kafka_client_need_topic(c, "once");
+    kafka_client_ensure_topic(c, "once");
     request.transactional_id = kafka_string_null();
     kafka_client_call(c, KAFKA_API_INIT_PRODUCER_ID, 4, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_NONE);
@@ -241,7 +244,7 @@ static void idempotent_producers_repeat(void **state)
     bytes_close(&batch);
 }
 
-static void offsets_are_found_by_time(void **state)
+static void test_list_offsets_finds_offset_by_timestamp(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -249,12 +252,13 @@ static void offsets_are_found_by_time(void **state)
     struct kafka_list_offsets_request_topic topic = kafka_list_offsets_request_topic_default;
     struct kafka_list_offsets_request_partition partition = kafka_list_offsets_request_partition_default;
     struct kafka_list_offsets_response response;
-    static const int64_t cases[][3] = {/* asked, offset, timestamp */ {-1, 10, -1},
-                                       {-2, 0, -1},
-                                       {-3, 9, 1009},
-                                       {1004, 4, 1004},
-                                       {5000, -1, -1}};
-    kafka_client_need_topic(c, "times");
+    static const int64_t cases[][3] = {
+        /* Requested timestamp, expected offset, expected timestamp. */ {-1, 10, -1},
+        {-2, 0, -1},
+        {-3, 9, 1009},
+        {1004, 4, 1004},
+        {5000, -1, -1}};
+    kafka_client_ensure_topic(c, "times");
     produce_some(c, "times", 10);
     topic.name = kafka_string_of("times");
     SET_ITEMS(topic.partitions, &partition, 1);
@@ -279,8 +283,9 @@ static void test_list_offsets_unset_max_timestamp_uses_record_timestamps(void **
     const struct batch_options gzip = {BATCH_GZIP, 0, -1, -1, -1};
     struct batch_header header;
     struct bytes batch;
-    kafka_client_need_topic(c, "unset");
-    build_batch(&batch, 50000, 1000, &gzip); /* large enough for a worker */
+    kafka_client_ensure_topic(c, "unset");
+    /* The batch is large enough to be validated on a worker thread. */
+    build_batch(&batch, 50000, 1000, &gzip);
     assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
     header.max_timestamp_ms = BATCH_NO_TIMESTAMP;
     batch_seal(batch.data, &header);
@@ -300,8 +305,8 @@ static void test_list_offsets_unset_max_timestamp_uses_record_timestamps(void **
     assert_int_equal(response.topics.items[0].partitions.items[0].timestamp, 1777);
 }
 
-/* At any other error librdkafka asks again until its user's time is up. */
-static void transactional_producers_are_told_to_give_up(void **state)
+/* On any other error librdkafka retries until the application's timeout expires. */
+static void test_find_transaction_coordinator_returns_fatal_error(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
@@ -316,14 +321,14 @@ static void transactional_producers_are_told_to_give_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(records_come_back),
-        cmocka_unit_test(many_partitions_in_one_answer),
-        cmocka_unit_test(a_waiting_fetch_hears_of_new_records),
-        cmocka_unit_test(answers_come_in_the_order_of_the_requests),
-        cmocka_unit_test(bad_batches_are_refused),
-        cmocka_unit_test(idempotent_producers_repeat),
-        cmocka_unit_test(transactional_producers_are_told_to_give_up),
-        cmocka_unit_test(offsets_are_found_by_time),
+        cmocka_unit_test(test_fetch_returns_produced_batches),
+        cmocka_unit_test(test_fetch_of_many_partitions_keeps_request_order),
+        cmocka_unit_test(test_long_poll_fetch_returns_new_records),
+        cmocka_unit_test(test_responses_follow_request_order),
+        cmocka_unit_test(test_produce_with_invalid_batch_is_rejected),
+        cmocka_unit_test(test_idempotent_retry_returns_original_offset),
+        cmocka_unit_test(test_find_transaction_coordinator_returns_fatal_error),
+        cmocka_unit_test(test_list_offsets_finds_offset_by_timestamp),
         cmocka_unit_test(test_list_offsets_unset_max_timestamp_uses_record_timestamps),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);

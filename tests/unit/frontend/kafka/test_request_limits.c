@@ -1,4 +1,4 @@
-/* The limits that Kafka requests carry: sizes of a Fetch response, and timeouts. On a simulated clock. */
+/* Tests the limits that Kafka requests carry: Fetch response sizes and timeouts. The clock is simulated. */
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
@@ -17,7 +17,7 @@ enum { TOPICS = 6, BATCHES = 4, CACHE_BYTES = 64 * 1024, NO_LIMIT = INT32_MAX };
 static const size_t value_bytes[TOPICS] = {30000, 100, 30000, 5000, 70000, 100};
 static const char *const names[TOPICS] = {"t0", "t1", "t2", "t3", "t4", "t5"};
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct kafka_client client;
 static int32_t batch_bytes[TOPICS];
 
@@ -40,7 +40,7 @@ static void fill_topic(unsigned topic)
     batch_builder_close(&builder);
     free(value);
     batch_bytes[topic] = (int32_t)batch.size;
-    kafka_client_need_topic(&client, names[topic]);
+    kafka_client_ensure_topic(&client, names[topic]);
     for (unsigned i = 0; i < BATCHES; i++) {
         int32_t correlation = kafka_client_send_batch(&client, 9, names[topic], &batch, -1);
         kafka_client_wait(&client, correlation, KAFKA_API_PRODUCE, 9, &response);
@@ -51,9 +51,9 @@ static void fill_topic(unsigned topic)
 
 static int set_up(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 1, 1, small_cache);
-    kafka_client_open(&client, fleet.env, node_kafka_port(fleet.nodes[0]));
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, 1, small_cache);
+    kafka_client_open(&client, cluster.env, node_kafka_port(cluster.nodes[0]));
     for (unsigned i = 0; i < TOPICS; i++)
         fill_topic(i);
     return 0;
@@ -62,13 +62,13 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     kafka_client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 struct fetch {
     int32_t max_bytes, partition_max_bytes, min_bytes, max_wait_ms;
     int64_t offsets[TOPICS];
-    int32_t sizes[TOPICS]; /* results */
+    int32_t sizes[TOPICS]; /* Output: the bytes returned for each topic. */
 };
 
 static int32_t send_fetch(const struct fetch *f)
@@ -91,7 +91,7 @@ static int32_t send_fetch(const struct fetch *f)
     return kafka_client_send(&client, KAFKA_API_FETCH, 11, &request);
 }
 
-/* Returns the bytes of records in the response. */
+/* Sends the fetch and returns the total size of the records in the response. */
 static int32_t fetch(struct fetch *f)
 {
     struct kafka_fetch_response response;
@@ -166,9 +166,9 @@ static void test_fetch_below_min_bytes_responds_at_max_wait(void **state)
                       .min_bytes = 1000,
                       .max_wait_ms = 3000,
                       .offsets = {BATCHES, BATCHES - 1, BATCHES, BATCHES, BATCHES, BATCHES}};
-    uint64_t began_ms = env_now_ms(fleet.env);
+    uint64_t began_ms = env_now_ms(cluster.env);
     assert_int_equal(fetch(&f), batch_bytes[1]);
-    assert_in_range(env_now_ms(fleet.env) - began_ms, 3000, 3100);
+    assert_in_range(env_now_ms(cluster.env) - began_ms, 3000, 3100);
 }
 
 /* The node runs 64 operations of a request at a time. */
@@ -179,7 +179,7 @@ static void test_create_topics_without_quorum_shares_one_timeout(void **state)
     static char many[COUNT][16];
     struct kafka_create_topics_request request = kafka_create_topics_request_default;
     struct kafka_create_topics_response response;
-    struct fleet three;
+    struct local_nodes three;
     struct kafka_client c;
     (void)state;
     for (unsigned i = 0; i < COUNT; i++) {
@@ -190,9 +190,9 @@ static void test_create_topics_without_quorum_shares_one_timeout(void **state)
     }
     SET_ITEMS(request.topics, topics, COUNT);
     request.timeout_ms = TIMEOUT_MS;
-    fleet_open_simulated(&three, 1, 3, NULL);
-    fleet_stop_node(&three, 1, false);
-    fleet_stop_node(&three, 2, false);
+    local_nodes_open_simulated(&three, 1, 3, NULL);
+    local_nodes_stop_node(&three, 1, false);
+    local_nodes_stop_node(&three, 2, false);
     kafka_client_open(&c, three.env, node_kafka_port(three.nodes[0]));
     uint64_t began_ms = env_now_ms(three.env);
     kafka_client_call(&c, KAFKA_API_CREATE_TOPICS, 7, &request, &response);
@@ -200,7 +200,7 @@ static void test_create_topics_without_quorum_shares_one_timeout(void **state)
     for (unsigned i = 0; i < COUNT; i++)
         assert_int_not_equal(response.topics.items[i].error_code, KAFKA_ERR_NONE);
     kafka_client_close(&c);
-    fleet_close(&three);
+    local_nodes_close(&three);
 }
 
 int main(void)

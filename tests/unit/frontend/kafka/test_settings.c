@@ -1,4 +1,4 @@
-/* Settings of topics and nodes as Kafka's tools see and change them. */
+/* Tests how the Kafka configuration APIs describe and change the settings of topics and nodes. */
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -41,7 +41,7 @@ static void assert_setting(struct kafka_node *n, const char *topic, const char *
 }
 
 static int16_t change(struct kafka_node *n, const char *topic, const char *name, int8_t operation,
-                      const char *value, bool only_check)
+                      const char *value, bool is_dry_run)
 {
     struct kafka_incremental_alter_configs_request_config config = {kafka_string_of(name), operation,
                                                                     kafka_string_of(value)};
@@ -50,22 +50,22 @@ static int16_t change(struct kafka_node *n, const char *topic, const char *name,
     struct kafka_incremental_alter_configs_request request = kafka_incremental_alter_configs_request_default;
     struct kafka_incremental_alter_configs_response response;
 
-    request.validate_only = only_check;
+    request.validate_only = is_dry_run;
     SET_ITEMS(request.resources, &resource, 1);
-    kafka_client_call(&n->client, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, only_check ? 0 : 1, &request,
+    kafka_client_call(&n->client, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, is_dry_run ? 0 : 1, &request,
                       &response);
     assert_int_equal(response.responses.count, 1);
     assert_kafka_string(response.responses.items[0].resource_name, topic);
     return response.responses.items[0].error_code;
 }
 
-static void settings_change_one_by_one(void **state)
+static void test_incremental_alter_configs_changes_only_listed_settings(void **state)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "set", 1, 1);
     assert_setting(n, "set", "retention.ms", "604800000", 5);
     assert_int_equal(change(n, "set", "retention.ms", 0, "60000", true), 0);
-    assert_setting(n, "set", "retention.ms", "604800000", 5); /* only checked */
+    assert_setting(n, "set", "retention.ms", "604800000", 5); /* validate_only changed nothing. */
     assert_int_equal(change(n, "set", "retention.ms", 0, "60000", false), 0);
     assert_int_equal(change(n, "set", "segment.ms", 0, "70000", false), 0);
     assert_setting(n, "set", "retention.ms", "60000", 1);
@@ -144,8 +144,8 @@ static void test_describe_many_topics_in_one_request_succeeds(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "many"), 0);
 }
 
-/* AlterConfigs says all that is to be set; the rest goes back to its default. */
-static void settings_are_replaced(void **state)
+/* AlterConfigs replaces the complete configuration: omitted settings revert to their defaults. */
+static void test_alter_configs_resets_omitted_settings(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_alter_configs_request_config config = {kafka_string_of("retention.bytes"),
@@ -161,14 +161,14 @@ static void settings_are_replaced(void **state)
     SET_ITEMS(request.resources, resources, 2);
     kafka_client_call(&n->client, KAFKA_API_ALTER_CONFIGS, 2, &request, &response);
     assert_int_equal(response.responses.items[0].error_code, 0);
-    assert_int_equal(response.responses.items[1].error_code,
-                     KAFKA_ERR_INVALID_REQUEST); /* a node's are in its file */
+    /* A node's settings come from its configuration file and are read-only. */
+    assert_int_equal(response.responses.items[1].error_code, KAFKA_ERR_INVALID_REQUEST);
     assert_setting(n, "replaced", "retention.bytes", "1000000", 1);
     assert_setting(n, "replaced", "segment.ms", "604800000", 5);
     assert_int_equal(kafka_client_delete_topic(&n->client, "replaced"), 0);
 }
 
-static void settings_of_nodes_are_described_too(void **state)
+static void test_describe_configs_of_broker_returns_read_only_settings(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_configs_response_result result = describe_configs(n, 1, 4, "1", NULL);
@@ -187,12 +187,12 @@ static void settings_of_nodes_are_described_too(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(settings_change_one_by_one),
+        cmocka_unit_test(test_incremental_alter_configs_changes_only_listed_settings),
         cmocka_unit_test(test_settings_without_effect_are_validated_and_read_back),
         cmocka_unit_test(test_list_settings_append_and_subtract_items),
         cmocka_unit_test(test_describe_many_topics_in_one_request_succeeds),
-        cmocka_unit_test(settings_are_replaced),
-        cmocka_unit_test(settings_of_nodes_are_described_too),
+        cmocka_unit_test(test_alter_configs_resets_omitted_settings),
+        cmocka_unit_test(test_describe_configs_of_broker_returns_read_only_settings),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

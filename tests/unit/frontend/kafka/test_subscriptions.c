@@ -1,5 +1,5 @@
-/* What depends on the topics that members subscribe to: restarts of static members, deletion and expiry of
- * offsets, and descriptions across the two protocols. On a simulated clock. */
+/* Tests the behavior that depends on the topics that group members subscribe to: restarts of static members,
+ * deletion and expiry of offsets, and descriptions across the two protocols. The clock is simulated. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -20,10 +20,10 @@ enum { RETENTION_MS = 2000, SESSION_MS = 60000, OFFSET = 7 };
 
 static const char *const topic_names[] = {"x", "y"};
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct kafka_client client;
 static struct client native;
-static struct kafka_bytes next_assignment; /* that start_member sends */
+static struct kafka_bytes next_assignment; /* The assignment that start_member sends. */
 
 static void adjust(struct node_config *config)
 {
@@ -34,19 +34,19 @@ static void adjust(struct node_config *config)
     config->retention_check_ms = 100;
 }
 
-/* Group "g" has an offset for each of the topics x and y, and no members. */
+/* Creates group "g" with no members and one committed offset for each of the topics x and y. */
 static int set_up(void **state)
 {
     struct kafka_offset_commit_request_partition partition = kafka_offset_commit_request_partition_default;
     struct kafka_offset_commit_request_topic topics[2];
     struct kafka_offset_commit_request request = kafka_offset_commit_request_default;
     struct kafka_offset_commit_response response;
-    *state = &fleet;
+    *state = &cluster;
     next_assignment = BYTES(BOTH_ASSIGNED);
-    fleet_open_simulated(&fleet, 1, 1, adjust);
-    kafka_client_open(&client, fleet.env, node_kafka_port(fleet.nodes[0]));
-    fleet_connect(&fleet, 0, &native);
-    kafka_client_need_topic(&client, "__consumer_offsets");
+    local_nodes_open_simulated(&cluster, 1, 1, adjust);
+    kafka_client_open(&client, cluster.env, node_kafka_port(cluster.nodes[0]));
+    local_nodes_connect(&cluster, 0, &native);
+    kafka_client_ensure_topic(&client, "__consumer_offsets");
     partition.committed_offset = OFFSET;
     for (unsigned i = 0; i < 2; i++) {
         kafka_client_create_topic(&client, topic_names[i], 1, 1);
@@ -64,7 +64,7 @@ static int tear_down(void **state)
 {
     client_close(&native);
     kafka_client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 /* ---- members ---- */
@@ -74,7 +74,8 @@ struct joined {
     bool skip_assignment;
 };
 
-/* Starts the only member of "g", a static one, as a new process. It offers `first` before "range". */
+/* Joins group "g" as its only member, like a newly started process with a static instance id. The member
+ * prefers the assignor `first` to "range". */
 static struct joined start_member(const char *type, const char *first, struct kafka_bytes subscription)
 {
     struct kafka_join_group_request_protocol protocols[] = {{kafka_string_of(first), subscription},
@@ -120,7 +121,7 @@ static void stop_consumer(void)
     assert_int_equal(response.members.items[0].error_code, KAFKA_ERR_NONE);
 }
 
-/* Subscribes to x, by name or by pattern. */
+/* Joins a native member that subscribes to topic x, by name or by pattern. */
 static void start_native_member(bool by_pattern)
 {
     Flotilla__JoinGroupRequest request = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
@@ -151,7 +152,7 @@ static bool has_offset(const char *name)
     return response.topics.items[0].partitions.items[0].committed_offset == OFFSET;
 }
 
-/* Of x and y. Valid until the client's next call. */
+/* Deletes the offsets of topics x and y. The returned response is valid until the client's next call. */
 static struct kafka_offset_delete_response delete_offsets(void)
 {
     struct kafka_offset_delete_request_partition partition = {0};
@@ -178,7 +179,7 @@ static void assert_delete_keeps_x(int16_t error_of_y)
 
 static void pass_ms(uint64_t ms)
 {
-    sim_run_for(fleet.sim, ms * 1000000);
+    sim_run_for(cluster.sim, ms * 1000000);
 }
 
 static void assert_expiry_keeps_x(bool keeps_y)
@@ -195,7 +196,7 @@ static void assert_expiry_keeps_x(bool keeps_y)
 static void test_static_member_with_same_topics_keeps_generation(void **state)
 {
     (void)state;
-    /* Version 2, with user data, an owned partition and a generation. */
+    /* The subscription has version 2, with user data, an owned partition and a generation. */
     struct joined first =
         start_consumer(BYTES("\0\2\0\0\0\2\0\1x\0\1y\0\0\0\1u\0\0\0\1\0\1x\0\0\0\1\0\0\0\0\0\0\0\5"));
     struct joined again = start_consumer(BYTES("\0\0\0\0\0\2\0\1y\0\1x" NO_USER_DATA));
@@ -233,7 +234,8 @@ static void test_static_member_restart_after_new_partition_rebalances_once(void 
     (void)state;
     next_assignment = BYTES(X_ASSIGNED);
     int32_t generation = start_consumer(BYTES(ONLY_X)).generation;
-    assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation); /* y has no subscriber */
+    /* Topic y has no subscriber. */
+    assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation);
 
     topic.name = kafka_string_of("x");
     topic.count = 2;
@@ -283,7 +285,7 @@ static void test_expiry_with_consumer_keeps_subscribed_topic(void **state)
     (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_expiry_keeps_x(false);
-    stop_consumer(); /* retention starts anew, although the offset is old and now has no subscriber */
+    stop_consumer(); /* The retention period restarts now, although the offset is old. */
     pass_ms(RETENTION_MS / 2);
     assert_true(has_offset("x"));
 }

@@ -1,4 +1,4 @@
-/* The Kafka APIs that make, change and delete topics. */
+/* Tests the Kafka APIs that create, grow and delete topics. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 enum { TIMEOUT_MS = 10000 };
 
 static struct kafka_create_topics_response_topic
-create_at(struct kafka_node *n, int16_t version, const char *name, int32_t partitions, bool only_check)
+create_at(struct kafka_node *n, int16_t version, const char *name, int32_t partitions, bool is_dry_run)
 {
     struct kafka_create_topics_request_topic topic = kafka_create_topics_request_topic_default;
     struct kafka_create_topics_request request = kafka_create_topics_request_default;
@@ -19,7 +19,7 @@ create_at(struct kafka_node *n, int16_t version, const char *name, int32_t parti
     topic.num_partitions = partitions;
     topic.replication_factor = 1;
     request.timeout_ms = TIMEOUT_MS;
-    request.validate_only = only_check;
+    request.validate_only = is_dry_run;
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&n->client, KAFKA_API_CREATE_TOPICS, version, &request, &response);
     assert_int_equal(response.topics.count, 1);
@@ -32,8 +32,8 @@ static int16_t create(struct kafka_node *n, const char *name, int32_t partitions
     return create_at(n, 7, name, partitions, false).error_code;
 }
 
-/* As clients did before topics had ids. */
-static int16_t delete_at_1(struct kafka_node *n, const char *name)
+/* Deletes a topic with DeleteTopics version 1, which predates topic ids. Returns the error code. */
+static int16_t delete_topic_v1(struct kafka_node *n, const char *name)
 {
     struct kafka_string text = kafka_string_of(name);
     struct kafka_delete_topics_request request = kafka_delete_topics_request_default;
@@ -47,36 +47,36 @@ static int16_t delete_at_1(struct kafka_node *n, const char *name)
     return response.responses.items[0].error_code;
 }
 
-static void topics_come_and_go(void **state)
+static void test_topics_are_created_and_deleted_with_old_and_new_versions(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_create_topics_response_topic made = create_at(n, 2, "old", 3, false);
     assert_int_equal(made.error_code, 0);
     made = create_at(n, 7, "new", -1, false);
     assert_int_equal(made.error_code, 0);
-    assert_int_equal(made.num_partitions, n->fleet.configs[0].default_partitions);
+    assert_int_equal(made.num_partitions, n->cluster.configs[0].default_partitions);
     assert_int_equal(made.replication_factor, 1);
     assert_false(kafka_uuid_is_zero(made.topic_id));
     assert_true(made.configs.count > 0);
     assert_int_equal(create(n, "new", 1), KAFKA_ERR_TOPIC_ALREADY_EXISTS);
     assert_int_equal(create(n, "no/slash", 1), KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
     assert_int_equal(create(n, "none", 0), KAFKA_ERR_INVALID_PARTITIONS);
-    assert_int_equal(delete_at_1(n, "old"), 0);
+    assert_int_equal(delete_topic_v1(n, "old"), 0);
     assert_int_equal(kafka_client_delete_topic(&n->client, "new"), 0);
     assert_int_equal(kafka_client_delete_topic(&n->client, "new"), KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-static void validating_creates_nothing(void **state)
+static void test_create_topics_with_validate_only_creates_nothing(void **state)
 {
     struct kafka_node *n = *state;
-    struct kafka_create_topics_response_topic would_be = create_at(n, 7, "maybe", 4, true);
-    assert_int_equal(would_be.error_code, 0);
-    assert_int_equal(would_be.num_partitions, 4);
-    assert_true(would_be.configs.count > 0); /* Java's client does not take null for an answer */
+    struct kafka_create_topics_response_topic validated = create_at(n, 7, "maybe", 4, true);
+    assert_int_equal(validated.error_code, 0);
+    assert_int_equal(validated.num_partitions, 4);
+    assert_true(validated.configs.count > 0); /* The Java client cannot handle a null list here. */
     assert_int_equal(kafka_client_delete_topic(&n->client, "maybe"), KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-static void a_topic_named_twice_is_not_created(void **state)
+static void test_create_topics_with_duplicate_name_is_rejected(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_create_topics_request_topic topics[3];
@@ -94,11 +94,11 @@ static void a_topic_named_twice_is_not_created(void **state)
     kafka_client_call(&n->client, KAFKA_API_CREATE_TOPICS, 5, &request, &response);
     assert_int_equal(response.topics.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
     assert_int_equal(response.topics.items[1].error_code, 0);
-    assert_int_equal(response.topics.count, 2); /* librdkafka rejects a response that repeats a name */
+    assert_int_equal(response.topics.count, 2); /* librdkafka rejects a response that repeats a name. */
     assert_int_equal(kafka_client_delete_topic(&n->client, "once"), 0);
 }
 
-static void topics_are_deleted_by_id(void **state)
+static void test_delete_topics_by_id_succeeds(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_delete_topics_request_topic topics[2] = {{kafka_string_null(), {{0}}},
@@ -115,7 +115,7 @@ static void topics_are_deleted_by_id(void **state)
     assert_true(kafka_string_is_null(response.responses.items[1].name));
 }
 
-static int16_t grow(struct kafka_node *n, int16_t version, const char *name, int32_t count, bool only_check)
+static int16_t grow(struct kafka_node *n, int16_t version, const char *name, int32_t count, bool is_dry_run)
 {
     struct kafka_create_partitions_request_topic topic = kafka_create_partitions_request_topic_default;
     struct kafka_create_partitions_request request = kafka_create_partitions_request_default;
@@ -125,7 +125,7 @@ static int16_t grow(struct kafka_node *n, int16_t version, const char *name, int
     topic.count = count;
     topic.assignments.count = KAFKA_NULL;
     request.timeout_ms = TIMEOUT_MS;
-    request.validate_only = only_check;
+    request.validate_only = is_dry_run;
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&n->client, KAFKA_API_CREATE_PARTITIONS, version, &request, &response);
     assert_int_equal(response.results.count, 1);
@@ -133,12 +133,13 @@ static int16_t grow(struct kafka_node *n, int16_t version, const char *name, int
     return response.results.items[0].error_code;
 }
 
-static void topics_grow(void **state)
+static void test_create_partitions_only_increases_partition_count(void **state)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "growing", 2, 1);
     assert_int_equal(grow(n, 3, "growing", 4, true), 0);
-    assert_int_equal(grow(n, 0, "growing", 3, false), 0); /* so the check before has changed nothing */
+    /* This succeeds only if validate_only changed nothing. */
+    assert_int_equal(grow(n, 0, "growing", 3, false), 0);
     assert_int_equal(grow(n, 3, "growing", 4, false), 0);
     assert_int_equal(grow(n, 3, "growing", 4, false), KAFKA_ERR_INVALID_PARTITIONS);
     assert_int_equal(grow(n, 3, "growing", -1, false), KAFKA_ERR_INVALID_PARTITIONS);
@@ -184,7 +185,7 @@ static void test_metadata_missing_topic_late_in_a_long_list_is_created(void **st
     assert_int_equal(kafka_client_delete_topic(&n->client, "late"), 0);
 }
 
-static void a_name_does_not_end_at_a_zero_byte(void **state)
+static void test_topic_name_with_zero_byte_is_invalid(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_metadata_request_topic topic = {{{0}}, {"orders\0x", 8}};
@@ -201,15 +202,15 @@ static void a_name_does_not_end_at_a_zero_byte(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(topics_come_and_go),
-        cmocka_unit_test(validating_creates_nothing),
-        cmocka_unit_test(a_topic_named_twice_is_not_created),
-        cmocka_unit_test(topics_are_deleted_by_id),
-        cmocka_unit_test(topics_grow),
+        cmocka_unit_test(test_topics_are_created_and_deleted_with_old_and_new_versions),
+        cmocka_unit_test(test_create_topics_with_validate_only_creates_nothing),
+        cmocka_unit_test(test_create_topics_with_duplicate_name_is_rejected),
+        cmocka_unit_test(test_delete_topics_by_id_succeeds),
+        cmocka_unit_test(test_create_partitions_only_increases_partition_count),
         cmocka_unit_test(test_create_existing_topic_with_invalid_parameters_reports_exists),
         cmocka_unit_test(test_delete_topic_with_name_and_id_is_rejected),
         cmocka_unit_test(test_metadata_missing_topic_late_in_a_long_list_is_created),
-        cmocka_unit_test(a_name_does_not_end_at_a_zero_byte),
+        cmocka_unit_test(test_topic_name_with_zero_byte_is_invalid),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,4 +1,5 @@
-/* What a node is asked for beside records: topics, committed offsets, its own state. */
+/* Tests the administrative requests of the native protocol: topics, committed offsets, node status and the
+ * throttle. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -7,12 +8,12 @@
 
 #include <cmocka.h>
 
-static void a_topic_is_created_altered_described_and_deleted(void **state)
+static void test_topic_is_created_altered_described_and_deleted(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "life", 1, 1, id);
     Flotilla__CreateTopicRequest create = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     create.name = (char *)(uintptr_t) "life";
@@ -51,12 +52,12 @@ static void a_topic_is_created_altered_described_and_deleted(void **state)
     client_close(&c);
 }
 
-static void committed_offsets_are_given_back(void **state)
+static void test_fetch_offsets_returns_committed_offsets(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "groups", 1, 1, id);
     Flotilla__CommitOffset commit = FLOTILLA__COMMIT_OFFSET__INIT, *commits = &commit;
     commit.topic_id = topic_id_field(id);
@@ -82,11 +83,11 @@ static void committed_offsets_are_given_back(void **state)
     client_close(&c);
 }
 
-static void a_node_tells_its_state_and_takes_a_log_level(void **state)
+static void test_node_reports_status_and_changes_log_level(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
     Flotilla__ClusterStatusResponse *s = client_call(&c, FRAME_CLUSTER_STATUS, &request.base, NULL, 0,
                                                      &flotilla__cluster_status_response__descriptor);
@@ -100,25 +101,25 @@ static void a_node_tells_its_state_and_takes_a_log_level(void **state)
     Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
     control.log_level = (char *)(uintptr_t) "loud";
     assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), ERR_INVALID_ARGUMENT);
-    enum log_level before = logger_level(node_logger(f->nodes[0]));
+    enum log_level before = logger_level(node_logger(cluster->nodes[0]));
     control.log_level = (char *)(uintptr_t) "warn";
     assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), 0);
-    assert_int_equal(logger_level(node_logger(f->nodes[0])), LOG_WARN);
-    logger_set_level(node_logger(f->nodes[0]), before);
+    assert_int_equal(logger_level(node_logger(cluster->nodes[0])), LOG_WARN);
+    logger_set_level(node_logger(cluster->nodes[0]), before);
     client_close(&c);
 }
 
-static void nobody_cuts_a_node_off_unless_it_allows_that(void **state)
+static void test_blocking_peers_is_rejected_by_default(void **state)
 {
     struct client c;
     Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
     control.set_blocked_peers = true;
-    fleet_connect(*state, 0, &c);
+    local_nodes_connect(*state, 0, &c);
     assert_int_equal(client_call_status(&c, FRAME_NODE_CONTROL, &control.base), ERR_PERMISSION);
     client_close(&c);
 }
 
-/* Returns the error; on success, checks the limits that the node reports. */
+/* Sends a THROTTLE request, checks the limits in the response, and returns the error code. */
 static int set_throttle(struct client *c, uint64_t min, uint64_t max, uint64_t expected_min,
                         uint64_t expected_max)
 {
@@ -139,7 +140,7 @@ static void test_throttle_request_changes_only_valid_limits(void **state)
 {
     enum { MIB = 1 << 20 };
     struct client c;
-    fleet_connect(*state, 0, &c);
+    local_nodes_connect(*state, 0, &c);
     assert_int_equal(set_throttle(&c, 0, 0, 32 * MIB, 1024 * MIB), 0);
     assert_int_equal(set_throttle(&c, 0, 8 * MIB, 8 * MIB, 8 * MIB), 0);
     assert_int_equal(set_throttle(&c, 2 * MIB, 0, 2 * MIB, 8 * MIB), 0);
@@ -153,11 +154,11 @@ static void test_throttle_request_changes_only_valid_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_topic_is_created_altered_described_and_deleted),
-        cmocka_unit_test(committed_offsets_are_given_back),
-        cmocka_unit_test(a_node_tells_its_state_and_takes_a_log_level),
-        cmocka_unit_test(nobody_cuts_a_node_off_unless_it_allows_that),
+        cmocka_unit_test(test_topic_is_created_altered_described_and_deleted),
+        cmocka_unit_test(test_fetch_offsets_returns_committed_offsets),
+        cmocka_unit_test(test_node_reports_status_and_changes_log_level),
+        cmocka_unit_test(test_blocking_peers_is_rejected_by_default),
         cmocka_unit_test(test_throttle_request_changes_only_valid_limits),
     };
-    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

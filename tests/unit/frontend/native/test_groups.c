@@ -1,4 +1,4 @@
-/* Members of groups over the wire, at three nodes on a simulated clock. */
+/* Tests consumer groups over the native protocol, on three nodes with a simulated clock. */
 #include "node/app/node_internal.h"
 #include "node/consensus/raft_group_internal.h"
 #include "proto/crc32c.h"
@@ -14,11 +14,11 @@
 
 enum { NODES = 3, PARTITIONS = 6, WAIT_MS = 15000 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
-static struct bytes early_tables; /* from before there was that topic */
+static struct bytes early_metadata; /* Metadata snapshot from before the topic was created. */
 
-static void quick(struct node_config *config)
+static void short_timeouts(struct node_config *config)
 {
     config->group_grace_ms = 300;
     config->group_session_timeout_ms = 5000;
@@ -26,35 +26,36 @@ static void quick(struct node_config *config)
     config->retention_check_ms = 200;
 }
 
-/* Every partition of __consumer_offsets is led by its preferred replica, where leadership stays. */
-static bool coordinators_are_home(void *data)
+/* Returns true if every partition of __consumer_offsets is led by its preferred replica. From then on
+ * leadership is stable. */
+static bool coordinators_are_preferred(void *data)
 {
     (void)data;
     struct client c;
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     Flotilla__MetadataResponse *m = client_metadata(&c, "__consumer_offsets", 0);
-    bool home = m->topics[0]->n_partitions == fleet.configs[0].offsets_partitions;
-    for (size_t i = 0; home && i < m->topics[0]->n_partitions; i++)
-        home = m->topics[0]->partitions[i]->leader_id == m->topics[0]->partitions[i]->replicas[0];
+    bool preferred = m->topics[0]->n_partitions == cluster.configs[0].offsets_partitions;
+    for (size_t i = 0; preferred && i < m->topics[0]->n_partitions; i++)
+        preferred = m->topics[0]->partitions[i]->leader_id == m->topics[0]->partitions[i]->replicas[0];
     flotilla__metadata_response__free_unpacked(m, NULL);
     client_close(&c);
-    return home;
+    return preferred;
 }
 
-static struct metadata *tables_of(uint32_t node)
+static struct metadata *metadata_of(uint32_t node)
 {
-    return (struct metadata *)(uintptr_t)cluster_metadata(fleet.nodes[node - 1]->cluster);
+    return (struct metadata *)(uintptr_t)cluster_metadata(cluster.nodes[node - 1]->cluster);
 }
 
 static int setup(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, 1, NODES, quick);
-    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
-    bytes_init(&early_tables);
-    metadata_snapshot(tables_of(1), &early_tables);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, 1, NODES, short_timeouts);
+    run_until(cluster.env, coordinators_are_preferred, NULL, WAIT_MS);
+    bytes_init(&early_metadata);
+    metadata_snapshot(metadata_of(1), &early_metadata);
     struct client c;
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     create_topic(&c, "orders", PARTITIONS, 3, topic_id);
     client_close(&c);
     return 0;
@@ -62,8 +63,8 @@ static int setup(void **state)
 
 static int tear_down(void **state)
 {
-    bytes_close(&early_tables);
-    return fleet_tear_down(state);
+    bytes_close(&early_metadata);
+    return local_nodes_tear_down(state);
 }
 
 /* ---- members ---- */
@@ -79,17 +80,17 @@ struct member {
     unsigned count;
     bool stable;
     unsigned pushes;
-    int status; /* of the last push */
+    int status; /* Error code of the last assignment push. */
 };
 
 static uint32_t coordinator_of_group(const char *group, uint32_t not_node)
 {
     struct client c;
     unsigned alive = 0;
-    while (fleet.nodes[alive] == NULL)
+    while (cluster.nodes[alive] == NULL)
         alive++;
-    fleet_connect(&fleet, alive, &c);
-    uint32_t partition = crc32c(0, group, strlen(group)) % fleet.configs[0].offsets_partitions;
+    local_nodes_connect(&cluster, alive, &c);
+    uint32_t partition = crc32c(0, group, strlen(group)) % cluster.configs[0].offsets_partitions;
     uint32_t leader = find_leader(&c, "__consumer_offsets", partition, not_node);
     client_close(&c);
     return leader;
@@ -116,7 +117,7 @@ static void take_push(struct member *m, const Flotilla__GroupAssignment *push)
     }
 }
 
-/* The member's partitions as a message that references `numbers`. */
+/* Fills `p` with the member's partitions. `numbers` provides the storage for the list. */
 static void fill_owned(const struct member *m, Flotilla__GroupPartitions *p, uint32_t *numbers)
 {
     flotilla__group_partitions__init(p);
@@ -142,7 +143,8 @@ static int heartbeat(struct member *m, bool reports)
     return client_call_status(&m->client, FRAME_GROUP_HEARTBEAT, &request.base);
 }
 
-/* Takes what has been pushed; reports after each. */
+/* Processes one queued assignment push and acknowledges it with a heartbeat. Returns true if there was
+ * one. */
 static bool take_pushes(struct member *m)
 {
     bool any = false;
@@ -198,7 +200,7 @@ static bool try_join(void *data)
 {
     struct joining *j = data;
     uint32_t node = coordinator_of_group(j->member->group, j->not_node);
-    fleet_connect(&fleet, node - 1, &j->member->client);
+    local_nodes_connect(&cluster, node - 1, &j->member->client);
     int error = join(j->member);
     if (error == 0)
         return true;
@@ -212,7 +214,7 @@ static void start(struct member *m, const char *group, const char *id, uint32_t 
     if (m->id == NULL)
         *m = (struct member){.group = group, .id = id, .instance_id = m->instance_id};
     struct joining j = {m, not_node};
-    run_until(fleet.env, try_join, &j, WAIT_MS);
+    run_until(cluster.env, try_join, &j, WAIT_MS);
     m->connected = true;
 }
 
@@ -222,19 +224,19 @@ static void stop(struct member *m)
     m->connected = false;
 }
 
-struct crew {
+struct member_set {
     struct member *members;
     unsigned count;
-    unsigned wanted; /* partitions of all together */
+    unsigned wanted; /* Expected total number of assigned partitions. */
 };
 
 static bool is_settled(void *data)
 {
-    struct crew *crew = data;
+    struct member_set *member_set = data;
     unsigned total = 0;
     bool stable = true;
-    for (unsigned i = 0; i < crew->count; i++) {
-        struct member *m = &crew->members[i];
+    for (unsigned i = 0; i < member_set->count; i++) {
+        struct member *m = &member_set->members[i];
         if (!m->connected)
             continue;
         while (take_pushes(m)) {
@@ -242,13 +244,13 @@ static bool is_settled(void *data)
         stable &= m->stable;
         total += m->count;
     }
-    return stable && total == crew->wanted;
+    return stable && total == member_set->wanted;
 }
 
 static void settle(struct member *members, unsigned count)
 {
-    struct crew crew = {members, count, PARTITIONS};
-    run_until(fleet.env, is_settled, &crew, WAIT_MS);
+    struct member_set member_set = {members, count, PARTITIONS};
+    run_until(cluster.env, is_settled, &member_set, WAIT_MS);
 }
 
 static int commit_at(struct client *c, const char *group, const char *member_id, int64_t epoch,
@@ -298,7 +300,7 @@ static int delete_group(struct client *c, const char *group)
 
 /* ---- tests ---- */
 
-static void test_two_members_share_and_commit(void **state)
+static void test_two_members_share_partitions_and_commit_only_their_own(void **state)
 {
     (void)state;
     struct member members[2] = {0};
@@ -315,12 +317,12 @@ static void test_two_members_share_and_commit(void **state)
         assert_int_equal(commit(&members[1 - owner], i, 5), ERR_FENCED_MEMBER);
     }
     assert_int_equal(commit_at(&members[0].client, "share", "", 0, 0, 3), ERR_GROUP_NOT_EMPTY);
-    assert_int_equal(commit_at(&members[0].client, "share", "stranger", 1, 0, 3), ERR_UNKNOWN_MEMBER);
+    assert_int_equal(commit_at(&members[0].client, "share", "unknown", 1, 0, 3), ERR_UNKNOWN_MEMBER);
     stop(&members[0]);
     stop(&members[1]);
 }
 
-static void test_lost_connection_and_return(void **state)
+static void test_disconnected_member_keeps_partitions_only_during_grace_period(void **state)
 {
     (void)state;
     struct member members[2] = {0};
@@ -330,18 +332,18 @@ static void test_lost_connection_and_return(void **state)
     int64_t epoch = members[1].epoch;
     unsigned pushes = members[0].pushes;
     stop(&members[1]);
-    start(&members[1], "return", "second", 0); /* in time */
+    start(&members[1], "return", "second", 0); /* The member reconnects within the grace period. */
     settle(members, 2);
     assert_int_equal(members[1].epoch, epoch);
     assert_int_equal(members[0].pushes, pushes);
-    stop(&members[1]); /* for good */
+    stop(&members[1]); /* This time the member does not return. */
     members[1].count = 0;
     settle(members, 2);
     assert_int_equal(members[0].count, PARTITIONS);
     stop(&members[0]);
 }
 
-static void test_leave_describe_list_delete(void **state)
+static void test_group_is_described_listed_and_deleted_once_empty(void **state)
 {
     (void)state;
     struct member m = {.instance_id = "worker-1"};
@@ -356,7 +358,7 @@ static void test_leave_describe_list_delete(void **state)
     assert_int_equal(d->n_members, 1);
     assert_string_equal(d->members[0]->member_id, "first");
     assert_string_equal(d->members[0]->instance_id, "worker-1");
-    assert_string_equal(d->members[0]->host, "n2"); /* a simulated client runs beside its node */
+    assert_string_equal(d->members[0]->host, "n2"); /* A simulated client runs on its node's host. */
     assert_int_equal(d->members[0]->assigned[0]->n_partitions, PARTITIONS);
     assert_int_equal(d->members[0]->target[0]->n_partitions, PARTITIONS);
     assert_string_equal(d->members[0]->topics[0], "orders");
@@ -376,11 +378,12 @@ static void test_leave_describe_list_delete(void **state)
 
     assert_int_equal(delete_group(&m.client, "admin"), ERR_GROUP_NOT_EMPTY);
     assert_int_equal(leave(&m.client, "admin", "", "worker-1"),
-                     0); /* by an operator: the member hears of it */
+                     0); /* An operator removes the member, which receives a push. */
     received_free(client_wait_type(&m.client, FRAME_GROUP_ASSIGNMENT));
     assert_int_equal(leave(&m.client, "admin", "first", ""), ERR_UNKNOWN_MEMBER);
     assert_int_equal(commit(&m, 2, 78), ERR_UNKNOWN_MEMBER);
-    assert_int_equal(commit_at(&m.client, "admin", "", 0, 2, 70), 0); /* it is empty now: a reset */
+    /* The group is empty now, so an offset reset is allowed. */
+    assert_int_equal(commit_at(&m.client, "admin", "", 0, 2, 70), 0);
     assert_int_equal(delete_group(&m.client, "admin"), 0);
     assert_int_equal(delete_group(&m.client, "admin"), ERR_UNKNOWN_GROUP);
     d = describe(&m.client, "admin");
@@ -401,18 +404,18 @@ static size_t count_offsets(struct client *c, const char *group)
     return count;
 }
 
-static bool are_forgotten(void *data)
+static bool offsets_have_expired(void *data)
 {
     return count_offsets(data, "expire") == 0;
 }
 
-/* Also of a topic that is not there (any more). */
-static void commit_for_no_topic(const char *group)
+/* Commits an offset for a topic id that does not exist, which the coordinator accepts. */
+static void commit_for_unknown_topic(const char *group)
 {
     struct client c;
     uint8_t real[16];
     memcpy(real, topic_id, 16);
-    fleet_connect(&fleet, coordinator_of_group(group, 0) - 1, &c);
+    local_nodes_connect(&cluster, coordinator_of_group(group, 0) - 1, &c);
     memset(topic_id, 0xee, 16);
     assert_int_equal(commit_at(&c, group, "", 0, 0, 5), 0);
     memcpy(topic_id, real, 16);
@@ -422,38 +425,39 @@ static void commit_for_no_topic(const char *group)
 
 static void assert_one_offset_outlasts_retention(struct member *m)
 {
-    uint64_t until_ns = env_clock_ns(fleet.env) + (uint64_t)2500 * 1000000;
+    uint64_t until_ns = env_clock_ns(cluster.env) + (uint64_t)2500 * 1000000;
     size_t count = 0;
-    while (env_clock_ns(fleet.env) < until_ns || count != 1) {
-        assert_true(env_clock_ns(fleet.env) < until_ns + (uint64_t)WAIT_MS * 1000000);
+    while (env_clock_ns(cluster.env) < until_ns || count != 1) {
+        assert_true(env_clock_ns(cluster.env) < until_ns + (uint64_t)WAIT_MS * 1000000);
         assert_int_equal(heartbeat(m, false), 0);
         count = count_offsets(&m->client, m->group);
         assert_true(count >= 1);
     }
 }
 
-/* A group with a member keeps its offsets, however old, but not those of topics that are gone; without, they
- * go after a while, and the group too. */
-static void test_offsets_expire(void **state)
+/* A group with a member keeps its offsets regardless of age, except those of deleted topics. Once the group
+ * is empty, its offsets expire and then the group is deleted. */
+static void test_offsets_expire_after_last_member_leaves(void **state)
 {
     (void)state;
     struct member m = {0};
-    commit_for_no_topic("expire");
+    commit_for_unknown_topic("expire");
     start(&m, "expire", "first", 0);
     settle(&m, 1);
     assert_int_equal(commit(&m, 1, 11), 0);
     assert_one_offset_outlasts_retention(&m);
     assert_int_equal(leave(&m.client, "expire", "first", ""), 0);
     assert_int_equal(count_offsets(&m.client, "expire"), 1);
-    run_until(fleet.env, are_forgotten, &m.client, WAIT_MS);
+    run_until(cluster.env, offsets_have_expired, &m.client, WAIT_MS);
     Flotilla__DescribeGroupResponse *d = describe(&m.client, "expire");
     assert_int_equal(d->status->error, ERR_UNKNOWN_GROUP);
     flotilla__describe_group_response__free_unpacked(d, NULL);
     stop(&m);
 }
 
-/* Whatever makes tables go back, such as damage to the metadata's only replica. */
-static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
+/* The cluster metadata can revert to an older version, for example after corruption of its only replica. The
+ * coordinator must not treat the missing topics as deleted. */
+static void test_offsets_survive_reload_of_older_metadata(void **state)
 {
     (void)state;
     struct member members[2] = {0};
@@ -461,12 +465,12 @@ static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
     start(&members[0], "reload", "first", 0);
     settle(members, 1);
     assert_int_equal(commit(&members[0], 1, 11), 0);
-    struct metadata *tables = tables_of(coordinator_of_group("reload", 0));
+    struct metadata *metadata = metadata_of(coordinator_of_group("reload", 0));
     bytes_init(&current);
-    metadata_snapshot(tables, &current);
-    assert_int_equal(metadata_restore(tables, early_tables.data, early_tables.size), 0);
+    metadata_snapshot(metadata, &current);
+    assert_int_equal(metadata_restore(metadata, early_metadata.data, early_metadata.size), 0);
     assert_one_offset_outlasts_retention(&members[0]);
-    assert_int_equal(metadata_restore(tables, current.data, current.size), 0);
+    assert_int_equal(metadata_restore(metadata, current.data, current.size), 0);
     bytes_close(&current);
     start(&members[1], "reload", "second", 0);
     settle(members, 2);
@@ -474,28 +478,28 @@ static void test_tables_that_are_loaded_again_delete_no_topic(void **state)
     stop(&members[1]);
 }
 
-/* Its node hears of no new topics, and goes on coordinating. */
-static void test_without_a_metadata_replica_no_topic_is_taken_for_deleted(void **state)
+/* A node whose metadata replica has failed learns of no new topics, but it remains a coordinator. */
+static void test_offsets_of_unknown_topic_are_kept_with_failed_metadata_replica(void **state)
 {
     (void)state;
     struct member m = {0};
     uint32_t node = coordinator_of_group("blind", 0);
-    commit_for_no_topic("blind");
+    commit_for_unknown_topic("blind");
     start(&m, "blind", "first", 0);
     settle(&m, 1);
-    raft_group_fail(consensus_group(fleet.nodes[node - 1]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
+    raft_group_fail(consensus_group(cluster.nodes[node - 1]->consensus, METADATA_GROUP_ID), ERR_IO, "a test");
     assert_one_offset_outlasts_retention(&m);
     stop(&m);
-    fleet_stop_node(&fleet, node - 1, false);
-    fleet_start_node(&fleet, node - 1);
-    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
+    local_nodes_stop_node(&cluster, node - 1, false);
+    local_nodes_start_node(&cluster, node - 1);
+    run_until(cluster.env, coordinators_are_preferred, NULL, WAIT_MS);
 }
 
-static void test_refusals(void **state)
+static void test_invalid_group_requests_are_rejected(void **state)
 {
     (void)state;
     struct member m = {0};
-    start(&m, "refuse", "first", 0);
+    start(&m, "invalid", "first", 0);
     settle(&m, 1);
     const char *group = m.group;
     m.group = "";
@@ -505,45 +509,48 @@ static void test_refusals(void **state)
     assert_int_equal(join(&m), ERR_INVALID_ARGUMENT);
     m.id = "";
     assert_int_equal(join(&m), ERR_INVALID_ARGUMENT);
-    m.id = "nobody";
+    m.id = "unknown";
     assert_int_equal(heartbeat(&m, false), ERR_UNKNOWN_MEMBER);
     m.epoch = 99;
     assert_int_equal(join(&m), ERR_UNKNOWN_MEMBER);
     struct client follower;
-    uint32_t leader = coordinator_of_group("refuse", 0);
-    fleet_connect(&fleet, leader % NODES, &follower);
-    assert_int_equal(leave(&follower, "refuse", "first", ""), ERR_NOT_LEADER);
+    uint32_t leader = coordinator_of_group("invalid", 0);
+    local_nodes_connect(&cluster, leader % NODES, &follower);
+    assert_int_equal(leave(&follower, "invalid", "first", ""), ERR_NOT_LEADER);
     client_close(&follower);
     stop(&m);
 }
 
-/* The coordinator's node stops as planned: it tells its members, who go on elsewhere with what they have. */
-static void test_members_are_told_of_a_hand_over(void **state)
+/* On a planned shutdown the coordinator notifies its members. They rejoin at the new coordinator and keep
+ * their partitions. */
+static void test_members_are_notified_of_coordinator_transfer(void **state)
 {
     (void)state;
     struct member m = {0};
-    start(&m, "hand-over", "first", 0);
+    start(&m, "transfer", "first", 0);
     settle(&m, 1);
     int64_t epoch = m.epoch;
     uint32_t node = coordinator_of_group(m.group, 0);
-    fleet_stop_node(&fleet, node - 1, true);
+    local_nodes_stop_node(&cluster, node - 1, true);
     struct received *r = client_wait_type(&m.client, FRAME_GROUP_ASSIGNMENT);
     Flotilla__GroupAssignment *push = received_unpack(r, &flotilla__group_assignment__descriptor);
     assert_int_equal(push->status->error, ERR_NOT_LEADER);
     flotilla__group_assignment__free_unpacked(push, NULL);
     received_free(r);
     stop(&m);
-    start(&m, "hand-over", "first", node);
+    start(&m, "transfer", "first", node);
     settle(&m, 1);
     assert_int_equal(m.epoch, epoch);
     assert_int_equal(m.count, PARTITIONS);
     stop(&m);
-    fleet_start_node(&fleet, node - 1); /* leaderships go home, before the next test relies on them */
-    run_until(fleet.env, coordinators_are_home, NULL, WAIT_MS);
+    /* The next test relies on the preferred leaders, so wait for them. */
+    local_nodes_start_node(&cluster, node - 1);
+    run_until(cluster.env, coordinators_are_preferred, NULL, WAIT_MS);
 }
 
-/* Last: it stops a node. Whoever coordinates next finds everything as it was. */
-static void test_coordinator_goes_and_nobody_notices(void **state)
+/* The new coordinator has the same epochs and assignments. This test must run last, because it leaves a node
+ * stopped. */
+static void test_coordinator_failover_keeps_epochs_and_assignments(void **state)
 {
     (void)state;
     struct member members[3] = {0};
@@ -558,7 +565,7 @@ static void test_coordinator_goes_and_nobody_notices(void **state)
         memcpy(owned[i], members[i].owned, sizeof(owned[i]));
     }
     uint32_t coordinator = coordinator_of_group("failover", 0);
-    fleet_stop_node(&fleet, coordinator - 1, false);
+    local_nodes_stop_node(&cluster, coordinator - 1, false);
     for (unsigned i = 0; i < 3; i++)
         stop(&members[i]);
     for (unsigned i = 0; i < 3; i++)
@@ -577,15 +584,15 @@ static void test_coordinator_goes_and_nobody_notices(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_two_members_share_and_commit),
-        cmocka_unit_test(test_lost_connection_and_return),
-        cmocka_unit_test(test_leave_describe_list_delete),
-        cmocka_unit_test(test_offsets_expire),
-        cmocka_unit_test(test_tables_that_are_loaded_again_delete_no_topic),
-        cmocka_unit_test(test_without_a_metadata_replica_no_topic_is_taken_for_deleted),
-        cmocka_unit_test(test_refusals),
-        cmocka_unit_test(test_members_are_told_of_a_hand_over),
-        cmocka_unit_test(test_coordinator_goes_and_nobody_notices),
+        cmocka_unit_test(test_two_members_share_partitions_and_commit_only_their_own),
+        cmocka_unit_test(test_disconnected_member_keeps_partitions_only_during_grace_period),
+        cmocka_unit_test(test_group_is_described_listed_and_deleted_once_empty),
+        cmocka_unit_test(test_offsets_expire_after_last_member_leaves),
+        cmocka_unit_test(test_offsets_survive_reload_of_older_metadata),
+        cmocka_unit_test(test_offsets_of_unknown_topic_are_kept_with_failed_metadata_replica),
+        cmocka_unit_test(test_invalid_group_requests_are_rejected),
+        cmocka_unit_test(test_members_are_notified_of_coordinator_transfer),
+        cmocka_unit_test(test_coordinator_failover_keeps_epochs_and_assignments),
     };
     return cmocka_run_group_tests(tests, setup, tear_down);
 }

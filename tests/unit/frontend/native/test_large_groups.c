@@ -1,4 +1,4 @@
-/* Groups that take much of their coordinator's room, at one node on a simulated clock. */
+/* Tests consumer groups with very many offsets or very large members, on one node with a simulated clock. */
 #include "node/coordinator/native/group_table.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
@@ -10,10 +10,11 @@
 #include <cmocka.h>
 
 enum { WAIT_MS = 15000, RETENTION_MS = 20000 };
-/* Under the longest name their removals are more than the 16 MiB that a batch may have. */
+/* With the longest group name, the deletion records for this many offsets exceed the 16 MiB limit of a
+ * batch. */
 enum { OFFSETS = 63000, OFFSETS_PER_COMMIT = 3000 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct client client;
 static uint8_t topic_id[16];
 static char group[GROUP_NAME_MAX + 1];
@@ -40,19 +41,19 @@ static bool group_is_unknown(void *data)
 
 static int set_up(void **state)
 {
-    *state = &fleet;
+    *state = &cluster;
     memset(group, 'g', GROUP_NAME_MAX);
-    fleet_open_simulated(&fleet, 1, 1, one_coordinator);
-    fleet_connect(&fleet, 0, &client);
+    local_nodes_open_simulated(&cluster, 1, 1, one_coordinator);
+    local_nodes_connect(&cluster, 0, &client);
     create_topic(&client, "orders", 1, 1, topic_id);
-    run_until(fleet.env, group_is_unknown, NULL, WAIT_MS);
+    run_until(cluster.env, group_is_unknown, NULL, WAIT_MS);
     return 0;
 }
 
 static int tear_down(void **state)
 {
     client_close(&client);
-    return fleet_tear_down(state);
+    return local_nodes_tear_down(state);
 }
 
 /* ---- offsets ---- */
@@ -79,7 +80,8 @@ static void commit_all(void)
         commit_from(first);
 }
 
-/* Those of the first `count` partitions; 0: the group. */
+/* Deletes the offsets of the first `count` partitions, or the group if `count` is 0. Returns the error
+ * code. */
 static int delete_offsets(uint32_t count)
 {
     static uint32_t numbers[OFFSETS];
@@ -96,7 +98,7 @@ static int delete_offsets(uint32_t count)
     return client_call_status(&client, FRAME_DELETE_GROUP, &request.base);
 }
 
-static void a_large_group_is_deleted(void **state)
+static void test_delete_of_large_group_succeeds(void **state)
 {
     (void)state;
     commit_all();
@@ -104,7 +106,7 @@ static void a_large_group_is_deleted(void **state)
     assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
 }
 
-static void most_offsets_of_a_large_group_are_deleted(void **state)
+static void test_partial_delete_of_large_group_keeps_remaining_offset(void **state)
 {
     (void)state;
     commit_all();
@@ -125,7 +127,7 @@ static uint64_t begin_deletion(void)
     return client_send(&client, FRAME_DELETE_GROUP, &request.base, NULL, 0);
 }
 
-static void a_member_that_joins_ends_a_deletion(void **state)
+static void test_join_during_group_deletion_aborts_the_deletion(void **state)
 {
     (void)state;
     char *topic = (char *)(uintptr_t) "orders";
@@ -138,9 +140,9 @@ static void a_member_that_joins_ends_a_deletion(void **state)
     uint64_t deletion = begin_deletion();
     assert_int_equal(client_call_status(&client, FRAME_JOIN_GROUP, &join.base), 0);
     struct received *r = client_wait(&client, deletion);
-    Flotilla__PingResponse *answer = received_unpack(r, &flotilla__ping_response__descriptor);
-    assert_int_equal(answer->status->error, ERR_GROUP_NOT_EMPTY);
-    flotilla__ping_response__free_unpacked(answer, NULL);
+    Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
+    assert_int_equal(response->status->error, ERR_GROUP_NOT_EMPTY);
+    flotilla__ping_response__free_unpacked(response, NULL);
     received_free(r);
 }
 
@@ -150,17 +152,17 @@ static bool is_deleted(void *data)
     return delete_offsets(0) == 0;
 }
 
-static void a_deletion_that_is_cut_short_can_be_repeated(void **state)
+static void test_interrupted_group_deletion_can_be_retried(void **state)
 {
     (void)state;
     commit_all();
     begin_deletion();
     client_ping(&client);
-    fleet_stop_node(&fleet, 0, false);
+    local_nodes_stop_node(&cluster, 0, false);
     client_close(&client);
-    fleet_start_node(&fleet, 0);
-    fleet_connect(&fleet, 0, &client);
-    run_until(fleet.env, is_deleted, NULL, WAIT_MS);
+    local_nodes_start_node(&cluster, 0);
+    local_nodes_connect(&cluster, 0, &client);
+    run_until(cluster.env, is_deleted, NULL, WAIT_MS);
     assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
 }
 
@@ -175,12 +177,12 @@ static bool no_group_is_left(void *data)
     return none;
 }
 
-static void a_large_group_expires(void **state)
+static void test_large_group_expires_after_retention(void **state)
 {
     (void)state;
     commit_all();
     assert_false(no_group_is_left(NULL));
-    run_until(fleet.env, no_group_is_left, NULL, RETENTION_MS + WAIT_MS);
+    run_until(cluster.env, no_group_is_left, NULL, RETENTION_MS + WAIT_MS);
 }
 
 /* ---- members ---- */
@@ -207,7 +209,7 @@ static int join_with_long_names(unsigned number)
     return client_call_status(&client, FRAME_JOIN_GROUP, &request.base);
 }
 
-static void members_have_so_much_room(void **state)
+static void test_join_over_member_memory_limit_is_rejected(void **state)
 {
     (void)state;
     unsigned admitted = 0;
@@ -224,12 +226,12 @@ static void members_have_so_much_room(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_large_group_is_deleted),
-        TEST(most_offsets_of_a_large_group_are_deleted),
-        TEST(a_member_that_joins_ends_a_deletion),
-        TEST(a_deletion_that_is_cut_short_can_be_repeated),
-        TEST(a_large_group_expires),
-        TEST(members_have_so_much_room),
+        TEST(test_delete_of_large_group_succeeds),
+        TEST(test_partial_delete_of_large_group_keeps_remaining_offset),
+        TEST(test_join_during_group_deletion_aborts_the_deletion),
+        TEST(test_interrupted_group_deletion_can_be_retried),
+        TEST(test_large_group_expires_after_retention),
+        TEST(test_join_over_member_memory_limit_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

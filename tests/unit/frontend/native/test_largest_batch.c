@@ -1,5 +1,5 @@
-/* A batch of the largest max.message.bytes goes the whole way: it is committed, fetched from the files by a
- * replica that was away, and read. On simulated hosts. */
+/* Tests a batch of the largest allowed max.message.bytes from end to end: it is committed, copied to a
+ * restarted replica by catch-up, and fetched. Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/consensus/consensus_internal.h"
 #include "proto/batch.h"
@@ -14,21 +14,21 @@ enum {
     SEED = 42,
     NODES = 3,
     LARGEST_BYTES = 64 << 20,
-    RECORD_BYTES = 13, /* around a value of nearly that size */
+    RECORD_BYTES = 13, /* Encoding overhead of a record whose value is nearly that large. */
     WAIT_MS = 60000,
 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static uint8_t topic_id[16];
 
 static int set_up(void **state)
 {
-    *state = &fleet;
-    fleet_open_simulated(&fleet, SEED, NODES, NULL);
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, NODES, NULL);
     return 0;
 }
 
-/* Gives the index of its leader. */
+/* Creates the topic and returns the index of its leader. */
 static unsigned create_large_topic(void)
 {
     char name[] = "large", key[] = "max.message.bytes", value[] = "67108864";
@@ -43,7 +43,7 @@ static unsigned create_large_topic(void)
     request.n_config = 1;
     request.config = &entries;
     request.timeout_ms = 15000;
-    fleet_connect(&fleet, 0, &c);
+    local_nodes_connect(&cluster, 0, &c);
     Flotilla__CreateTopicResponse *response = client_call(&c, FRAME_CREATE_TOPIC, &request.base, NULL, 0,
                                                           &flotilla__create_topic_response__descriptor);
     assert_int_equal(response->status->error, 0);
@@ -61,7 +61,7 @@ static void make_largest_batch(struct bytes *out)
     void *value = calloc(1, size);
     struct batch_builder builder;
     batch_builder_init(&builder);
-    batch_builder_add(&builder, env_wall_ms(fleet.env), NULL, 0, value, size, NULL, 0);
+    batch_builder_add(&builder, env_wall_ms(cluster.env), NULL, 0, value, size, NULL, 0);
     assert_int_equal(batch_builder_finish(&builder, &options, out), 0);
     assert_int_equal(out->size, LARGEST_BYTES);
     batch_builder_close(&builder);
@@ -78,7 +78,7 @@ static void produce_largest(unsigned leader)
     request.topic_id = topic_id_field(topic_id);
     request.acks = -1;
     request.timeout_ms = 10000;
-    fleet_connect(&fleet, leader, &c);
+    local_nodes_connect(&cluster, leader, &c);
     Flotilla__ProduceResponse *response = client_call(&c, FRAME_PRODUCE, &request.base, batch.data,
                                                       batch.size, &flotilla__produce_response__descriptor);
     assert_string_equal(error_name(response->status->error), error_name(0));
@@ -99,7 +99,7 @@ static void fetch_largest(unsigned leader)
     struct batch_header header;
     struct client c;
     request.topic_id = topic_id_field(topic_id);
-    fleet_connect(&fleet, leader, &c);
+    local_nodes_connect(&cluster, leader, &c);
     struct received *r = client_wait(&c, client_send(&c, FRAME_FETCH, &request.base, NULL, 0));
     assert_int_equal(r->payload.size, LARGEST_BYTES);
     assert_int_equal(batch_header_decode(r->payload.data, r->payload.size, LARGEST_BYTES, &header), 0);
@@ -108,22 +108,23 @@ static void fetch_largest(unsigned leader)
     client_close(&c);
 }
 
-static void test_it_is_committed_caught_up_and_read(void **state)
+static void test_largest_batch_is_committed_replicated_and_fetched(void **state)
 {
     (void)state;
     unsigned leader = create_large_topic();
-    unsigned away = leader == 1 ? 2 : 1;
-    fleet_stop_node(&fleet, away, false);
+    unsigned stopped = leader == 1 ? 2 : 1;
+    local_nodes_stop_node(&cluster, stopped, false);
     produce_largest(leader);
-    fleet_start_node(&fleet, away);
-    run_until(fleet.env, has_caught_up, fleet.nodes[away], WAIT_MS);
+    local_nodes_start_node(&cluster, stopped);
+    run_until(cluster.env, has_caught_up, cluster.nodes[stopped], WAIT_MS);
     fetch_largest(leader);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_it_is_committed_caught_up_and_read, set_up, fleet_tear_down),
+        cmocka_unit_test_setup_teardown(test_largest_batch_is_committed_replicated_and_fetched, set_up,
+                                        local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* What a node tells of its cluster: nodes, topics, leaders, and only what is new to who asks. */
+/* Tests native METADATA requests: nodes, topics, leaders, size limits, and responses that omit unchanged
+ * metadata. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -7,12 +8,12 @@
 
 #include <cmocka.h>
 
-static void metadata_tells_of_nodes_and_topics(void **state)
+static void test_metadata_lists_nodes_and_topics(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "metadata", 3, 1, id);
     char *names[] = {(char *)(uintptr_t) "metadata", (char *)(uintptr_t) "missing",
                      (char *)(uintptr_t) "bad name"};
@@ -23,7 +24,7 @@ static void metadata_tells_of_nodes_and_topics(void **state)
         client_call(&c, FRAME_METADATA, &request.base, NULL, 0, &flotilla__metadata_response__descriptor);
     assert_int_equal(m->n_nodes, 1);
     assert_string_equal(m->nodes[0]->host, "127.0.0.1");
-    assert_int_equal(m->nodes[0]->port, node_client_port(f->nodes[0]));
+    assert_int_equal(m->nodes[0]->port, node_client_port(cluster->nodes[0]));
     assert_true(m->nodes[0]->alive);
     assert_int_equal(m->controller_id, 1);
     assert_int_equal(m->n_topics, 3);
@@ -36,7 +37,7 @@ static void metadata_tells_of_nodes_and_topics(void **state)
     client_close(&c);
 }
 
-static int ask_many_times(struct client *c, char *topic, unsigned times)
+static int request_repeated_topic(struct client *c, char *topic, unsigned times)
 {
     Flotilla__MetadataRequest request = FLOTILLA__METADATA_REQUEST__INIT;
     request.topics = malloc(times * sizeof(char *));
@@ -50,20 +51,20 @@ static int ask_many_times(struct client *c, char *topic, unsigned times)
     return error;
 }
 
-/* All there is may be asked for, but not again and again in one request; nor may endlessly much that is not
- * there. */
-static void one_request_gets_no_topic_again_and_again(void **state)
+/* A client may request all topics. The node rejects a request that repeats a topic too often or lists too
+ * many unknown topics. */
+static void test_metadata_with_too_many_repeated_topics_is_rejected(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
     char repeated[] = "repeated", missing[] = "missing";
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, repeated, 100, 1, id);
-    assert_int_equal(ask_many_times(&c, repeated, 50), 0);
-    assert_int_equal(ask_many_times(&c, repeated, 200), ERR_TOO_LARGE);
-    assert_int_equal(ask_many_times(&c, missing, 5000), 0);
-    assert_int_equal(ask_many_times(&c, missing, 20000), ERR_TOO_LARGE);
+    assert_int_equal(request_repeated_topic(&c, repeated, 50), 0);
+    assert_int_equal(request_repeated_topic(&c, repeated, 200), ERR_TOO_LARGE);
+    assert_int_equal(request_repeated_topic(&c, missing, 5000), 0);
+    assert_int_equal(request_repeated_topic(&c, missing, 20000), ERR_TOO_LARGE);
     client_close(&c);
 }
 
@@ -73,7 +74,8 @@ struct settling {
     uint64_t view;
 };
 
-/* Other topics may still be getting their leaders. */
+/* Returns true if the metadata view is unchanged since the last call. The view changes while other topics
+ * elect their leaders. */
 static bool is_settled(void *data)
 {
     struct settling *s = data;
@@ -96,22 +98,23 @@ static uint64_t settled_view(struct client *c, const char *topic)
     return s.view;
 }
 
-static void metadata_that_is_known_is_not_sent_again(void **state)
+static void test_metadata_with_current_view_is_not_sent_again(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
-    create_topic(&c, "quiet", 1, 1, id);
-    uint64_t view = settled_view(&c, "quiet");
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "idle", 1, 1, id);
+    uint64_t view = settled_view(&c, "idle");
 
     create_topic(&c, "news", 1, 1, id);
-    Flotilla__MetadataResponse *m = client_metadata(&c, "quiet", view);
+    Flotilla__MetadataResponse *m = client_metadata(&c, "idle", view);
     assert_true(!m->unchanged && m->n_topics == 1 && m->n_nodes == 1);
     assert_true(m->view > view);
     flotilla__metadata_response__free_unpacked(m, NULL);
 
-    m = client_metadata(&c, "nowhere", 0); /* whether it will be there is not for a view to say */
+    /* A response with an unknown topic has no view number and cannot be cached. */
+    m = client_metadata(&c, "nowhere", 0);
     assert_int_equal(m->topics[0]->status->error, ERR_UNKNOWN_TOPIC);
     assert_int_equal(m->view, 0);
     flotilla__metadata_response__free_unpacked(m, NULL);
@@ -121,9 +124,9 @@ static void metadata_that_is_known_is_not_sent_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(metadata_tells_of_nodes_and_topics),
-        cmocka_unit_test(one_request_gets_no_topic_again_and_again),
-        cmocka_unit_test(metadata_that_is_known_is_not_sent_again),
+        cmocka_unit_test(test_metadata_lists_nodes_and_topics),
+        cmocka_unit_test(test_metadata_with_too_many_repeated_topics_is_rejected),
+        cmocka_unit_test(test_metadata_with_current_view_is_not_sent_again),
     };
-    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

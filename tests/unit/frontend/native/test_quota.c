@@ -1,4 +1,5 @@
-/* Native clients obey the byte-rate quotas, and their connections stay responsive. On a simulated clock. */
+/* Tests that byte-rate quotas limit native clients, and that their connections stay responsive. The clock is
+ * simulated. */
 #include "node/service/quota.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
@@ -10,7 +11,7 @@
 
 enum { SEED = 42, RECORDS = 1000, BATCHES = 20, BATCHES_PER_S = 4, PROMPT_MS = 20 };
 
-static struct fleet fleet;
+static struct local_nodes cluster;
 static struct client client;
 static uint8_t topic_id[16];
 static struct bytes batch;
@@ -18,7 +19,7 @@ static uint64_t started_ms;
 
 static uint64_t now_ms(void)
 {
-    return env_clock_ns(fleet.env) / NS_PER_MS;
+    return env_clock_ns(cluster.env) / NS_PER_MS;
 }
 
 static void limit_produce(struct node_config *config)
@@ -33,10 +34,10 @@ static void limit_fetch(struct node_config *config)
 
 static void start(void (*adjust)(struct node_config *config))
 {
-    fleet_open_simulated(&fleet, SEED, 1, adjust);
-    fleet_connect(&fleet, 0, &client);
+    local_nodes_open_simulated(&cluster, SEED, 1, adjust);
+    local_nodes_connect(&cluster, 0, &client);
     create_topic(&client, "metered", 1, 1, topic_id);
-    sim_run_for(fleet.sim, QUOTA_BURST_MS * NS_PER_MS);
+    sim_run_for(cluster.sim, QUOTA_BURST_MS * NS_PER_MS);
     started_ms = now_ms();
 }
 
@@ -44,11 +45,11 @@ static int tear_down(void **state)
 {
     (void)state;
     client_close(&client);
-    fleet_close(&fleet);
+    local_nodes_close(&cluster);
     return 0;
 }
 
-/* Returns the correlation id of the first request. */
+/* Sends BATCHES produce requests and returns the correlation id of the first. */
 static uint64_t send_batches(int acks)
 {
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
@@ -79,7 +80,8 @@ static void assert_ping_is_prompt(void)
     assert_in_range(now_ms() - before_ms, 0, PROMPT_MS);
 }
 
-/* The first second's worth is free, and the delay for the last `unpaid` batches follows their response. */
+/* Checks that the elapsed time matches the quota. The initial burst causes no delay, and the delay for the
+ * last `unpaid` batches comes after their response. */
 static void assert_rate_was_kept(unsigned unpaid)
 {
     uint64_t all_ms = BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS;
@@ -113,7 +115,7 @@ static void test_held_produce_when_node_stops_is_served(void **state)
     start(limit_produce);
     uint64_t first = send_batches(-1);
     assert_ping_is_prompt();
-    fleet_stop_node(&fleet, 0, true);
+    local_nodes_stop_node(&cluster, 0, true);
     await_batches(first);
     assert_true(now_ms() - started_ms < 1000);
 }
@@ -150,7 +152,7 @@ static uint64_t send_fetch(int64_t offset)
     return client_send(&client, FRAME_FETCH, &request.base, NULL, 0);
 }
 
-/* Returns the number of batches. */
+/* Waits for a fetch response and returns its number of batches. */
 static unsigned await_fetch(uint64_t correlation)
 {
     struct received *r = client_wait(&client, correlation);
@@ -192,7 +194,7 @@ static void test_concurrent_fetches_over_quota_pay_their_whole_debt(void **state
     uint64_t debt_ms = batches * 1000 / BATCHES_PER_S - QUOTA_BURST_MS;
     assert_true(debt_ms > QUOTA_WAIT_MAX_MS + 5000);
     uint64_t next = send_fetch(0);
-    sim_run_for(fleet.sim, (debt_ms - 1000) * NS_PER_MS);
+    sim_run_for(cluster.sim, (debt_ms - 1000) * NS_PER_MS);
     QUEUE_FOREACH (node, &client.received)
         assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, next);
     await_fetch(next);

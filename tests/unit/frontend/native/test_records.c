@@ -1,4 +1,4 @@
-/* Records over a client's connection: produced, found by time, fetched. */
+/* Tests producing, fetching and offset lookups over the native protocol. */
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -6,13 +6,13 @@
 
 #include <cmocka.h>
 
-static void what_was_produced_is_fetched(void **state)
+static void test_fetch_returns_produced_records(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
     int64_t offset;
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "records", 1, 1, id);
     assert_int_equal(produce(&c, id, 0, "value", 1000, -1, &offset), 0);
     assert_int_equal(offset, 0);
@@ -23,19 +23,19 @@ static void what_was_produced_is_fetched(void **state)
     client_close(&c);
 }
 
-/* Many requests before the first answer: offsets must come in the order of the requests. */
-static void requests_in_flight_keep_their_order(void **state)
+/* Pipelined requests must get offsets in the order in which they were sent. */
+static void test_pipelined_produces_are_stored_in_order(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     enum { REQUESTS = 200 };
     struct client c;
     uint8_t id[16];
     uint64_t first = 0;
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "pipeline", 1, 1, id);
     struct bytes batch;
     bytes_init(&batch);
-    make_batch(&batch, "p", 3, env_wall_ms(f->env));
+    make_batch(&batch, "p", 3, env_wall_ms(cluster->env));
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
     request.topic_id = topic_id_field(id);
     request.acks = -1;
@@ -68,38 +68,38 @@ static int64_t list_offset(struct client *c, const uint8_t *id, int64_t timestam
     return offset;
 }
 
-static void acks_none_is_written_and_not_answered(void **state)
+static void test_produce_without_acks_is_stored_without_response(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "offsets", 1, 1, id);
     assert_int_equal(list_offset(&c, id, -1), 0);
     struct bytes batch;
     bytes_init(&batch);
-    make_batch(&batch, "p", 10, env_wall_ms(f->env));
+    make_batch(&batch, "p", 10, env_wall_ms(cluster->env));
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
     request.topic_id = topic_id_field(id);
     request.acks = 0;
-    uint64_t unanswered = client_send(&c, FRAME_PRODUCE, &request.base, batch.data, batch.size);
+    uint64_t unacknowledged = client_send(&c, FRAME_PRODUCE, &request.base, batch.data, batch.size);
     bytes_close(&batch);
     assert_int_equal(produce(&c, id, 0, "q", 2, -1, NULL), 0);
     assert_int_equal(list_offset(&c, id, -1), 12);
     assert_int_equal(list_offset(&c, id, -2), 0);
     assert_int_equal(list_offset(&c, id, 1000), 0);
     QUEUE_FOREACH (node, &c.received) {
-        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, unanswered);
+        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, unacknowledged);
     }
     client_close(&c);
 }
 
-static void every_producer_gets_an_id_of_its_own(void **state)
+static void test_init_producer_returns_unique_ids(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     int64_t ids[2];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     for (int i = 0; i < 2; i++) {
         Flotilla__InitProducerRequest request = FLOTILLA__INIT_PRODUCER_REQUEST__INIT;
         Flotilla__InitProducerResponse *response = client_call(
@@ -115,10 +115,10 @@ static void every_producer_gets_an_id_of_its_own(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_was_produced_is_fetched),
-        cmocka_unit_test(requests_in_flight_keep_their_order),
-        cmocka_unit_test(acks_none_is_written_and_not_answered),
-        cmocka_unit_test(every_producer_gets_an_id_of_its_own),
+        cmocka_unit_test(test_fetch_returns_produced_records),
+        cmocka_unit_test(test_pipelined_produces_are_stored_in_order),
+        cmocka_unit_test(test_produce_without_acks_is_stored_without_response),
+        cmocka_unit_test(test_init_producer_returns_unique_ids),
     };
-    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

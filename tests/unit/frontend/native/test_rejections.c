@@ -1,4 +1,5 @@
-/* Whoever asks for what is wrong hears what it is, and the node serves the others on. */
+/* Tests that invalid native requests get a descriptive error, and that the node keeps serving other
+ * clients. */
 #include "node/base/prng.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
@@ -21,13 +22,13 @@ static int fetch_error(struct client *c, const uint8_t *id, size_t id_size, uint
     return client_call_status(c, FRAME_FETCH, &request.base);
 }
 
-/* Three records, whole or with a wrong bit. */
-static int produce_three(struct client *c, ProtobufCBinaryData topic_id, bool is_whole)
+/* Produces three records, with one flipped bit unless `is_intact` is set. Returns the error code. */
+static int produce_three(struct client *c, ProtobufCBinaryData topic_id, bool is_intact)
 {
     struct bytes batch;
     bytes_init(&batch);
     make_batch(&batch, "x", 3, env_wall_ms(c->wire.env));
-    batch.data[batch.size - 1] ^= is_whole ? 0 : 1;
+    batch.data[batch.size - 1] ^= is_intact ? 0 : 1;
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
     request.topic_id = topic_id;
     request.acks = -1;
@@ -40,12 +41,12 @@ static int produce_three(struct client *c, ProtobufCBinaryData topic_id, bool is
     return error;
 }
 
-static void wrong_requests_are_told_what_is_wrong(void **state)
+static void test_invalid_requests_return_specific_errors(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16], unknown[16] = {1};
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "wrong", 1, 1, id);
     assert_int_equal(fetch_error(&c, id, 3, 0, 0), ERR_INVALID_ARGUMENT);
     assert_int_equal(fetch_error(&c, unknown, 16, 0, 0), ERR_UNKNOWN_TOPIC);
@@ -58,20 +59,22 @@ static void wrong_requests_are_told_what_is_wrong(void **state)
     request.acks = 2;
     assert_int_equal(client_call_status(&c, FRAME_PRODUCE, &request.base), ERR_INVALID_ARGUMENT);
     request.acks = -1;
-    assert_int_not_equal(client_call_status(&c, FRAME_PRODUCE, &request.base), 0); /* no batch */
+    /* The request has no batch. */
+    assert_int_not_equal(client_call_status(&c, FRAME_PRODUCE, &request.base), 0);
     assert_int_equal(produce_three(&c, request.topic_id, false), ERR_CORRUPT);
     struct received *r = client_wait(&c, client_send(&c, 999, &request.base, NULL, 0));
-    assert_int_equal(r->head.type, FRAME_ERROR); /* an unknown type is answered; the connection goes on */
+    /* An unknown type gets an error, and the connection stays open. */
+    assert_int_equal(r->head.type, FRAME_ERROR);
     received_free(r);
     assert_int_equal(fetch_error(&c, id, 16, 0, 0), 0);
     client_close(&c);
 }
 
-static void internal_topics_are_not_written_to(void **state)
+static void test_produce_to_internal_topic_is_rejected(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     find_leader(&c, "__consumer_offsets", 0, 0);
     Flotilla__MetadataResponse *m = client_metadata(&c, "__consumer_offsets", 0);
     assert_int_equal(produce_three(&c, m->topics[0]->id, true), ERR_INVALID_ARGUMENT);
@@ -81,50 +84,52 @@ static void internal_topics_are_not_written_to(void **state)
 
 enum opening { WITHOUT_HELLO, AFTER_HELLO };
 
-static void expect_cut_off(const struct fleet *f, enum opening opening, const unsigned char *head, int error)
+static void assert_disconnected(const struct local_nodes *cluster, enum opening opening,
+                                const unsigned char *head, int error)
 {
     struct client c;
-    client_open(&c, f->env, node_client_port(f->nodes[0]));
+    client_open(&c, cluster->env, node_client_port(cluster->nodes[0]));
     if (opening == AFTER_HELLO)
         assert_int_equal(client_hello(&c), 0);
     client_send_bytes(&c, head, FRAME_HEAD_SIZE);
-    client_wait_refusal(&c, error);
+    client_wait_rejection(&c, error);
     assert_true(strlen(c.message) > 10);
     client_wait_end(&c);
     client_close(&c);
 }
 
-static void who_breaks_the_protocol_hears_why_and_is_cut_off(void **state)
+static void test_protocol_violation_returns_error_and_closes_connection(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     unsigned char head[FRAME_HEAD_SIZE];
     frame_head_encode(head, FRAME_PRODUCE, 0, 1, 0, (size_t)1 << 30);
-    expect_cut_off(f, AFTER_HELLO, head, ERR_TOO_LARGE);
+    assert_disconnected(cluster, AFTER_HELLO, head, ERR_TOO_LARGE);
     frame_head_encode(head, FRAME_PRODUCE, 0, 1, 0, 20000);
-    expect_cut_off(f, WITHOUT_HELLO, head, ERR_TOO_LARGE); /* before HELLO little is allowed */
+    assert_disconnected(cluster, WITHOUT_HELLO, head,
+                        ERR_TOO_LARGE); /* The size limit is small before HELLO. */
     frame_head_encode(head, FRAME_PING, 0, 1, 0, 0);
-    expect_cut_off(f, WITHOUT_HELLO, head, ERR_PROTOCOL); /* HELLO must be first */
+    assert_disconnected(cluster, WITHOUT_HELLO, head, ERR_PROTOCOL); /* HELLO must be the first frame. */
     frame_head_encode(head, FRAME_PING, FRAME_RESPONSE, 1, 0, 0);
-    expect_cut_off(f, AFTER_HELLO, head, ERR_PROTOCOL);
+    assert_disconnected(cluster, AFTER_HELLO, head, ERR_PROTOCOL);
     frame_head_encode(head, FRAME_HELLO, 0, 1, 0, 0);
-    expect_cut_off(f, AFTER_HELLO, head, ERR_PROTOCOL); /* twice */
+    assert_disconnected(cluster, AFTER_HELLO, head, ERR_PROTOCOL); /* A second HELLO is not allowed. */
     memset(head, 0, sizeof(head));
-    expect_cut_off(f, AFTER_HELLO, head, ERR_PROTOCOL);
+    assert_disconnected(cluster, AFTER_HELLO, head, ERR_PROTOCOL);
 }
 
-static void who_speaks_http_is_cut_off(void **state)
+static void test_http_request_on_native_port_closes_connection(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
-    client_open(&c, f->env, node_client_port(f->nodes[0]));
+    client_open(&c, cluster->env, node_client_port(cluster->nodes[0]));
     client_send_bytes(&c, "GET / HTTP/1.1\r\n\r\n", 18);
     client_wait_end(&c);
     client_close(&c);
 }
 
-static void other_versions_and_clusters_are_refused(void **state)
+static void test_hello_with_wrong_version_or_cluster_is_rejected(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     static const struct {
         uint32_t min, max;
         const char *cluster;
@@ -134,7 +139,7 @@ static void other_versions_and_clusters_are_refused(void **state)
                   {1, 9, "other", ERR_CLUSTER_MISMATCH}};
     for (size_t i = 0; i < 3; i++) {
         struct client c;
-        client_open(&c, f->env, node_client_port(f->nodes[0]));
+        client_open(&c, cluster->env, node_client_port(cluster->nodes[0]));
         Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
         hello.min_version = hellos[i].min;
         hello.max_version = hellos[i].max;
@@ -146,21 +151,21 @@ static void other_versions_and_clusters_are_refused(void **state)
     }
 }
 
-/* Truncated and random headers for every request type: an answer or a closed connection, and the node lives.
- */
-static void random_headers_harm_nobody(void **state)
+/* Sends truncated and random headers with each request type. The node must still respond to a PING
+ * afterwards. */
+static void test_random_headers_do_not_crash_the_node(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct prng prng;
     prng_init(&prng, seed);
     for (int round = 0; round < 60; round++) {
         struct client c;
-        fleet_connect(f, 0, &c);
+        local_nodes_connect(cluster, 0, &c);
         for (uint16_t type = FRAME_METADATA; type <= FRAME_NODE_CONTROL; type++) {
             unsigned char bytes[FRAME_HEAD_SIZE + 64];
             size_t header_size = prng_below(&prng, 40), payload_size = prng_below(&prng, 24);
             if (type == FRAME_NODE_CONTROL || type == FRAME_DRAIN_NODE || type == FRAME_CREATE_TOPIC)
-                continue; /* might by chance be understood, and do something */
+                continue; /* A random request of these types could be valid and change the node. */
             for (size_t i = 0; i < sizeof(bytes); i++)
                 bytes[i] = (unsigned char)(prng_below(&prng, 3) == 0 ? prng_next(&prng) : 0x0a);
             frame_head_encode(bytes, type, 0, 1000 + type, header_size, payload_size);
@@ -175,12 +180,12 @@ int main(void)
 {
     seed = unit_seed();
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(wrong_requests_are_told_what_is_wrong),
-        cmocka_unit_test(internal_topics_are_not_written_to),
-        cmocka_unit_test(who_breaks_the_protocol_hears_why_and_is_cut_off),
-        cmocka_unit_test(who_speaks_http_is_cut_off),
-        cmocka_unit_test(other_versions_and_clusters_are_refused),
-        cmocka_unit_test(random_headers_harm_nobody),
+        cmocka_unit_test(test_invalid_requests_return_specific_errors),
+        cmocka_unit_test(test_produce_to_internal_topic_is_rejected),
+        cmocka_unit_test(test_protocol_violation_returns_error_and_closes_connection),
+        cmocka_unit_test(test_http_request_on_native_port_closes_connection),
+        cmocka_unit_test(test_hello_with_wrong_version_or_cluster_is_rejected),
+        cmocka_unit_test(test_random_headers_do_not_crash_the_node),
     };
-    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

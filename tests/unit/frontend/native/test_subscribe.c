@@ -1,4 +1,5 @@
-/* Push streams over a client's connection: where they begin and end, credit, and several at once. */
+/* Tests native subscriptions: their start and end, credit-based flow control, and concurrent streams on one
+ * connection. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -6,7 +7,7 @@
 
 #include <cmocka.h>
 
-/* To the topic's first partition. */
+/* Subscribes to partition 0 of the topic and returns the error code. */
 static int subscribe(struct client *c, const uint8_t *id, uint64_t subscription, int64_t offset,
                      uint64_t credit)
 {
@@ -18,7 +19,7 @@ static int subscribe(struct client *c, const uint8_t *id, uint64_t subscription,
     return client_call_status(c, FRAME_SUBSCRIBE, &request.base);
 }
 
-/* Takes pushes until all of the stream's first `count` records have come. */
+/* Receives and checks pushes until the stream's first `count` records have arrived. */
 static void take_pushes(struct client *c, const char *prefix, unsigned count)
 {
     unsigned next = 0;
@@ -45,16 +46,17 @@ static void assert_ends_with(struct client *c, uint64_t subscription, int error)
     received_free(r);
 }
 
-static void a_subscription_is_served_until_it_ends(void **state)
+static void test_subscription_receives_records_until_unsubscribed(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "stream", 1, 1, id);
     assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), 0);
     assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), ERR_EXISTS);
-    assert_int_equal(subscribe(&c, id, 6, 100, 1 << 20), 0); /* told once leadership is confirmed: */
+    /* The error is pushed once leadership is confirmed. */
+    assert_int_equal(subscribe(&c, id, 6, 100, 1 << 20), 0);
     assert_ends_with(&c, 6, ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(subscribe(&c, id, 7, -1, 1 << 20), ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(produce(&c, id, 0, "s", 100, -1, NULL), 0);
@@ -66,13 +68,13 @@ static void a_subscription_is_served_until_it_ends(void **state)
     client_close(&c);
 }
 
-/* One batch may go beyond it; the next ones come when there is more. */
-static void pushes_go_no_further_than_the_credit(void **state)
+/* One batch may exceed the credit. Further batches are pushed only after the client grants more. */
+static void test_pushes_stop_when_credit_is_exhausted(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
+    local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "credit", 1, 1, id);
     for (int i = 0; i < 20; i++)
         assert_int_equal(produce(&c, id, 0, "c", 10, -1, NULL), 0);
@@ -86,7 +88,7 @@ static void pushes_go_no_further_than_the_credit(void **state)
     credit.subscription = 1;
     credit.bytes = UINT64_MAX;
     client_send(&c, FRAME_CREDIT, &credit.base, NULL, 0);
-    for (int i = 1; i < 20;) { /* the batches all begin at c-0 */
+    for (int i = 1; i < 20;) { /* Values are not checked, because every batch restarts at c-0. */
         struct received *r = client_wait_type(&c, FRAME_PUSH);
         Flotilla__Push *push = received_unpack(r, &flotilla__push__descriptor);
         i = (int)push->next_offset / 10;
@@ -96,7 +98,8 @@ static void pushes_go_no_further_than_the_credit(void **state)
     client_close(&c);
 }
 
-/* All in one write: the node sees them before it answers any. Partition i gets subscription `first` + i. */
+/* Sends all SUBSCRIBE requests in one write, so the node reads them all before it responds to any. Partition
+ * i gets the subscription id `first` + i. */
 static void subscribe_together(struct client *c, const uint8_t *id, uint32_t partitions, uint64_t first)
 {
     unsigned char bytes[512];
@@ -116,7 +119,8 @@ static void subscribe_together(struct client *c, const uint8_t *id, uint32_t par
     client_send_bytes(c, bytes, used);
 }
 
-/* Reads both partitions to their `total` records, and returns how far one was when the other was through. */
+/* Reads `total` records from each of two partitions. Returns the offset of the slower stream at the moment
+ * when the faster one finished. */
 static int64_t read_two_streams(struct client *c, const uint8_t *id, uint64_t first, int64_t total)
 {
     int64_t at[2] = {0, 0}, behind = -1;
@@ -137,17 +141,17 @@ static int64_t read_two_streams(struct client *c, const uint8_t *id, uint64_t fi
     return behind;
 }
 
-/* Two long streams on one connection advance together, in pushes of bounded size: each has its own read
- * under way, and the end of a log comes faster, from the cache; but neither waits for the other to finish.
- * On a busy machine one's read may happen to wait as long as all of the other's take, but not each time. */
-static void two_long_streams_advance_together(void **state)
+/* Two long streams on one connection advance concurrently, in pushes of limited size: neither waits for the
+ * other to finish. Each stream has its own read in flight, and the cached end of a log is read faster. On a
+ * busy machine one read may stall for a whole attempt, so the test retries. */
+static void test_two_subscriptions_on_one_connection_advance_concurrently(void **state)
 {
-    struct fleet *f = *state;
+    struct local_nodes *cluster = *state;
     enum { BATCHES = 80, RECORDS = 5000, TOTAL = BATCHES * RECORDS, ATTEMPTS = 20 };
     struct client c;
     uint8_t id[16];
-    fleet_connect(f, 0, &c);
-    create_topic(&c, "turns", 2, 1, id);
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "streams", 2, 1, id);
     for (int i = 0; i < 2 * BATCHES; i++)
         assert_int_equal(produce(&c, id, (uint32_t)i % 2, "a-rather-long-value", RECORDS, -1, NULL), 0);
     bool together = false;
@@ -160,9 +164,9 @@ static void two_long_streams_advance_together(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_subscription_is_served_until_it_ends),
-        cmocka_unit_test(pushes_go_no_further_than_the_credit),
-        cmocka_unit_test(two_long_streams_advance_together),
+        cmocka_unit_test(test_subscription_receives_records_until_unsubscribed),
+        cmocka_unit_test(test_pushes_stop_when_credit_is_exhausted),
+        cmocka_unit_test(test_two_subscriptions_on_one_connection_advance_concurrently),
     };
-    return cmocka_run_group_tests(tests, fleet_set_up_one, fleet_tear_down);
+    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

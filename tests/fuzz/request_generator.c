@@ -1,0 +1,276 @@
+/* Generates field values from fuzzer input, and assembles them into native and Kafka requests. */
+#include "tests/fuzz/request_generator.h"
+#include "node/base/assert.h"
+#include "proto/batch.h"
+#include "proto/kafka/tables.h"
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#define COUNT(array)   (sizeof(array) / sizeof((array)[0]))
+#define PICK(g, array) (array)[reader_u8(&(g)->input) % COUNT(array)]
+
+enum { UNUSUAL_THRESHOLD = 208, RAW_TEXT_MAX = 16, NUMBER_TEXT_SIZE = 24 };
+_Static_assert(sizeof(UNRELATED_TOPIC) - 1 > RAW_TEXT_MAX,
+               "a generated request could contain this topic name");
+
+/* ---- values ---- */
+
+static void *allocate(struct generator *g, size_t size)
+{
+    void *memory = arena_alloc(&g->arena, size);
+    ASSERT(memory != NULL);
+    return memset(memory, 0, size);
+}
+
+static bool is_unusual(struct generator *g)
+{
+    return reader_u8(&g->input) >= UNUSUAL_THRESHOLD;
+}
+
+static bool matches(const char *name, const char *pattern)
+{
+    return fnmatch(pattern, name, FNM_EXTMATCH) == 0;
+}
+
+/* Returns a boundary value. No value is both large and a valid partition count, because creating thousands of
+ * partitions would be slow. */
+static int64_t unusual_number(struct generator *g)
+{
+    static const int64_t numbers[] = {0,
+                                      1,
+                                      2,
+                                      3,
+                                      4,
+                                      5,
+                                      8,
+                                      -1,
+                                      -2,
+                                      -3,
+                                      -4,
+                                      INT16_MAX,
+                                      65536,
+                                      INT32_MAX - 1,
+                                      INT32_MAX,
+                                      INT32_MIN,
+                                      UINT32_MAX,
+                                      INT64_C(1) << 44,
+                                      INT64_MAX - 1,
+                                      INT64_MAX,
+                                      INT64_MIN};
+    return PICK(g, numbers);
+}
+
+static int64_t generate_number(struct generator *g, const char *name, int64_t by_default)
+{
+    if (is_unusual(g))
+        return unusual_number(g);
+    if (matches(name, "@(member_epoch|generation_id*)"))
+        return g->member_epoch;
+    if (matches(name, "@(*timeout_ms|*max_bytes|credit_bytes)"))
+        return 10000;
+    if (matches(name, "@(*partitions|replica@(s|tion_factor)|subscription|node_id|min_bytes|acks)"))
+        return 1;
+    return matches(name, "resource_type") ? 2 /* Resource type 2 is a topic. */ : by_default;
+}
+
+static const char *number_text(struct generator *g)
+{
+    char *text = allocate(g, NUMBER_TEXT_SIZE);
+    snprintf(text, NUMBER_TEXT_SIZE, "%" PRId64, unusual_number(g));
+    return text;
+}
+
+static struct kafka_string unusual_text(struct generator *g)
+{
+    static const char *const words[] = {NULL,     "",      "other", "1",           "__consumer_offsets",
+                                        "..",     "o.*",   "range", "round-robin", "compact",
+                                        "delete", "Stable"};
+    static const int32_t sizes[] = {200, 249, 250, 255, 256, 4097, INT16_MAX};
+    uint8_t kind = reader_u8(&g->input) % 4;
+    if (kind < 2)
+        return kafka_string_of(PICK(g, words));
+    int32_t size = kind == 2 ? PICK(g, sizes) : reader_u8(&g->input) % (RAW_TEXT_MAX + 1);
+    char *text = memset(allocate(g, (size_t)size + 1), 'x', (size_t)size);
+    for (int32_t i = 0; kind == 3 && i < size; i++)
+        text[i] = (char)reader_u8(&g->input);
+    return (struct kafka_string){text, size};
+}
+
+/* Returns a value for the string field `name` of the message `type`. The string is null or
+ * zero-terminated. */
+static struct kafka_string generate_text(struct generator *g, const char *type, const char *name,
+                                         struct kafka_string by_default)
+{
+    static const char *const settings[] = {"retention.ms",  "retention.bytes",   "segment.ms",
+                                           "segment.bytes", "max.message.bytes", "cleanup.policy"};
+    if (is_unusual(g))
+        return unusual_text(g);
+    if (matches(name, "@(reset|configuration_keys)") ||
+        (matches(name, "name") && matches(type, "*[Cc]onfig*")))
+        return kafka_string_of(PICK(g, settings));
+    if (matches(name, "value"))
+        return kafka_string_of(number_text(g));
+    if (matches(name, "member_id"))
+        return kafka_string_of(g->member_id);
+    if (matches(name, "protocol_type"))
+        return kafka_string_of("consumer");
+    return matches(name, "@(*name?(s)|topic?(s)|group?(s|_id))") ? kafka_string_of(FUZZED_TOPIC) : by_default;
+}
+
+static struct kafka_bytes generate_bytes(struct generator *g)
+{
+    if (!is_unusual(g))
+        return (struct kafka_bytes){g->topic_id, sizeof(g->topic_id)};
+    struct kafka_string text = unusual_text(g);
+    return (struct kafka_bytes){(const unsigned char *)text.data, text.size};
+}
+
+/* Returns an array length, or -1 for a null array. */
+static int32_t generate_count(struct generator *g)
+{
+    static const int32_t counts[] = {1, 1, 1, 1, 0, KAFKA_NULL, 2, 3};
+    return PICK(g, counts);
+}
+
+struct kafka_bytes generate_batch(struct generator *g)
+{
+    static const char value[30000];
+    struct batch_options options = {.codec = BATCH_NONE};
+    struct batch_builder builder;
+    struct bytes batch;
+    /* Producer id 0 makes the batch idempotent, and -1 does not. */
+    int64_t by_default = is_unusual(g) ? 0 : -1;
+    int64_t timestamp_ms = generate_number(g, "", g->now_ms);
+    options.producer_id = generate_number(g, "", by_default);
+    options.producer_epoch = (int16_t)generate_number(g, "", by_default);
+    options.base_sequence = (int32_t)generate_number(g, "", by_default);
+    bytes_init(&batch);
+    batch_builder_init(&builder);
+    for (unsigned left = 1 + reader_u8(&g->input) % 3u; left > 0; left--)
+        batch_builder_add(&builder, timestamp_ms, NULL, 0, value, is_unusual(g) ? sizeof(value) : 10, NULL,
+                          0);
+    ASSERT(batch_builder_finish(&builder, &options, &batch) == 0);
+    struct kafka_bytes copy = {memcpy(allocate(g, batch.size), batch.data, batch.size), (int32_t)batch.size};
+    batch_builder_close(&builder);
+    bytes_close(&batch);
+    return copy;
+}
+
+/* ---- the native protocol ---- */
+
+static size_t native_size(ProtobufCType type)
+{
+    if (type == PROTOBUF_C_TYPE_STRING || type == PROTOBUF_C_TYPE_MESSAGE)
+        return sizeof(void *);
+    if (type == PROTOBUF_C_TYPE_INT64 || type == PROTOBUF_C_TYPE_SINT64 || type == PROTOBUF_C_TYPE_UINT64)
+        return sizeof(int64_t);
+    return type == PROTOBUF_C_TYPE_BYTES ? sizeof(ProtobufCBinaryData) : sizeof(int32_t);
+}
+
+static void fill_native(struct generator *g, const char *type, const ProtobufCFieldDescriptor *f, void *value)
+{
+    if (f->type == PROTOBUF_C_TYPE_MESSAGE) {
+        *(ProtobufCMessage **)value = generate_native(g, f->descriptor);
+    } else if (f->type == PROTOBUF_C_TYPE_STRING) {
+        struct kafka_string text = generate_text(g, type, f->name, kafka_string_null());
+        *(const char **)value = text.size > 0 ? text.data : "";
+    } else if (f->type == PROTOBUF_C_TYPE_BYTES) {
+        struct kafka_bytes bytes = generate_bytes(g);
+        *(ProtobufCBinaryData *)value =
+            (ProtobufCBinaryData){bytes.size > 0 ? (size_t)bytes.size : 0, (uint8_t *)(uintptr_t)bytes.data};
+    } else if (native_size(f->type) == sizeof(int64_t)) {
+        *(int64_t *)value = generate_number(g, f->name, 0);
+    } else {
+        *(int32_t *)value = (int32_t)generate_number(g, f->name, 0);
+    }
+}
+
+ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDescriptor *descriptor)
+{
+    void *message = allocate(g, descriptor->sizeof_message);
+    protobuf_c_message_init(descriptor, message);
+    for (unsigned i = 0; i < descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *f = &descriptor->fields[i];
+        char *values = (char *)message + f->offset;
+        size_t count = 1;
+        if (f->label == PROTOBUF_C_LABEL_REPEATED) {
+            int32_t generated = generate_count(g);
+            count = generated > 0 ? (size_t)generated : 0;
+            values = allocate(g, count * native_size(f->type));
+            memcpy((char *)message + f->offset, &values, sizeof(values));
+            memcpy((char *)message + f->quantifier_offset, &count, sizeof(count));
+        }
+        for (size_t k = 0; k < count; k++)
+            fill_native(g, descriptor->short_name, f, values + k * native_size(f->type));
+    }
+    return message;
+}
+
+/* ---- the Kafka protocol ---- */
+
+static void fill_kafka(struct generator *g, const char *type, const struct kafka_field *f,
+                       enum kafka_kind kind, void *value);
+
+static void fill_kafka_array(struct generator *g, const char *type, const struct kafka_field *f, void *value)
+{
+    size_t size = kafka_element_size(f);
+    struct kafka_items array = {.count = generate_count(g)};
+    array.items = allocate(g, array.count > 0 ? (size_t)array.count * size : 0);
+    for (int32_t i = 0; i < array.count; i++)
+        fill_kafka(g, type, f, f->element_kind, (char *)array.items + (size_t)i * size);
+    memcpy(value, &array, sizeof(array));
+}
+
+/* Generates one field. On entry, `value` holds the field's default. */
+static void fill_kafka(struct generator *g, const char *type, const struct kafka_field *f,
+                       enum kafka_kind kind, void *value)
+{
+    switch (kind) {
+    case KAFKA_KIND_BOOL:
+        *(bool *)value ^= is_unusual(g);
+        break;
+    case KAFKA_KIND_INT8:
+        *(int8_t *)value = (int8_t)generate_number(g, f->name, *(int8_t *)value);
+        break;
+    case KAFKA_KIND_INT16:
+        *(int16_t *)value = (int16_t)generate_number(g, f->name, *(int16_t *)value);
+        break;
+    case KAFKA_KIND_INT32:
+        *(int32_t *)value = (int32_t)generate_number(g, f->name, *(int32_t *)value);
+        break;
+    case KAFKA_KIND_INT64:
+        *(int64_t *)value = generate_number(g, f->name, *(int64_t *)value);
+        break;
+    case KAFKA_KIND_UUID:
+        memcpy(value, g->topic_id, is_unusual(g) ? reader_u8(&g->input) % 2u : sizeof(g->topic_id));
+        break;
+    case KAFKA_KIND_STRING:
+        *(struct kafka_string *)value = generate_text(g, type, f->name, *(struct kafka_string *)value);
+        break;
+    case KAFKA_KIND_BYTES:
+    case KAFKA_KIND_RECORDS:
+        *(struct kafka_bytes *)value =
+            kind == KAFKA_KIND_BYTES || is_unusual(g) ? generate_bytes(g) : generate_batch(g);
+        break;
+    case KAFKA_KIND_STRUCT:
+        memcpy(value, generate_kafka(g, f->of()), f->of()->size);
+        break;
+    case KAFKA_KIND_OPTIONAL:
+        *(void **)value = is_unusual(g) ? generate_kafka(g, f->of()) : NULL;
+        break;
+    case KAFKA_KIND_ARRAY:
+        fill_kafka_array(g, type, f, value);
+        break;
+    }
+}
+
+void *generate_kafka(struct generator *g, const struct kafka_type *type)
+{
+    char *message = memcpy(allocate(g, type->size), type->defaults, type->size);
+    for (size_t i = 0; i < type->field_count; i++) {
+        const struct kafka_field *f = &type->fields[i];
+        fill_kafka(g, type->name, f, f->kind, message + f->offset);
+    }
+    return message;
+}

@@ -1,0 +1,29 @@
+/* Generates well-formed requests of both protocols from fuzzer input, using the message descriptor tables.
+ * Most fields get a value that a real client would send, so requests pass the first validation. The others
+ * get unusual values. Generated data lives in the generator's arena until the caller resets it. */
+#ifndef FUZZ_REQUEST_GENERATOR_H
+#define FUZZ_REQUEST_GENERATOR_H
+
+#include "proto/kafka/codec.h"
+
+#define FUZZED_TOPIC "orders"
+/* A topic that no generated request refers to. */
+#define UNRELATED_TOPIC "an-unrelated-topic-name"
+
+struct generator {
+    struct reader input; /* Fuzzer input. Once it is exhausted, every field gets its usual value. */
+    struct arena arena;  /* Memory of all generated data. */
+    int64_t now_ms;
+    /* Identifiers that the node has returned in earlier responses. */
+    uint8_t topic_id[16];
+    char member_id[256];
+    int64_t member_epoch;
+};
+
+ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDescriptor *descriptor);
+/* Returns a generated struct kafka_<api>_request of this type. */
+void *generate_kafka(struct generator *g, const struct kafka_type *type);
+/* Returns a generated record batch with a valid CRC. */
+struct kafka_bytes generate_batch(struct generator *g);
+
+#endif
