@@ -44,7 +44,7 @@ add_libraries() {
     done
 }
 
-# These are part of the programs themselves.
+# Adds the licenses of the libraries that are compiled into the programs.
 add_static_licenses() {
     local prefix
     prefix=$(sed -n 's/^FLOTILLA_LIBRAFT_PREFIX:[A-Z]*=//p' "$build/CMakeCache.txt")

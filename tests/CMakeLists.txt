@@ -58,7 +58,7 @@ set_tests_properties(sim/cluster sim/cluster_sample PROPERTIES TIMEOUT 900 PROCE
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
 add_test(NAME sim/unknown_sabotage_is_rejected COMMAND sim --sabotage --only no_such_sabotage)
 set_tests_properties(sim/unknown_sabotage_is_rejected PROPERTIES WILL_FAIL TRUE)
-if(NOT FLOTILLA_SANITIZE) # sabotage tests the checkers, so sanitizers add nothing
+if(NOT FLOTILLA_SANITIZE) # Sabotage (a deliberately injected bug) tests the checkers, so sanitizers add nothing.
   add_test(NAME sim/cluster_sabotage COMMAND sim --sabotage --runs 200 --jobs 2)
   set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS long)
 endif()
@@ -94,16 +94,17 @@ endforeach()
 unit_tests(client flotilla_client)
 unit_tests(cli cli)
 
-# tests/cluster drives real processes: test_*.c are cmocka programs on harness.c, test_*.sh use the tool as a user would.
-add_library(scene OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c)
-target_link_libraries(scene PUBLIC cli ${CMOCKA_LIBRARY})
+# tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
+# the command-line tool.
+add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c)
+target_link_libraries(cluster_harness PUBLIC cli ${CMOCKA_LIBRARY})
 file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
 foreach(program ${programs})
   get_filename_component(name ${program} NAME_WE)
   string(REGEX REPLACE "^test_" "" name ${name})
   set(target cluster_${name})
   add_executable(${target} ${program})
-  target_link_libraries(${target} PRIVATE scene)
+  target_link_libraries(${target} PRIVATE cluster_harness)
   # The programs look for flotillad in their own directory.
   set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/${name} COMMAND ${target})
@@ -144,31 +145,31 @@ function(long_with_sample name case)
   set_tests_properties(cluster/${name}_sample PROPERTIES TIMEOUT 300 COST 50 ENVIRONMENT ONLY_TEST=${case}
                                                          FAIL_REGULAR_EXPRESSION "\] 0 test\(s\) run")
 endfunction()
-long_with_sample(catchup long_absence)
-long_with_sample(disk two_of_three)
-long_with_sample(disk_errors failing_journal)
-long_with_sample(disk_state lost_disk)
-long_with_sample(groups a_killed_member_is_replaced)
-long_with_sample(kill all_at_once)
-long_with_sample(replaced emptied_disk_is_filled)
+long_with_sample(catchup test_follower_after_long_absence_catches_up)
+long_with_sample(disk test_corruption_on_two_replicas_is_repaired)
+long_with_sample(disk_errors test_journal_sync_error_stops_node)
+long_with_sample(disk_state test_node_without_data_directory_rejoins)
+long_with_sample(groups test_killed_member_is_replaced)
+long_with_sample(kill test_kill_of_all_nodes_loses_nothing)
+long_with_sample(replaced test_wiped_node_catches_up)
 
-# ./run torture; it is built only if librdkafka is installed.
+# The torture test (./run torture) is built only if librdkafka is installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
 if(RDKAFKA_FOUND)
-  add_library(torture_checkers STATIC torture/commits.c torture/kafka_ledger.c torture/pause.c)
+  add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c)
   target_link_libraries(torture_checkers PUBLIC cli)
   unit_tests(torture torture_checkers)
   add_executable(torture_librdkafka torture/drivers/librdkafka.c)
   target_link_libraries(torture_librdkafka PRIVATE PkgConfig::RDKAFKA Threads::Threads)
   add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/hosts.c torture/kafka_client.c
                          torture/monitor.c torture/network.c torture/operator.c)
-  target_link_libraries(torture PRIVATE scene torture_checkers)
+  target_link_libraries(torture PRIVATE cluster_harness torture_checkers)
   add_dependencies(torture disk_fault torture_librdkafka)
   set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture 1)
   set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
   add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c)
-  target_link_libraries(rolling_upgrade PRIVATE scene torture_checkers)
+  target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)
   add_dependencies(rolling_upgrade flotillad flotilla torture_librdkafka)
   set_target_properties(rolling_upgrade PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/rolling_upgrade.sh ${CMAKE_BINARY_DIR})
@@ -200,7 +201,7 @@ fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 
-# tests/bench/bench_<name>.c; its test checks only that the benchmark still runs.
+# Micro-benchmarks (tests/bench/bench_NAME.c). Their tests check only that they still run.
 add_executable(bench_proto bench/bench_proto.c)
 target_link_libraries(bench_proto PRIVATE proto base)
 add_test(NAME bench/proto COMMAND bench_proto 0.01)
@@ -215,7 +216,7 @@ add_executable(bench_groups bench/bench_groups.c)
 target_link_libraries(bench_groups PRIVATE test_support)
 add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
 
-# ./run bench; it finds flotillad in its own directory.
+# The cluster benchmark (./run bench) finds flotillad in its own directory.
 file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
 add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES})
 target_link_libraries(bench_cluster PRIVATE cli)
@@ -223,7 +224,7 @@ set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_
 add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
 set_tests_properties(bench/background PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
 
-# ./run bench kafka; it is built only if librdkafka is installed.
+# The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(bench_kafka bench/bench_kafka.c bench/kafka_client.c bench/kafka_consume.c
                              bench/kafka_failover.c bench/host.c bench/kafka_stub.c bench/sample_batch.c)
@@ -235,7 +236,8 @@ add_executable(bench_protocols bench/bench_protocols.c bench/raw_producer.c benc
 target_link_libraries(bench_protocols PRIVATE flotilla_client proto)
 set_target_properties(bench_protocols PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
-# Seeded fault runs of one Raft group, and the proof that they catch a missing guard.
+# Seeded fault injection for a single Raft group. The sabotage run proves that it detects a disabled safety
+# check.
 file(GLOB ONE_GROUP_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/consensus/*.c)
 add_executable(sim_consensus ${ONE_GROUP_SOURCES} sim/checkers/probe.c unit/consensus/helper_cluster.c)
 target_include_directories(sim_consensus PRIVATE unit/consensus)

@@ -1,6 +1,9 @@
-"""A second client of the native protocol, written from docs/reference/protocol.md, docs/reference/disk-format.md and
-proto/client.proto alone, with nothing but Python's standard library. It shows that they suffice, and fails when
-the node and the documents part ways. Arguments: the path of client.proto, HOST:PORT."""
+"""An independent client of the native protocol, which uses only Python's standard library.
+
+It was written only from docs/reference/protocol.md, docs/reference/disk-format.md and proto/client.proto.
+It shows that these documents are sufficient, and fails when the node deviates from them.
+
+    protocol_client.py CLIENT_PROTO HOST:PORT"""
 
 import re
 import socket
@@ -14,7 +17,7 @@ NOT_LEADER, UNKNOWN_TOPIC, OUT_OF_ORDER_SEQUENCE, OFFSET_OUT_OF_RANGE = -25, -29
 RESPONSE = 1
 
 
-# ---- protobuf, from the .proto file itself ----
+# ---- protobuf encoding, driven by the .proto file ----
 
 
 def read_schema(path):
@@ -106,7 +109,7 @@ def decode(schema, message, data):
             items = [raw.decode()]
         elif kind == "bytes":
             items = [raw]
-        elif wire == 2:  # packed
+        elif wire == 2:  # This is a packed repeated field.
             items, position = [], 0
             while position < len(raw):
                 value, position = read_varint(raw, position)
@@ -158,7 +161,7 @@ def read_batches(data):
         offset, size = struct.unpack_from(">qi", data, at)
         batch = data[at + 12 : at + 12 + size]
         _, magic, crc = struct.unpack_from(">ibI", batch)
-        assert magic == 2 and crc == crc32c(batch[9:]), "a damaged batch was served"
+        assert magic == 2 and crc == crc32c(batch[9:]), "the node served a corrupt batch"
         (count,) = struct.unpack_from(">i", batch, 45)
         position = 49
         for _ in range(count):
@@ -192,7 +195,7 @@ def murmur2(data):
     return h ^ h >> 15
 
 
-# ---- a connection ----
+# ---- connections ----
 
 
 class Connection:
@@ -220,7 +223,7 @@ class Connection:
         return data
 
     def receive(self, correlation, kind):
-        """The frame that answers `correlation`; those that come before it are kept."""
+        """Returns the header and payload of the response to `correlation`. Other frames are kept for later."""
         for kept in self.kept:
             if kept[:2] == (correlation, kind):
                 self.kept.remove(kept)
@@ -234,14 +237,14 @@ class Connection:
             assert got != ERROR, decode(self.schema, "HelloResponse", frame[2])["status"]
             self.kept.append(frame)
 
-    def answer(self, correlation, kind, name):
+    def response(self, correlation, kind, name):
         header, payload = self.receive(correlation, kind)
         values = decode(self.schema, name + "Response", header)
         values["payload"] = payload
         return values
 
     def try_call(self, kind, name, values, payload=b"", unknown=b""):
-        return self.answer(self.send(kind, name + "Request", values, payload, unknown), kind, name)
+        return self.response(self.send(kind, name + "Request", values, payload, unknown), kind, name)
 
     def call(self, *arguments, **more):
         values = self.try_call(*arguments, **more)
@@ -256,7 +259,7 @@ class Client:
         self.connections = {self.first.node_id: self.first}
         self.metadata = None
 
-    def look(self, *topics):
+    def fetch_metadata(self, *topics):
         self.metadata = self.first.call(METADATA, "Metadata", {"topics": topics})
         return self.metadata["topics"]
 
@@ -269,38 +272,39 @@ class Client:
 
     def leader(self, topic, partition):
         while True:
-            info = self.look(topic)[0]
+            info = self.fetch_metadata(topic)[0]
             for p in info["partitions"]:
                 if p["index"] == partition and p["leader_id"] != 0:
                     return self.node(p["leader_id"]), info["id"]
 
     def coordinator(self, group):
-        """The topic of committed offsets is created on the way when nobody has committed yet."""
-        info = self.look("__consumer_offsets")[0]
+        """Returns a connection to the group's coordinator. The metadata request creates the offsets topic if
+        needed."""
+        info = self.fetch_metadata("__consumer_offsets")[0]
         return self.leader("__consumer_offsets", crc32c(group.encode()) % len(info["partitions"]))[0]
 
 
-# ---- what the documents promise ----
+# ---- checks of the documented behavior ----
 
 
 def check_produce_and_read(client):
-    topic = client.first.call(CREATE_TOPIC, "CreateTopic", {"name": "from.the.book", "partitions": 3, "replicas": 3})
+    topic = client.first.call(CREATE_TOPIC, "CreateTopic", {"name": "documented.topic", "partitions": 3, "replicas": 3})
     orders = [(f"customer-{i % 17}".encode(), f"order {i}".encode()) for i in range(300)]
     for partition in range(3):
         mine = [o for o in orders if (murmur2(o[0]) & 0x7FFFFFFF) % 3 == partition]
-        node, topic_id = client.leader("from.the.book", partition)
+        node, topic_id = client.leader("documented.topic", partition)
         assert topic_id == topic["id"]
         where = {"topic_id": topic_id, "partition": partition}
-        # Pipelined: all sent before the first answer is read. An unknown field is passed over.
+        # Send all requests before reading a response. Each has unknown fields, which the node must ignore.
         sent = [
             node.send(PRODUCE, "ProduceRequest", {**where, "acks": -1, "timeout_ms": 10000}, build_batch([o]),
                       unknown=varint(999 << 3) + varint(7) + varint(1000 << 3 | 2) + varint(3) + b"new")
             for o in mine
         ]
         for offset, correlation in enumerate(sent):
-            answer = node.answer(correlation, PRODUCE, "Produce")
-            assert answer["status"].get("error", 0) == 0 and answer["base_offset"] == offset, answer
-            assert answer["durability"] == -1
+            response = node.response(correlation, PRODUCE, "Produce")
+            assert response["status"].get("error", 0) == 0 and response["base_offset"] == offset, response
+            assert response["durability"] == -1
         end = node.call(LIST_OFFSET, "ListOffset", {**where, "timestamp_ms": -1})
         assert end["offset"] == len(mine)
         read, at = [], 0
@@ -308,23 +312,23 @@ def check_produce_and_read(client):
             fetched = node.call(FETCH, "Fetch", {**where, "offset": at})
             read += [r for r in read_batches(fetched["payload"]) if r[0] >= at]
             at = fetched["next_offset"]
-        assert read == [(i, *o) for i, o in enumerate(mine)], "not what was produced"
+        assert read == [(i, *o) for i, o in enumerate(mine)], "the fetched records differ from the produced ones"
         beyond = node.try_call(FETCH, "Fetch", {**where, "offset": len(mine) + 1})
         assert beyond["status"]["error"] == OFFSET_OUT_OF_RANGE
         other = next(n for n in client.metadata["nodes"] if n["id"] != node.node_id)
-        refused = client.node(other["id"]).try_call(PRODUCE, "Produce", {**where, "acks": -1}, build_batch([(None, b"x")]))
-        assert refused["status"]["error"] == NOT_LEADER and refused["status"]["leader_id"] == node.node_id, refused
+        rejected = client.node(other["id"]).try_call(PRODUCE, "Produce", {**where, "acks": -1}, build_batch([(None, b"x")]))
+        assert rejected["status"]["error"] == NOT_LEADER and rejected["status"]["leader_id"] == node.node_id, rejected
 
 
 def check_idempotence(client):
-    node, topic_id = client.leader("from.the.book", 0)
+    node, topic_id = client.leader("documented.topic", 0)
     where = {"topic_id": topic_id, "partition": 0, "acks": -1}
     producer = client.first.call(INIT_PRODUCER, "InitProducer", {})
     identity = (producer["producer_id"], producer["producer_epoch"])
     batch = build_batch([(b"k", b"once"), (b"k", b"only")], producer=(*identity, 0))
     first = node.call(PRODUCE, "Produce", where, batch)
     again = node.call(PRODUCE, "Produce", where, batch)
-    assert first["base_offset"] == again["base_offset"], "a repeat was written twice"
+    assert first["base_offset"] == again["base_offset"], "a retried batch was written twice"
     gap = node.try_call(PRODUCE, "Produce", where, build_batch([(b"k", b"v")], producer=(*identity, 5)))
     assert gap["status"]["error"] == OUT_OF_ORDER_SEQUENCE
     following = node.call(PRODUCE, "Produce", where, build_batch([(b"k", b"next")], producer=(*identity, 2)))
@@ -332,7 +336,7 @@ def check_idempotence(client):
 
 
 def check_subscription(client):
-    node, topic_id = client.leader("from.the.book", 1)
+    node, topic_id = client.leader("documented.topic", 1)
     where = {"topic_id": topic_id, "partition": 1}
     end = node.call(LIST_OFFSET, "ListOffset", {**where, "timestamp_ms": -1})["offset"]
     node.call(SUBSCRIBE, "Subscribe", {**where, "subscription": 77, "offset": 3, "credit_bytes": 100})
@@ -351,7 +355,7 @@ def check_subscription(client):
 
 
 def check_offsets(client):
-    topic_id = client.look("from.the.book")[0]["id"]
+    topic_id = client.fetch_metadata("documented.topic")[0]["id"]
     coordinator = client.coordinator("the-readers")
     offset = {"topic_id": topic_id, "partition": 1, "offset": 42, "leader_epoch": 1, "metadata": "page 42"}
     coordinator.call(COMMIT_OFFSETS, "CommitOffsets", {"group": "the-readers", "offsets": [offset]})
@@ -360,7 +364,7 @@ def check_offsets(client):
 
 
 def check_errors(client):
-    missing = client.look("nobody.has.made.this")[0]
+    missing = client.fetch_metadata("no.such.topic")[0]
     assert missing["status"]["error"] == UNKNOWN_TOPIC and missing["status"]["message"]
     client.first.call(PING, "Ping", {})
     correlation = client.first.send(60, "PingRequest", {})

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Nodes that have IPv6 addresses, and a node that tells clients an address at which it is not. Skipped (77) without IPv6.
+# Tests nodes with IPv6 addresses, and a node that advertises an address on which it does not listen. Skipped
+# (77) without IPv6.
 set -euo pipefail
 export PATH=$1:$PATH
 grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
@@ -8,15 +9,15 @@ declare -A pids
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$directory"' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 3 "$directory"/*.log >&2; exit 1; }
-wait_for() { # WHAT COMMAND...
+wait_for() { # DESCRIPTION COMMAND...
     local until=$((SECONDS + 30))
     until "${@:2}"; do
-        [ $SECONDS -lt $until ] || fail "not in time: $1"
+        [ $SECONDS -lt $until ] || fail "timed out waiting for: $1"
         sleep 0.05
     done
 }
 
-base=$((12000 + RANDOM % 7000)) # not one that a connection may have
+base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 peers="1@[::1]:$((base + 1)),2@[::1]:$((base + 2)),3@[::1]:$((base + 3))"
 export FLOTILLA_BOOTSTRAP="[::1]:$((base + 11))"
 start() { # NODE OPTION...
@@ -37,14 +38,14 @@ wait_for "an address that can be given to --bootstrap" status_has "[::1]:$((base
 ! status_has 'does not respond' || fail "$(cat "$directory/status")"
 
 restart 3 --listen-host :: --advertise-host 127.0.0.1
-wait_for 'HTTP on "::" takes IPv4, like the other ports' is_ready 3 127.0.0.1
-wait_for "node 3 answers over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\":$((base + 13)),\"alive\":true,\"answered\":true" --json
+wait_for 'HTTP on "::" accepts IPv4, like the other ports' is_ready 3 127.0.0.1
+wait_for "node 3 responds over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\":$((base + 13)),\"alive\":true,\"answered\":true" --json
 
 restart 3 --advertise-host 127.0.0.1
-wait_for "the status says whom it could not ask" status_has "node 3: up, but does not respond at 127.0.0.1:$((base + 13))"
+wait_for "the status names the unreachable node" status_has "node 3: up, but does not respond at 127.0.0.1:$((base + 13))"
 status_has '"alive":true,"answered":false' --json || fail "$(cat "$directory/status")"
 
 doctor() { flotilla doctor --json -- --node-id 1 --peers "$peers" --data-dir "$directory/1" "$@" || true; }
-[[ $(doctor --listen-host 0.0.0.0) == *'has no IPv4 address'* ]] || fail "the doctor overlooks that nobody would reach the node"
-[[ $(doctor) != *'has no IPv4 address'* ]] || fail "the doctor finds fault with the default"
-echo "as it should be"
+[[ $(doctor --listen-host 0.0.0.0) == *'has no IPv4 address'* ]] || fail "doctor does not report the unreachable listen address"
+[[ $(doctor) != *'has no IPv4 address'* ]] || fail "doctor reports a problem with the default listen address"
+echo "passed"

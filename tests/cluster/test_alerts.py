@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""test_alerts.py BUILD_DIR: each rule of docs/alerts.yml is false on a healthy cluster and true after what it is there for has been
-done to a real one; every metric that a node exports is in docs/reference/metrics.md, and each alert has its place in the runbook.
-Skipped (77) without PyYAML.  --write: writes docs/reference/metrics.md anew."""
+"""test_alerts.py BUILD_DIR [--write]: tests the alert rules and the metrics documentation on a real cluster.
+
+Each rule of docs/alerts.yml must be false on a healthy cluster, must fire after its fault is injected,
+and must have a runbook entry. docs/reference/metrics.md must list every exported metric; --write
+regenerates it. Skipped (77) without PyYAML."""
 import json
 import os
 import re
@@ -44,20 +46,20 @@ def local(*arguments, **options):
     return flotilla("local", *arguments, "--dir", f"{directory}/c", **options)
 
 
-# ---- samples, and the part of PromQL that the rules use ----
+# ---- samples, and the subset of PromQL that the rules use ----
 
 def scrape(node):
-    """[(name, labels, value)], or None when the node does not answer."""
+    """Returns [(name, labels, value)], or None if the node does not respond."""
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{ports[node]['http']}/metrics", timeout=5) as answer:
-            text = answer.read().decode()
+        with urllib.request.urlopen(f"http://127.0.0.1:{ports[node]['http']}/metrics", timeout=5) as response:
+            text = response.read().decode()
     except OSError:
         return None
     found = re.findall(r'^([a-z_]+)(?:\{(.*)\})? (\S+)$', text, re.M)
     return [(name, dict(re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels)), float(value)) for name, labels, value in found]
 
 
-class Moment:
+class Samples:
     def __init__(self):
         self.samples = {node: scrape(node) for node in NODES}
 
@@ -88,10 +90,10 @@ def quantile(before, now, node, name, q):
     return min(bound for bound, count in buckets.items() if count >= q * total)
 
 
-def holds(expression, before, now):
-    """Whether the rule is true of any node, or of their sum."""
+def is_firing(expression, before, now):
+    """Returns True if the rule's expression is true for any node, or for the sum over all nodes."""
     if " or " in expression:
-        return any(holds(part, before, now) for part in expression.split(" or "))
+        return any(is_firing(part, before, now) for part in expression.split(" or "))
     if found := re.fullmatch(r"absent\((\w+)\)", expression):
         return not any(now.values(node, found[1]) for node in NODES)
     match = re.fullmatch(r'(.+) (==|<|>) (\S+)', expression)
@@ -128,34 +130,34 @@ seen = set()
 
 
 def expect(before, *alerts):
-    """The alerts become true: within so many looks, which take longer on a busy machine."""
+    """Waits until each alert fires. The limit counts polls, so a busy machine gets more time."""
     for alert in alerts:
-        looks = 0
-        while not holds(rules[alert], before, Moment()):
-            if (looks := looks + 1) > 600:
-                fail(f"{alert} ({rules[alert]}) does not become true")
+        polls = 0
+        while not is_firing(rules[alert], before, Samples()):
+            if (polls := polls + 1) > 600:
+                fail(f"{alert} ({rules[alert]}) did not fire")
             time.sleep(0.05)
         seen.add(alert)
-        print(f"{alert}: provoked", flush=True)
+        print(f"{alert}: fired", flush=True)
 
 
 def expect_none(*but):
-    """No other alert is true for long: there comes a moment without any."""
+    """Waits until no alert fires, apart from those in `but`, and returns the samples of that moment."""
     but += ("FlotillaDiskLow",)  # depends on the host; see check_resources
     for _ in range(100):
-        before = Moment()
+        before = Samples()
         time.sleep(0.3)
-        now = Moment()
-        left = [alert for alert in rules if alert not in but and holds(rules[alert], before, now)]
+        now = Samples()
+        left = [alert for alert in rules if alert not in but and is_firing(rules[alert], before, now)]
         if not left:
             return now
-    fail(f"true of a healthy cluster: {left}")
+    fail(f"firing on a healthy cluster: {left}")
 
 
-# ---- provoking ----
+# ---- fault injection ----
 
-def greet(node, data, count):
-    """Bytes that are no frames."""
+def send_invalid_bytes(node, data, count):
+    """Opens `count` connections and sends bytes that are not a valid frame."""
     for _ in range(count):
         with socket.create_connection(("127.0.0.1", ports[node]["client"])) as s:
             s.sendall(data)
@@ -179,8 +181,8 @@ def frame(kind, header):
     return struct.pack("<IIHHIQ", 20 + len(header), len(header), kind, 0, 0, 1) + header
 
 
-def say_garbage_as_peer(node, cluster_id, peer):
-    """A greeting as another node would send it, which must be down, and a Raft message that is none."""
+def send_garbage_as_peer(node, cluster_id, peer):
+    """Performs the handshake as node `peer`, which must be down, and sends a malformed Raft message."""
     hello = b"".join((b"\x08" + varint(1), b"\x10" + varint(1), b"\x1a" + varint(len(cluster_id)) + cluster_id, b"\x20" + varint(peer),
                       b"\x28" + varint(node), b"\x31" + struct.pack("<Q", 7),
                       b"\x48" + varint(1000)))  # max_feature_level: accepts the level of any cluster
@@ -190,7 +192,7 @@ def say_garbage_as_peer(node, cluster_id, peer):
         s.settimeout(5)
         s.recv(4096)
         s.sendall(frame(peer_raft, b"\xff\xff\xff\xff"))
-        time.sleep(0.1)  # so that the end of the connection is not the first thing it sees
+        time.sleep(0.1)  # Let the node read the message before the connection closes.
 
 
 def load(topic="alerts", count=50):
@@ -208,9 +210,10 @@ def set_disk(fault):
 
 
 def check_resources():
-    """The samples agree with the operating system. The test cannot resize the host, so it substitutes those sizes."""
+    """Checks the resource metrics and their alerts. The host cannot be resized, so the test substitutes
+    sample values."""
     pid = int(open(f"{directory}/c/node-1/pid").read().split()[0])
-    now = Moment()
+    now = Samples()
     size, resident = now.value(1, "flotilla_disk_size_bytes"), now.value(1, "flotilla_memory_resident_bytes")
     if size != shutil.disk_usage(directory).total or not 0 < now.value(1, "flotilla_disk_free_bytes") <= size:
         fail("the disk metrics do not describe the data directory's file system")
@@ -222,7 +225,7 @@ def check_resources():
         for value, expected in ((healthy_value, False), (alarming_value, True)):
             for node in NODES:
                 now.substitute(node, name, value)
-            if holds(rules[alert], now, now) != expected:
+            if is_firing(rules[alert], now, now) != expected:
                 fail(f"{alert} is not {expected} with {name} = {value}")
         seen.add(alert)
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
@@ -251,13 +254,13 @@ def write_metrics_page(text):
 
 
 def check_pages():
-    with urllib.request.urlopen(f"http://127.0.0.1:{ports[1]['http']}/metrics") as answer:
-        page = write_metrics_page(answer.read().decode())
+    with urllib.request.urlopen(f"http://127.0.0.1:{ports[1]['http']}/metrics") as response:
+        page = write_metrics_page(response.read().decode())
     path = f"{source}/docs/reference/metrics.md"
     if "--write" in sys.argv:
         open(path, "w").write(page)
     if open(path).read() != page:
-        fail("docs/reference/metrics.md is not what a node exports; test_alerts.py BUILD_DIR --write puts it right")
+        fail("docs/reference/metrics.md is out of date; run test_alerts.py BUILD_DIR --write")
     runbook = open(f"{source}/docs/how-to/monitor.md").read()
     for alert in rules:
         if f"| `{alert}` |" not in runbook:
@@ -281,7 +284,7 @@ try:
     check_pages()
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)
 
-    greet(1, b"GET / HTTP/1.1\r\n\r\n", 15)
+    send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
     expect(healthy, "FlotillaProtocolErrors")
     crowd = [socket.create_connection(("127.0.0.1", ports[1]["client"])) for _ in range(40)]
     expect(healthy, "FlotillaConnectionsRefused")
@@ -290,7 +293,7 @@ try:
 
     local("kill", "3")
     expect(healthy, "FlotillaNodeDown", "FlotillaNodesMissing", "FlotillaUnderReplicated")
-    say_garbage_as_peer(1, layout["cluster_id"].encode(), peer=3)
+    send_garbage_as_peer(1, layout["cluster_id"].encode(), peer=3)
     expect(healthy, "FlotillaCorruptMessages")
     local("kill", "2")
     expect(healthy, "FlotillaNoController", "FlotillaPartitionsLeaderless")
@@ -322,6 +325,6 @@ finally:
     local("stop", "--now", check=False)
 missing = set(rules) - seen
 if missing:
-    fail(f"not provoked: {sorted(missing)}")
+    fail(f"never fired: {sorted(missing)}")
 shutil.rmtree(directory)
 print(f"{len(seen)} alerts")

@@ -1,5 +1,6 @@
-/* Every call of the public API, again and again, while nodes are killed, frozen and stopped: each ends in its
- * time, with success or an error that says what to do next, and when the nodes are back each succeeds. */
+/* Calls every function of the public API repeatedly while nodes are killed, frozen and stopped. Each call
+ * must return within its timeout, with success or an expected error, and must succeed once all nodes are
+ * back. */
 #include "client/cli/local/local.h"
 #include "flotilla.h"
 
@@ -16,12 +17,12 @@
 enum {
     NODES = 3,
     TIMEOUT_MS = 3000,
-    SLACK_MS = 12000, /* for a machine that has other things to do */
+    MARGIN_MS = 12000, /* Extra time allowed for a call on a busy machine. */
     READY_MS = 30000,
-    CALM_MS = 60000,
+    RECOVERY_MS = 60000,
     CALLS_MAX = 16,
-    LEAVE_EVERY = 4,                /* rounds of the member */
-    CLEAN_ROUNDS = LEAVE_EVERY + 1, /* in a row, when all nodes are back */
+    LEAVE_EVERY = 4,                /* The group member leaves once in this many rounds. */
+    CLEAN_ROUNDS = LEAVE_EVERY + 1, /* Consecutive error-free rounds required after the faults. */
 };
 
 #define TOPIC "calls"
@@ -42,14 +43,14 @@ struct worker {
         unsigned count, failed;
         double worst_ms;
     } calls[CALLS_MAX];
-    char error[512];     /* of the present call */
-    char complaint[640]; /* "": none */
-    _Atomic bool *calm, *stop;
-    _Atomic bool done; /* CLEAN_ROUNDS without an error */
+    char error[512];     /* Error message of the current call. */
+    char violation[640]; /* First violation that the worker found, or "". */
+    _Atomic bool *faults_ended, *stop;
+    _Atomic bool done; /* True after CLEAN_ROUNDS consecutive rounds without an error. */
     pthread_t thread;
 };
 
-/* ---- judging ---- */
+/* ---- checking results ---- */
 
 static struct call *call_of(struct worker *w, const char *name)
 {
@@ -61,8 +62,8 @@ static struct call *call_of(struct worker *w, const char *name)
     return c;
 }
 
-/* What the faults themselves explain. */
-static bool is_explained(int status)
+/* Returns true if the injected faults can cause this error. */
+static bool is_expected_error(int status)
 {
     enum flotilla_error_class class = flotilla_error_class_of(status);
     return class == FLOTILLA_CLASS_RETRIABLE || class == FLOTILLA_CLASS_OUTCOME_UNKNOWN ||
@@ -70,7 +71,7 @@ static bool is_explained(int status)
            status == FLOTILLA_ERR_UNKNOWN_GROUP || status == FLOTILLA_ERR_NOT_FOUND;
 }
 
-static bool judge(struct worker *w, const char *name, uint64_t since_ns, int status)
+static bool check_call(struct worker *w, const char *name, uint64_t since_ns, int status)
 {
     struct call *c = call_of(w, name);
     double ms = (double)(cli_now_ns() - since_ns) / 1e6;
@@ -78,11 +79,11 @@ static bool judge(struct worker *w, const char *name, uint64_t since_ns, int sta
     c->failed += status != 0;
     c->worst_ms = ms > c->worst_ms ? ms : c->worst_ms;
     w->round_failed |= status != 0;
-    if (w->complaint[0] == '\0' && ms > TIMEOUT_MS + SLACK_MS)
-        snprintf(w->complaint, sizeof(w->complaint), "%s took %.0f ms, its time-out is %d ms", name, ms,
+    if (w->violation[0] == '\0' && ms > TIMEOUT_MS + MARGIN_MS)
+        snprintf(w->violation, sizeof(w->violation), "%s took %.0f ms, its timeout is %d ms", name, ms,
                  TIMEOUT_MS);
-    if (w->complaint[0] == '\0' && status != 0 && !is_explained(status))
-        snprintf(w->complaint, sizeof(w->complaint), "%s: %s: %s", name, flotilla_error_name(status),
+    if (w->violation[0] == '\0' && status != 0 && !is_expected_error(status))
+        snprintf(w->violation, sizeof(w->violation), "%s: %s: %s", name, flotilla_error_name(status),
                  w->error);
     w->error[0] = '\0';
     return status == 0;
@@ -92,7 +93,7 @@ static bool judge(struct worker *w, const char *name, uint64_t since_ns, int sta
 #define CALL(w, function, ...)                                                                               \
     __extension__({                                                                                          \
         uint64_t call_began_ns = cli_now_ns();                                                               \
-        judge(w, #function, call_began_ns, function(__VA_ARGS__));                                           \
+        check_call(w, #function, call_began_ns, function(__VA_ARGS__));                                      \
     })
 
 /* ---- administration ---- */
@@ -122,9 +123,9 @@ static void groups_round(struct worker *w)
     const struct flotilla_groups *groups = NULL;
     const struct flotilla_group_description *description = NULL;
     int64_t end = 0;
-    bool there =
+    bool committed =
         CALL(w, flotilla_group_commit, w->client, "admin", TOPIC, 0, w->rounds, TIMEOUT_MS, ERROR_OF(w));
-    there &= CALL(w, flotilla_group_commit_all, w->client, "admin", all, 1, TIMEOUT_MS, ERROR_OF(w));
+    committed &= CALL(w, flotilla_group_commit_all, w->client, "admin", all, 1, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_group_offsets, w->client, "admin", NULL, TIMEOUT_MS, &offsets, ERROR_OF(w));
     flotilla_result_free(offsets);
     CALL(w, flotilla_group_list, w->client, TIMEOUT_MS, &groups, ERROR_OF(w));
@@ -132,7 +133,7 @@ static void groups_round(struct worker *w)
     CALL(w, flotilla_group_describe, w->client, "admin", TIMEOUT_MS, &description, ERROR_OF(w));
     flotilla_result_free(description);
     CALL(w, flotilla_offset_list, w->client, TOPIC, 0, FLOTILLA_OFFSET_END, TIMEOUT_MS, &end, ERROR_OF(w));
-    if (there)
+    if (committed)
         CALL(w, flotilla_group_delete, w->client, "admin", NULL, TIMEOUT_MS, ERROR_OF(w));
 }
 
@@ -164,8 +165,8 @@ static void producer_round(struct worker *w)
 
 /* ---- consuming ---- */
 
-/* Polls a little; what could not be read counts as the call's error. */
-static void take(struct worker *w)
+/* Polls five times. An error batch counts as a failure of the poll call. */
+static void poll_batches(struct worker *w)
 {
     for (int i = 0; i < 5; i++) {
         uint64_t since_ns = cli_now_ns();
@@ -178,7 +179,7 @@ static void take(struct worker *w)
         while (batch != NULL && flotilla_batch_next(batch) != NULL)
             ;
         flotilla_batch_release(batch);
-        judge(w, "flotilla_consumer_poll", since_ns, status);
+        check_call(w, "flotilla_consumer_poll", since_ns, status);
     }
 }
 
@@ -201,7 +202,7 @@ static void commit_one(struct worker *w)
     flotilla_result_free(m);
     int64_t at = partition >= 0 ? flotilla_consumer_position(w->consumer, TOPIC, partition) : -1;
     if (at < 0)
-        w->round_failed = true; /* no success without having been tried */
+        w->round_failed = true; /* The commit was not attempted, so the round does not count as clean. */
     else
         CALL(w, flotilla_consumer_commit_offset, w->consumer, TOPIC, partition, at, "by hand", TIMEOUT_MS,
              ERROR_OF(w));
@@ -212,7 +213,7 @@ static void commit_one(struct worker *w)
 
 static void member_round(struct worker *w)
 {
-    take(w);
+    poll_batches(w);
     CALL(w, flotilla_consumer_commit, w->consumer, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_consumer_commit_async, w->consumer, on_committed, NULL);
     commit_one(w);
@@ -228,10 +229,10 @@ static void reader_round(struct worker *w)
     uint64_t since_ns = cli_now_ns();
     int status = FLOTILLA_ERR_TIMED_OUT;
     while (status != 0 && cli_now_ns() - since_ns < TIMEOUT_MS * 1000000ull) {
-        take(w);
+        poll_batches(w);
         status = flotilla_consumer_wait(w->consumer, TOPIC, 0, 1, 0);
     }
-    judge(w, "flotilla_consumer_wait", since_ns, status);
+    check_call(w, "flotilla_consumer_wait", since_ns, status);
     CALL(w, flotilla_consumer_pause, w->consumer, TOPIC, 0);
     CALL(w, flotilla_consumer_resume, w->consumer, TOPIC, 0);
     w->round_failed |= flotilla_consumer_lag(w->consumer, TOPIC, 0) < 0 ||
@@ -246,11 +247,11 @@ static void *work(void *argument)
     struct worker *w = argument;
     unsigned clean = 0;
     while (!*w->stop) {
-        bool was_calm = *w->calm;
+        bool faults_had_ended = *w->faults_ended;
         w->round_failed = false;
         w->round(w);
         w->rounds++;
-        clean = was_calm && !w->round_failed ? clean + 1 : 0;
+        clean = faults_had_ended && !w->round_failed ? clean + 1 : 0;
         if (clean == CLEAN_ROUNDS)
             w->done = true;
     }
@@ -287,11 +288,11 @@ static void close_worker(struct worker *w)
 
 /* ---- the cluster ---- */
 
-static void strike(struct local_cluster *c, unsigned node, int signal, int64_t for_ms)
+static void inject_signal(struct local_cluster *c, unsigned node, int signal, int64_t for_ms)
 {
     print_message("signal %d to node %u\n", signal, node);
     assert_true(local_signal(c, node, signal));
-    cli_sleep_ms(for_ms); /* what is under test goes on meanwhile */
+    cli_sleep_ms(for_ms); /* The workers keep making calls during the fault. */
     if (signal == SIGSTOP)
         assert_true(local_signal(c, node, SIGCONT));
     else
@@ -301,16 +302,16 @@ static void strike(struct local_cluster *c, unsigned node, int signal, int64_t f
 
 static void wait_for(const struct worker *workers, size_t count)
 {
-    uint64_t deadline_ns = cli_now_ns() + CALM_MS * 1000000ull;
+    uint64_t deadline_ns = cli_now_ns() + RECOVERY_MS * 1000000ull;
     for (size_t i = 0; i < count; i++) {
-        while (!workers[i].done && workers[i].complaint[0] == '\0' && cli_now_ns() < deadline_ns)
+        while (!workers[i].done && workers[i].violation[0] == '\0' && cli_now_ns() < deadline_ns)
             cli_sleep_ms(10);
-        if (!workers[i].done && workers[i].complaint[0] == '\0')
-            print_error("%s: no rounds without an error since all nodes are back\n", workers[i].name);
+        if (!workers[i].done && workers[i].violation[0] == '\0')
+            print_error("%s: calls still fail although all nodes are back\n", workers[i].name);
     }
 }
 
-static void every_call_ends_well(void **state)
+static void test_api_calls_during_node_faults_return_in_time(void **state)
 {
     static const struct {
         const char *name;
@@ -320,13 +321,13 @@ static void every_call_ends_well(void **state)
     enum { WORKERS = sizeof(kinds) / sizeof(kinds[0]) };
     struct worker workers[WORKERS] = {0};
     struct local_cluster *c = *state;
-    _Atomic bool calm = false, stop = false;
+    _Atomic bool faults_ended = false, stop = false;
     char bootstrap[256];
     local_bootstrap(c, bootstrap, sizeof(bootstrap));
     for (size_t i = 0; i < WORKERS; i++) {
         workers[i].name = kinds[i].name;
         workers[i].round = kinds[i].round;
-        workers[i].calm = &calm;
+        workers[i].faults_ended = &faults_ended;
         workers[i].stop = &stop;
         open_worker(&workers[i], bootstrap);
     }
@@ -334,20 +335,20 @@ static void every_call_ends_well(void **state)
                      0);
     for (size_t i = 0; i < WORKERS; i++)
         assert_int_equal(pthread_create(&workers[i].thread, NULL, work, &workers[i]), 0);
-    strike(c, 1, SIGKILL, 300);
-    strike(c, 2, SIGSTOP, 1200);
-    strike(c, 3, SIGTERM, 300);
-    strike(c, 2, SIGKILL, 0);
-    calm = true;
+    inject_signal(c, 1, SIGKILL, 300);
+    inject_signal(c, 2, SIGSTOP, 1200);
+    inject_signal(c, 3, SIGTERM, 300);
+    inject_signal(c, 2, SIGKILL, 0);
+    faults_ended = true;
     wait_for(workers, WORKERS);
     stop = true;
     for (size_t i = 0; i < WORKERS; i++)
         pthread_join(workers[i].thread, NULL);
     bool all = true;
     for (size_t i = 0; i < WORKERS; i++) {
-        if (workers[i].complaint[0] != '\0')
-            print_error("%s: %s\n", workers[i].name, workers[i].complaint);
-        all &= workers[i].complaint[0] == '\0' && workers[i].done;
+        if (workers[i].violation[0] != '\0')
+            print_error("%s: %s\n", workers[i].name, workers[i].violation);
+        all &= workers[i].violation[0] == '\0' && workers[i].done;
         close_worker(&workers[i]);
     }
     assert_true(all);
@@ -369,7 +370,7 @@ static int close_cluster(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(every_call_ends_well, open_cluster, close_cluster)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
+        test_api_calls_during_node_faults_return_in_time, open_cluster, close_cluster)};
     return cmocka_run_group_tests_name("cluster/api_calls", tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# docs/how-to/back-up.md: a topic's records into another topic, and whole nodes byte for byte.
+# Tests the procedures of docs/how-to/back-up.md: copying a topic's records to another topic, and copying data
+# directories.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
@@ -19,7 +20,8 @@ flotilla topic create orders-restored --partitions 3 >/dev/null
 orders 0 5000 >"$directory/sent"
 flotilla produce orders --key-separator "$tab" <"$directory/sent" >/dev/null
 
-# While the cluster runs: what a topic holds, into another one. Whatever is in them: lines, tabs, bytes, no key, no value.
+# Copy topics while the cluster runs. The records include newlines, tabs, binary data, null keys and null
+# values.
 flotilla topic create odd --partitions 3 >/dev/null
 flotilla topic create odd-restored --partitions 3 >/dev/null
 for ((i = 0; i < 300; i++)); do
@@ -36,31 +38,32 @@ for topic in orders odd; do
     for partition in 0 1 2; do
         in_order $topic $partition >"$directory/was"
         [ -s "$directory/was" ] || fail "$topic/$partition is empty"
-        in_order $topic-restored $partition | cmp -s - "$directory/was" || fail "$topic-restored/$partition is not as $topic/$partition was"
+        in_order $topic-restored $partition | cmp -s - "$directory/was" || fail "$topic-restored/$partition differs from $topic/$partition"
     done
 done
 
-# All nodes stopped (the hard way, which leaves less in order), verified, copied.
+# Kill all nodes, which is harder to recover from than a clean stop. Then verify and archive their data
+# directories.
 flotilla local stop --now --dir "$cluster" >/dev/null
 for n in 1 2 3; do
-    flotilla log verify "$cluster/node-$n/data" >/dev/null || fail "node $n: damage before the copy"
+    flotilla log verify "$cluster/node-$n/data" >/dev/null || fail "node $n: corruption before the backup"
     tar --sparse -cf "$directory/node-$n.tar" -C "$cluster/node-$n" data
 done
 flotilla local start --dir "$cluster" >/dev/null
 orders 5000 6000 | flotilla produce orders --key-separator "$tab" >/dev/null
 [ "$(records orders | wc -l)" -eq 6000 ] || fail "records are missing after the start"
 
-# All of them are lost; a majority has copies, the third begins with nothing.
+# Delete all data directories and restore two of them. The third node starts empty.
 flotilla local stop --now --dir "$cluster" >/dev/null
 rm -rf "$cluster"/node-?/data
 for n in 1 3; do tar -xf "$directory/node-$n.tar" -C "$cluster/node-$n"; done
 flotilla local start --dir "$cluster" >/dev/null
 records orders >"$directory/back"
-same "$directory/sent" "$directory/back" "the cluster is not as it was"
+same "$directory/sent" "$directory/back" "the restored records differ"
 for ((i = 0; i < 300; i++)); do
     [ "$(flotilla cluster status --json | grep -o '"under_replicated":[0-9]*')" = '"under_replicated":0' ] && break
     sleep 0.05
 done
 flotilla local stop --now --dir "$cluster" >/dev/null
-for n in 1 2 3; do flotilla log verify "$cluster/node-$n/data" >/dev/null || fail "node $n: damage after the restoration"; done
+for n in 1 2 3; do flotilla log verify "$cluster/node-$n/data" >/dev/null || fail "node $n: corruption after the restore"; done
 echo "backed up and restored"

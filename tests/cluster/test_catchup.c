@@ -1,5 +1,5 @@
-/* Followers that were away for so long that entries in memory don't reach back to them: they are sent files.
- */
+/* Tests catch-up from segment files. A follower is down for so long that the leader no longer has the missing
+ * entries in memory. */
 #include "tests/cluster/support/corruption.h"
 #include "tests/cluster/support/harness.h"
 
@@ -13,7 +13,7 @@
 static const char *const small_memory[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
                                            "--retention-check=100ms"};
 
-static int64_t start_offset(struct scene *s)
+static int64_t start_offset(struct scenario *s)
 {
     const struct flotilla_topic_info *info = NULL;
     if (flotilla_topic_describe(s->client, s->topic, 5000, &info, NULL, 0) != 0) {
@@ -24,13 +24,14 @@ static int64_t start_offset(struct scene *s)
     return offset;
 }
 
-static bool beginning_is_gone(void *data)
+static bool start_offset_advanced(void *data)
 {
     return start_offset(data) > 0;
 }
 
-/* Everything that retention has left is read from the node that was away, as their leader. */
-static void read_what_is_left(struct scene *s, uint64_t at_least)
+/* Reads all records that retention has kept, and checks that their offsets are contiguous and that there are
+ * at least `at_least` of them. */
+static void read_retained_records(struct scenario *s, uint64_t at_least)
 {
     struct flotilla_consumer *consumer = NULL;
     char error[512] = "";
@@ -61,100 +62,102 @@ static void read_what_is_left(struct scene *s, uint64_t at_least)
     assert_true(records >= at_least);
 }
 
-static void away(const char *topic, bool with_retention)
+static void run_absence(const char *topic, bool with_retention)
 {
     static const char *const config[] = {"segment.bytes", "262144", "retention.bytes", "1048576"};
-    struct scene_options options = {.topic = topic,
-                                    .partitions = 1,
-                                    .count = 40000,
-                                    .rate = 8000,
-                                    .config = config,
-                                    .config_count = with_retention ? 2 : 1,
-                                    .node_options = small_memory,
-                                    .node_option_count = 3};
-    struct scene *s = scene_start_with(&options);
-    scene_wait_acknowledged(s, 3000);
-    unsigned node = scene_leader(s, 0); /* the preferred one: it gets its leadership back */
-    scene_kill(s, node);
-    scene_wait_acknowledged(s, 30000);
+    struct scenario_options options = {.topic = topic,
+                                       .partitions = 1,
+                                       .count = 40000,
+                                       .rate = 8000,
+                                       .config = config,
+                                       .config_count = with_retention ? 2 : 1,
+                                       .node_options = small_memory,
+                                       .node_option_count = 3};
+    struct scenario *s = scenario_start_with(&options);
+    scenario_wait_acknowledged(s, 3000);
+    /* This is the preferred leader, so it regains leadership later. */
+    unsigned node = scenario_leader(s, 0);
+    scenario_kill(s, node);
+    scenario_wait_acknowledged(s, 30000);
     if (with_retention) {
-        wait_until(beginning_is_gone, s, 20000, "retention deletes the beginning");
+        wait_until(start_offset_advanced, s, 20000, "retention deletes the oldest segments");
         assert_true(start_offset(s) > 3000);
     }
-    long from = scene_log_size(s, node);
-    scene_bring_back(s, node);
-    assert_true(scene_log_has(s, node, from, "catch-up done"));
-    assert_true(scene_metric(s, node, "flotilla_raft_catchups_total") >= 1); /* since it started */
+    long from = scenario_log_size(s, node);
+    scenario_restart_node(s, node);
+    assert_true(scenario_log_has(s, node, from, "catch-up done"));
+    /* The counter restarts with the node. */
+    assert_true(scenario_metric(s, node, "flotilla_raft_catchups_total") >= 1);
     /* Retention leaves about 1 MiB to fetch. */
-    assert_true(scene_metric(s, node, "flotilla_raft_catchup_bytes_total") > 1 << 19);
-    scene_wait_leader(s, node);
-    scene_judge(s);
+    assert_true(scenario_metric(s, node, "flotilla_raft_catchup_bytes_total") > 1 << 19);
+    scenario_wait_leader(s, node);
+    scenario_verify(s);
     if (with_retention) {
-        read_what_is_left(s, 2000);
+        read_retained_records(s, 2000);
     } else {
-        scene_audit(s);
+        scenario_audit(s);
     }
-    scene_end(s);
+    scenario_end(s);
 }
 
-static void long_absence(void **state)
+static void test_follower_after_long_absence_catches_up(void **state)
 {
     (void)state;
-    away("away", false);
+    run_absence("away", false);
 }
 
-static void absence_beyond_retention(void **state)
+static void test_follower_behind_log_start_catches_up(void **state)
 {
     (void)state;
-    away("away-too-long", true);
+    run_absence("away-too-long", true);
 }
 
-/* kill -9 of the one that catches up and of the one that it catches up from, at any moment of it. */
-static void interrupted(void **state)
+/* Kills the catching-up follower and its leader alternately, at random moments during the catch-up. */
+static void test_catchup_interrupted_by_kills_completes(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
     static const char *const throttled[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
                                             "--catchup-bytes-per-second=1MiB"};
     (void)state;
-    struct scene_options options = {.topic = "interrupted",
-                                    .partitions = 1,
-                                    .count = SCENE_ENDLESS,
-                                    .rate = 5000,
-                                    .config = config,
-                                    .config_count = 1,
-                                    .node_options = throttled,
-                                    .node_option_count = 3};
-    struct scene *s = scene_start_with(&options);
-    scene_wait_acknowledged(s, 1000);
-    unsigned node = scene_leader(s, 0);
-    scene_kill(s, node);
-    scene_wait_acknowledged(s, 20000);
+    struct scenario_options options = {.topic = "interrupted",
+                                       .partitions = 1,
+                                       .count = SCENARIO_ENDLESS,
+                                       .rate = 5000,
+                                       .config = config,
+                                       .config_count = 1,
+                                       .node_options = throttled,
+                                       .node_option_count = 3};
+    struct scenario *s = scenario_start_with(&options);
+    scenario_wait_acknowledged(s, 1000);
+    unsigned node = scenario_leader(s, 0);
+    scenario_kill(s, node);
+    scenario_wait_acknowledged(s, 20000);
     for (unsigned round = 0; round < 4; round++) {
-        long from = scene_log_size(s, node);
-        scene_start_node(s, node);
-        scene_wait_log(s, node, from, "catch-up from files");
-        cli_sleep_ms((int64_t)scene_random(s, 700)); /* the moment is the point, not a wait */
-        unsigned victim = round % 2 == 0 ? node : scene_leader(s, 0);
-        scene_kill(s, victim);
+        long from = scenario_log_size(s, node);
+        scenario_start_node(s, node);
+        scenario_wait_log(s, node, from, "catch-up from files");
+        cli_sleep_ms((int64_t)scenario_random(s, 700)); /* The sleep randomizes the moment of the kill. */
+        unsigned victim = round % 2 == 0 ? node : scenario_leader(s, 0);
+        scenario_kill(s, victim);
         if (victim != node) {
-            scene_start_node(s, victim);
-            scene_kill(s, node);
+            scenario_start_node(s, victim);
+            scenario_kill(s, node);
         }
     }
-    scene_bring_back(s, node);
-    scene_end_load(s);
-    scene_judge(s);
-    scene_wait_leader(s, node);
-    scene_audit(s);
-    scene_end(s);
+    scenario_restart_node(s, node);
+    scenario_end_load(s);
+    scenario_verify(s);
+    scenario_wait_leader(s, node);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(long_absence),
-        cmocka_unit_test(absence_beyond_retention),
-        cmocka_unit_test(interrupted),
+        cmocka_unit_test(test_follower_after_long_absence_catches_up),
+        cmocka_unit_test(test_follower_behind_log_start_catches_up),
+        cmocka_unit_test(test_catchup_interrupted_by_kills_completes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

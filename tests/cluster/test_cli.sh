@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# The tool as a user has it: a cluster by hand, every command, and what wrong input gets for an answer.
+# Tests every command of the flotilla tool against a local cluster, including the errors for invalid input.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
-# expect STATUS PATTERN COMMAND...: exit status (a pattern) and a pattern in the output of either kind
+# expect STATUS PATTERN COMMAND...: checks that the exit status matches the glob STATUS and that standard output
+# or standard error matches PATTERN.
 expect() {
     local status=$1 pattern=$2 out rc=0
     shift 2
@@ -15,7 +16,7 @@ expect() {
     [[ $rc = $status ]] || fail "$*: exit $rc instead of $status: $out"
     grep -qE -- "$pattern" <<<"$out" || fail "$*: no \"$pattern\" in: $out"
 }
-# eventually STATUS PATTERN COMMAND...: the same, of what other processes are still bringing about
+# eventually STATUS PATTERN COMMAND...: retries `expect` for up to 30 seconds.
 eventually() {
     local deadline=$((SECONDS + 30))
     while [ $SECONDS -lt $deadline ]; do
@@ -50,7 +51,7 @@ expect 0 'deleted' flotilla topic delete pair
 
 seq 1 5000 >"$directory/in"
 flotilla produce orders --file "$directory/in"
-flotilla consume orders --from beginning --exit-at-end | sort -n | cmp - "$directory/in" || fail "not what was produced"
+flotilla consume orders --from beginning --exit-at-end | sort -n | cmp - "$directory/in" || fail "the consumed records differ from the produced ones"
 expect 0 '"acknowledged":1,' flotilla produce orders --json --header a=b --key-separator : <<<'k:v'
 expect 0 '^[0-9]/[0-9]+ k=v a=b$' sh -c "flotilla consume orders --from beginning --exit-at-end --format '%p/%o %k=%s %h\n' | grep a=b"
 expect 1 'nosuch' flotilla produce nosuch <<<x
@@ -67,25 +68,25 @@ expect 1 'has no partition 8' flotilla consume orders --partition 8
 expect 1 'has no partition 8' flotilla produce orders --partition 8 <<<x
 expect 1 'max.message.bytes=100000' sh -c "head -c 200000 /dev/zero | tr '\\0' x | flotilla produce orders"
 expect 0 '"value_base64":"AP8="' sh -c "flotilla topic create binary --partitions 1 >&2; printf '\\000\\377\n' | flotilla produce binary; flotilla consume binary --exit-at-end --json"
-# Output that nobody takes: the reader that leaves is no error, a full disk is one.
+# A closed pipe on standard output is not an error, but a full disk is.
 expect 0 '^[0-9v]+$' bash -c "set -o pipefail; flotilla consume orders --from beginning | head -n 1"
 expect 1 'standard output' bash -c "flotilla consume orders --from beginning --exit-at-end >/dev/full"
 expect 1 'cannot write to standard output' bash -c "flotilla topic list >/dev/full"
 expect 0 '^PARTITION' bash -c "set -o pipefail; flotilla topic describe orders | head -n 1"
 expect 2 'options must follow the command' flotilla --bootstrap 127.0.0.1 topic list
-expect 0 '"leader":[123],"leader_epoch":[0-9]+,"replicas":[^]]*]}' flotilla topic list --json # no more than it knows
-# Whoever sits there is told why nothing happens yet.
+expect 0 '"leader":[123],"leader_epoch":[0-9]+,"replicas":[^]]*]}' flotilla topic list --json # The list contains only fields from the metadata.
+# On a terminal, the tool explains what it is waiting for.
 script -qec 'flotilla consume binary --count 1' /dev/null >"$directory/a" & reader=$!
 while kill -0 $reader 2>/dev/null; do flotilla produce binary <<<more; done
-grep -q -- '--from beginning' "$directory/a" || fail "no word of what is not printed"
+grep -q -- '--from beginning' "$directory/a" || fail "no hint that older records are skipped"
 expect 0 'Ctrl-D to finish' sh -c "echo typed | script -qec 'flotilla produce binary' /dev/null"
-# Ctrl-C ends the input, not what is under way.
+# Ctrl-C stops reading the input, but in-flight records are still delivered.
 expect 130 '1 records sent, 1 acknowledged' bash -c "
   mkfifo '$directory/fifo'; exec 3<>'$directory/fifo'; echo last >&3
   flotilla produce binary --file '$directory/fifo' & producer=\$!
   until flotilla consume binary --from beginning --exit-at-end | grep -q last; do sleep 0.05; done
   kill -INT \$producer; wait \$producer"
-# A backup that was cut short does not pass for a whole one; without an end, Ctrl-C is the end.
+# An interrupted read with --count must fail, so a truncated backup is noticed. An endless read exits normally.
 expect 130 'interrupted after [1-9]' bash -c "
   flotilla consume binary --from beginning --count 1000000 >'$directory/cut' & reader=\$!
   until [ -s '$directory/cut' ]; do sleep 0.05; done
@@ -94,18 +95,19 @@ expect 0 '^whole lines$' bash -c "
   mkfifo '$directory/slow'; exec 3<>'$directory/slow'
   flotilla consume orders --from beginning --format '%s %s %s %s %s %s %s %s|\n' >&3 & reader=\$!
   for ((i = 0; i < 100; i++)); do grep -q pipe /proc/\$reader/wchan && break; sleep 0.02; done
-  kill \$reader # whose write waits for room
+  kill \$reader # the reader is blocked on the full pipe
   cat <&3 >'$directory/cut' & drain=\$!
   wait \$reader && kill \$drain && ! grep -v '|$' '$directory/cut' && echo whole lines"
 
-# A group goes on where it stopped.
+# A group resumes at its committed offsets.
 flotilla consume orders --group email --count 2000 >"$directory/a"
 flotilla consume orders --group email --exit-at-end >"$directory/b"
-sort -n "$directory/a" "$directory/b" | grep -v v | cmp - "$directory/in" || fail "a group's offsets are off"
+sort -n "$directory/a" "$directory/b" | grep -v v | cmp - "$directory/in" || fail "the group did not resume at its committed offsets"
 
 expect 2 '.flotilla group reset email. to move the offsets' flotilla consume orders --group email --from 17
 
-# Two members share the topics; what the group does is shown, and moved once nobody is in it.
+# Two members share the partitions. The group can be inspected, but its offsets can be reset only when it is
+# empty.
 seq 5001 6000 | flotilla produce orders
 flotilla consume orders --group pair >"$directory/a" & one=$!
 flotilla consume 'ord*' --group pair --from beginning -X group.instance.id=till-7 >"$directory/b" & two=$!
@@ -119,9 +121,9 @@ eventually 0 'till-7 +flotilla +127.0.0.1 .* orders [0-7]' flotilla group member
 expect 0 '"instance":"till-7"' flotilla group members pair --json
 expect 1 'group pair has members' flotilla group reset pair --to earliest
 expect 1 'group pair: the group has members' flotilla group delete pair
-kill "$one"; wait "$one" || [ $? -eq 130 ] || fail "a member did not end in order"
+kill "$one"; wait "$one" || [ $? -eq 130 ] || fail "a member did not exit cleanly"
 eventually 0 'group pair: stable, 1 member,' flotilla group describe pair
-kill "$two"; wait "$two" || true # static: its place is kept for the session's time
+kill "$two"; wait "$two" || true # A static member keeps its assignment until its session expires.
 expect 0 'group pair: stable, 1 member,' flotilla group describe pair
 expect 1 'group pair has no member with the instance id till-8' flotilla group remove pair till-8
 expect 0 'removed till-7 from pair' flotilla group remove pair till-7
@@ -135,8 +137,8 @@ expect 2 'use --group NAME instead of --set' flotilla consume orders -X group=so
 expect 0 'group solo was reset' flotilla group reset solo --to latest
 expect 0 'lag 0 records' flotilla group describe solo
 script -qec 'flotilla consume orders --group solo --exit-at-end' /dev/null >"$directory/a"
-grep -q 'group solo reads orders 0-7' "$directory/a" || fail "a member does not say what it reads"
-! grep -q 'reads nothing' "$directory/a" || fail "a member that leaves complains"
+grep -q 'group solo reads orders 0-7' "$directory/a" || fail "a member does not report its assignment"
+! grep -q 'reads nothing' "$directory/a" || fail "a leaving member reports an empty assignment"
 expect 0 'orders +0 +[0-9]+ +[0-9]+ +-1' flotilla group reset solo --shift-by -1
 expect 0 '"before":[0-9]+,"after":0' flotilla group reset solo --to 0 --partition 3 --json
 expect 0 'after":[1-9]' flotilla group reset solo --to 2100-01-01 --json
@@ -164,15 +166,15 @@ expect 1 'node 2: .*minimum exceeds the maximum' flotilla cluster throttle --min
 expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 1KiB
 expect 0 '"node":2,"min":33554432,"max":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
 
-# A cluster that is not well still says so at once.
+# An unhealthy cluster must still report its status promptly.
 expect 0 'contains a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"
 flotilla local kill 3 --dir "$directory/c"
 expect 1 'node 3 is not running' flotilla local kill 3 --dir "$directory/c"
-says_down() { for ((i = 0; i < 100; i++)); do grep -qE '^ *3 +down' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
-says_down || fail "no word of the node that is down"
+reports_down() { for ((i = 0; i < 100; i++)); do grep -qE '^ *3 +down' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
+reports_down || fail "the status does not report the killed node"
 expect 5 'node 3: down or unreachable' flotilla cluster status
 expect 5 '"healthy":false,"problems":.*"node":3,"code":"node_down"' flotilla cluster status --json
-# Two commands that will be interrupted once the majority is gone.
+# Start two commands that are interrupted after the majority is lost.
 mkfifo "$directory/late"
 exec 4<>"$directory/late"
 flotilla produce orders --file "$directory/late" --partition 0 2>"$directory/produce.err" &
@@ -183,11 +185,13 @@ echo before >&4
 eventually 0 before grep -x before "$directory/late.out"
 flotilla local kill 2 --dir "$directory/c"
 lost_majority() { for ((i = 0; i < 100; i++)); do grep -q 'no majority' <(timeout 2 flotilla cluster status) && return; sleep 0.05; done; return 1; }
-lost_majority || fail "no word of the lost majority"
-# The first signal is followed by what the command waits for, the second ends it. An incomplete line is not sent.
+lost_majority || fail "the status does not report the lost majority"
+# After the first signal a command reports what it is waiting for; the second signal ends it. An incomplete line
+# is not sent.
 printf 'after\nincompl' >&4
 while read -rt 0 -u 4; do sleep 0.05; done
-# Unknown (3) if the survivor was the controller and took it, else certainly not done (1).
+# The outcome is unknown (3) if the surviving node was the controller and accepted the request, and a failure
+# (1) otherwise.
 expect '[13]' 'majority' flotilla topic create late --timeout 1s
 kill -TERM $producer $consumer
 eventually 0 'waiting for acknowledgements' cat "$directory/produce.err"
@@ -202,11 +206,11 @@ flotilla local restart 2 --dir "$directory/c"
 flotilla local restart 3 --dir "$directory/c"
 flotilla local start --dir "$directory/c" >/dev/null
 expect 0 'deleted' flotilla topic delete orders
-# Every node hears of it, each in its own time.
+# The nodes apply the deletion asynchronously.
 for ((i = 0; i < 200; i++)); do flotilla topic describe orders >/dev/null 2>&1 || break; sleep 0.05; done
 expect 1 'no topic orders' flotilla topic describe orders
 
-# The command line itself.
+# Test argument parsing and the help texts.
 expect 2 'did you mean --partitions' flotilla topic create x --partitoins 3
 expect 2 'did you mean "topic create"' flotilla topic creat x
 expect 2 'did you mean "cluster status" or "local status"' flotilla status
@@ -233,26 +237,26 @@ expect 1 'only on a temporary cluster' flotilla bench failover --fill 1GiB
 expect 2 'requires --fault kill' flotilla bench failover --leads 5 --fault pause
 expect '[01]' 'loopback' flotilla bench e2e --duration 200ms
 expect '[01]' 'loopback.*"ratio":null,"against":null,"target":null,"met":null' flotilla bench e2e --duration 200ms --json
-# Another node than the one that deleted it may show it for a moment more.
-no_measured_topic() {
+# Waits until no benchmark topic is listed. Another node may list a deleted topic for a moment.
+no_benchmark_topic() {
     local i
     for ((i = 0; i < 100; i++)); do flotilla topic list | grep bench >/dev/null || return 0; done
     return 1
 }
-no_measured_topic || fail "a measurement leaves its topic behind"
+no_benchmark_topic || fail "a benchmark leaves its topic behind"
 flotilla bench produce --duration 5m 2>"$directory/interrupted" &
-until flotilla topic list | grep -q bench-produce; do kill -0 $! || fail "the measurement has ended: $(cat "$directory/interrupted")"; done
+until flotilla topic list | grep -q bench-produce; do kill -0 $! || fail "the benchmark exited early: $(cat "$directory/interrupted")"; done
 kill -TERM $!
 rc=0
 wait $! || rc=$?
-[ $rc -eq 130 ] || fail "an interrupted measurement ended with $rc: $(cat "$directory/interrupted")"
-no_measured_topic || fail "an interrupted measurement leaves its topic behind: $(cat "$directory/interrupted")"
+[ $rc -eq 130 ] || fail "an interrupted benchmark ended with $rc: $(cat "$directory/interrupted")"
+no_benchmark_topic || fail "an interrupted benchmark leaves its topic behind: $(cat "$directory/interrupted")"
 for command in 'topic create' produce consume 'cluster status' 'local start' 'bench produce' 'log dump' demo; do
     # shellcheck disable=SC2086
     expect 0 'Examples:' flotilla $command --help
 done
 
-# A node that must not start says why.
+# A node that cannot start must report the reason.
 data=$directory/c/node-1/data
 id=$(grep -o '"cluster_id": *"[^"]*"' "$directory/c/cluster.json" | cut -d'"' -f4)
 node() { timeout 20 flotillad --listen-host=127.0.0.1 --client-port="${P1:-0}" --peer-port=0 --http-port=0 --kafka-port=0 "$@"; }
@@ -265,7 +269,7 @@ expect 2 'node-id' node --node-id=zero --data-dir="$directory/x"
 printf 'node-id: 1\ndata-dri: %s\n' "$directory/x" >"$directory/bad.yaml"
 expect 2 'data-dir' node --config="$directory/bad.yaml"
 
-# Colours on a terminal only, and not against NO_COLOR.
+# Colors are used only on a terminal, and never with NO_COLOR.
 if command -v script >/dev/null; then
     on_terminal() { TERM=xterm script -qec "$*" /dev/null; }
     expect 0 $'\033' on_terminal "flotilla local status --dir $directory/c"
@@ -273,11 +277,11 @@ if command -v script >/dev/null; then
     ! TERM=dumb script -qec "flotilla local status --dir $directory/c" /dev/null | grep -q $'\033' || fail "a dumb terminal gets colours"
 fi
 
-# Offline.
+# Test the commands that read the files of a stopped node.
 expect 0 '0 corrupt regions' flotilla log verify "$data"
 expect 0 'barrier' flotilla log dump "$data"
 expect 0 '"kind":"summary"' flotilla log dump --json --records "$data"
-# The repair commands exit by themselves; `timeout` would give 124.
+# The repair commands must exit without a signal; a timeout would give exit status 124.
 cp -a "$data" "$directory/copy"
 repair() { node --node-id=1 --data-dir="$directory/copy" --cluster-id="$id" "$@"; }
 expect 0 'is stopped by a contradiction' repair --discard-stopped-replicas
@@ -291,7 +295,8 @@ get() { exec 3<>"/dev/tcp/${http%:*}/${http#*:}"; printf 'GET %s HTTP/1.0\r\n\r\
 expect 0 '200' get /livez
 expect 0 'flotilla_' get /metrics
 expect 0 '404' get /nothing
-# until_shows PATTERN COMMAND...: waits at most half a minute for the pattern in the output
+# until_shows PATTERN COMMAND...: waits up to 30 seconds until the command succeeds and its output matches
+# PATTERN.
 until_shows() {
     local pattern=$1 end=$((SECONDS + 30)) out
     shift
@@ -303,9 +308,9 @@ until_shows() {
 until_shows ' 200 ' get /readyz
 flotilla local kill 2 --dir "$directory/c"
 flotilla local kill 3 --dir "$directory/c"
-until_shows ' 503 ' get /readyz # without a majority it is alive, and not ready
+until_shows ' 503 ' get /readyz # Without a majority the node is live but not ready.
 expect 0 ' 200 ' get /livez
-# Nothing is left out of a list in silence, and who is missing is named.
+# Commands must not return incomplete results silently, and must name the unavailable node or partition.
 expect 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
 expect 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
 expect 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
@@ -315,7 +320,7 @@ flotilla local restart 2 --dir "$directory/c"
 until_shows ' 200 ' get /readyz
 flotilla local destroy --dir "$directory/c"
 
-# A node that tells its clients an address which leads nowhere from here.
+# Start a node that advertises an unreachable address.
 flotilla local start --nodes 1 --dir "$directory/c" --node-option --advertise-host=127.9.9.9 >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
 flotilla topic create astray --partitions 1 >/dev/null
@@ -324,11 +329,11 @@ expect 124 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' timeout 5 
 expect 3 'cannot resolve the host name' flotilla topic list --bootstrap no..name --timeout 1s
 flotilla local destroy --dir "$directory/c"
 [ ! -e "$directory/c" ] || fail "destroy left something behind"
-# In a directory with other files, these are left alone.
+# `local destroy` must keep unrelated files in the cluster's directory.
 mkdir -p "$directory/home/node-1"
 expect 1 'node-1: File exists' flotilla local start --dir "$directory/home"
 mv "$directory/home/node-1" "$directory/home/mine"
 flotilla local start --nodes 1 --dir "$directory/home" >/dev/null
 expect 0 'contains other files' flotilla local destroy --dir "$directory/home"
 [ "$(ls "$directory/home")" = mine ] || fail "destroy removed or left the wrong files: $(ls "$directory/home")"
-echo "all as it should be"
+echo "passed"

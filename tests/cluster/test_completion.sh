@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The completions, asked as the shells ask; a shell that is not installed is left out.
+# Tests the completion scripts for bash, zsh and fish. Shells that are not installed are skipped.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
@@ -10,14 +10,14 @@ flotilla topic create payments --partitions 1 >/dev/null
 flotilla consume payments --group audit:2026 --exit-at-end
 eval "$(flotilla completion)"
 
-# expect "WORDS THAT MUST BE OFFERED" WORD...: the last word is the one that the cursor is in
+# expect "EXPECTED WORDS" WORD...: checks the bash completions for the last WORD.
 expect() {
     local wanted=$1 word
     shift
     COMP_WORDS=("$@")
     COMP_CWORD=$(($# - 1))
     COMPREPLY=()
-    _flotilla || true # nothing to offer
+    _flotilla || true # fails if there are no completions
     for word in $wanted; do
         [[ " ${COMPREPLY[*]} " == *" $word "* ]] || {
             echo "FAILED: \"$*\" offers \"${COMPREPLY[*]}\", not $word" >&2
@@ -51,20 +51,21 @@ _flotilla
 flotilla completion csh 2>/dev/null && { echo "FAILED: csh" >&2; exit 1; }
 echo "bash completes"
 
-# offers SHELL "WORDS THAT MUST BE OFFERED" "WORDS THAT MUST NOT" "COMMAND LINE": `ask_SHELL` prints a word and what it does a line
+# offers SHELL "EXPECTED WORDS" "FORBIDDEN WORDS" "COMMAND LINE": checks the completions of zsh or fish.
+# `ask_SHELL` prints one completion and its description per line.
 offers() {
-    local shell=$1 wanted=$2 unwanted=$3 line=$4 answer word
-    answer=$("ask_$shell" "$line") || true
+    local shell=$1 wanted=$2 unwanted=$3 line=$4 completions word
+    completions=$("ask_$shell" "$line") || true
     for word in $wanted; do
-        grep -qE -- "^$word([:[:space:]]|$)" <<<"$answer" || { echo "FAILED: $shell: \"$line\" offers \"$answer\", not $word" >&2; exit 1; }
+        grep -qE -- "^$word([:[:space:]]|$)" <<<"$completions" || { echo "FAILED: $shell: \"$line\" offers \"$completions\", not $word" >&2; exit 1; }
     done
     for word in $unwanted; do
-        grep -qE -- "^$word([:[:space:]]|$)" <<<"$answer" && { echo "FAILED: $shell: \"$line\" offers $word" >&2; exit 1; }
+        grep -qE -- "^$word([:[:space:]]|$)" <<<"$completions" && { echo "FAILED: $shell: \"$line\" offers $word" >&2; exit 1; }
     done
-    [ -z "$(cut -d: -f1 <<<"$answer" | cut -f1 | sort | uniq -d)" ] || { echo "FAILED: $shell: \"$line\" offers twice: $answer" >&2; exit 1; }
+    [ -z "$(cut -d: -f1 <<<"$completions" | cut -f1 | sort | uniq -d)" ] || { echo "FAILED: $shell: \"$line\" offers twice: $completions" >&2; exit 1; }
 }
 
-# zsh calls _flotilla with what stands on the line, and that hands lists to _describe.
+# Calls _flotilla as zsh would, with a stub for _describe that prints the completions.
 ask_zsh() {
     zsh -f -c '_describe() { print -l -- ${(P)2} }; _files() { print "FILES:" }; compdef() { : }
         eval "$(flotilla completion zsh)"; words=("${(@s: :)1}"); CURRENT=$#words; _flotilla' zsh "$1"
@@ -72,7 +73,7 @@ ask_zsh() {
 ask_fish() { fish --no-config -c 'flotilla completion fish | source; complete -C "$argv[1]"' "$1"; }
 
 for shell in zsh fish; do
-    command -v $shell >/dev/null || { echo "$shell is not installed: left out"; continue; }
+    command -v $shell >/dev/null || { echo "$shell is not installed: skipped"; continue; }
     offers $shell 'topic produce consume cluster local bench log demo completion' 'create' 'flotilla '
     offers $shell 'create list describe alter delete' 'topic produce' 'flotilla topic '
     offers $shell '--partitions --replicas --config --bootstrap --json --help' 'create --exit-at-end' 'flotilla topic create --'

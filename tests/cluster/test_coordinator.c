@@ -1,6 +1,5 @@
-/* The coordinator of a group is killed, again and again: its members keep what they have under the same
- * epochs, what they committed is there, and they can go on committing soon. By hand on the wire, with real
- * nodes. */
+/* Kills a consumer group's coordinator repeatedly. The members must keep their assignments, epochs and
+ * committed offsets, and must be able to commit again. The test sends raw protocol frames to real nodes. */
 #include "client/cli/local/local.h"
 #include "flotilla.h"
 #include "proto/crc32c.h"
@@ -16,21 +15,21 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, MEMBERS = 3, PARTITIONS = 9, KILLS = 4, TIMEOUT_MS = 20000, ANSWER_MS = 2000 };
+enum { NODES = 3, MEMBERS = 3, PARTITIONS = 9, KILLS = 4, TIMEOUT_MS = 20000, RESPONSE_TIMEOUT_MS = 2000 };
 
 #define GROUP "workers"
 #define TOPIC "jobs"
 
 struct member {
     const char *id;
-    int fd; /* -1: none */
+    int fd; /* Connection to the coordinator, or -1. */
     int64_t epoch;
     bool owned[PARTITIONS];
     unsigned count;
     bool stable;
 };
 
-struct site {
+struct fixture {
     struct local_cluster cluster;
     struct flotilla_client *client;
     uint8_t topic_id[16];
@@ -39,10 +38,10 @@ struct site {
 
 /* ---- the cluster ---- */
 
-static int open_site(void **state)
+static int set_up(void **state)
 {
     static const char *const ids[MEMBERS] = {"anna", "ben", "carla"};
-    struct site *s = calloc(1, sizeof(*s));
+    struct fixture *s = calloc(1, sizeof(*s));
     char error[512] = "", bootstrap[256];
     *state = s;
     if (s == NULL || !local_scratch(&s->cluster, NODES))
@@ -59,9 +58,9 @@ static int open_site(void **state)
     return status;
 }
 
-static int close_site(void **state)
+static int tear_down(void **state)
 {
-    struct site *s = *state;
+    struct fixture *s = *state;
     for (unsigned i = 0; i < MEMBERS; i++)
         if (s->members[i].fd >= 0)
             close(s->members[i].fd);
@@ -71,7 +70,7 @@ static int close_site(void **state)
     return 0;
 }
 
-static int connect_to(const struct site *s, unsigned node)
+static int connect_to(const struct fixture *s, unsigned node)
 {
     int fd = raw_connect(s->cluster.nodes[node - 1].client_port);
     if (fd >= 0 && !raw_hello(fd)) {
@@ -81,14 +80,15 @@ static int connect_to(const struct site *s, unsigned node)
     return fd;
 }
 
-static Flotilla__MetadataResponse *ask_metadata(int fd)
+static Flotilla__MetadataResponse *request_metadata(int fd)
 {
     char *names[] = {(char *)(uintptr_t)TOPIC, (char *)(uintptr_t) "__consumer_offsets"};
     struct raw_frame frame;
     Flotilla__MetadataRequest request = FLOTILLA__METADATA_REQUEST__INIT;
     request.topics = names;
     request.n_topics = 2;
-    if (!raw_request(fd, FRAME_METADATA, &request.base, NULL, 0) || !raw_receive(fd, &frame, ANSWER_MS))
+    if (!raw_request(fd, FRAME_METADATA, &request.base, NULL, 0) ||
+        !raw_receive(fd, &frame, RESPONSE_TIMEOUT_MS))
         return NULL;
     Flotilla__MetadataResponse *m =
         flotilla__metadata_response__unpack(NULL, frame.head.header_length, frame.header);
@@ -96,14 +96,14 @@ static Flotilla__MetadataResponse *ask_metadata(int fd)
     return m;
 }
 
-/* The node that coordinates the group as `node` sees it, or 0. Also learns the topic's id. */
-static unsigned ask_coordinator(struct site *s, unsigned node)
+/* Returns the group's coordinator according to `node`, or 0 if unknown. Also stores the topic ID. */
+static unsigned query_coordinator(struct fixture *s, unsigned node)
 {
     unsigned leader = 0;
     int fd = connect_to(s, node);
     if (fd < 0)
         return 0;
-    Flotilla__MetadataResponse *m = ask_metadata(fd);
+    Flotilla__MetadataResponse *m = request_metadata(fd);
     close(fd);
     if (m == NULL)
         return 0;
@@ -117,12 +117,12 @@ static unsigned ask_coordinator(struct site *s, unsigned node)
     return leader;
 }
 
-static unsigned find_coordinator(struct site *s, unsigned not_node)
+static unsigned find_coordinator(struct fixture *s, unsigned not_node)
 {
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
     while (cli_now_ns() < deadline) {
         for (unsigned node = 1; node <= NODES; node++) {
-            unsigned leader = node != not_node ? ask_coordinator(s, node) : 0;
+            unsigned leader = node != not_node ? query_coordinator(s, node) : 0;
             if (leader != 0 && leader != not_node)
                 return leader;
         }
@@ -134,7 +134,7 @@ static unsigned find_coordinator(struct site *s, unsigned not_node)
 
 /* ---- members ---- */
 
-static void take_push(struct member *m, const struct raw_frame *frame)
+static void apply_assignment(struct member *m, const struct raw_frame *frame)
 {
     Flotilla__GroupAssignment *push =
         flotilla__group_assignment__unpack(NULL, frame->head.header_length, frame->header);
@@ -153,25 +153,26 @@ static void take_push(struct member *m, const struct raw_frame *frame)
     flotilla__group_assignment__free_unpacked(push, NULL);
 }
 
-/* `Status status = 1` is the first field of every answer. Pushes on the way to it are taken.
- * ERR_CONNECTION_LOST without one. */
-static int wait_answer(struct member *m, uint16_t type)
+/* Waits for a response of this type and applies any assignment that arrives first. Returns the response's
+ * error code, or ERR_CONNECTION_LOST. Every response begins with `Status status = 1`, so it can be decoded as
+ * a PingResponse. */
+static int wait_response(struct member *m, uint16_t type)
 {
     struct raw_frame frame;
-    while (raw_receive(m->fd, &frame, ANSWER_MS)) {
-        bool answer = frame.head.type == type;
+    while (raw_receive(m->fd, &frame, RESPONSE_TIMEOUT_MS)) {
+        bool is_response = frame.head.type == type;
         int error = 0;
-        if (answer) {
+        if (is_response) {
             Flotilla__PingResponse *r =
                 flotilla__ping_response__unpack(NULL, frame.head.header_length, frame.header);
             assert_non_null(r);
             error = r->status->error;
             flotilla__ping_response__free_unpacked(r, NULL);
         } else if (frame.head.type == FRAME_GROUP_ASSIGNMENT) {
-            take_push(m, &frame);
+            apply_assignment(m, &frame);
         }
         raw_frame_free(&frame);
-        if (answer)
+        if (is_response)
             return error;
     }
     return ERR_CONNECTION_LOST;
@@ -179,7 +180,7 @@ static int wait_answer(struct member *m, uint16_t type)
 
 static int call(struct member *m, uint16_t type, const ProtobufCMessage *request)
 {
-    return raw_request(m->fd, type, request, NULL, 0) ? wait_answer(m, type) : ERR_CONNECTION_LOST;
+    return raw_request(m->fd, type, request, NULL, 0) ? wait_response(m, type) : ERR_CONNECTION_LOST;
 }
 
 struct owned_list {
@@ -187,7 +188,7 @@ struct owned_list {
     uint32_t numbers[PARTITIONS];
 };
 
-static void list_owned(struct site *s, const struct member *m, struct owned_list *list)
+static void list_owned(struct fixture *s, const struct member *m, struct owned_list *list)
 {
     flotilla__group_partitions__init(&list->message);
     list->pointer = &list->message;
@@ -198,7 +199,7 @@ static void list_owned(struct site *s, const struct member *m, struct owned_list
             list->numbers[list->message.n_partitions++] = i;
 }
 
-static int join(struct site *s, struct member *m)
+static int join(struct fixture *s, struct member *m)
 {
     struct owned_list owned;
     char *topic = (char *)(uintptr_t)TOPIC;
@@ -214,7 +215,7 @@ static int join(struct site *s, struct member *m)
     return call(m, FRAME_JOIN_GROUP, &request.base);
 }
 
-static int heartbeat(struct site *s, struct member *m)
+static int heartbeat(struct fixture *s, struct member *m)
 {
     struct owned_list owned;
     Flotilla__GroupHeartbeatRequest request = FLOTILLA__GROUP_HEARTBEAT_REQUEST__INIT;
@@ -228,7 +229,7 @@ static int heartbeat(struct site *s, struct member *m)
     return call(m, FRAME_GROUP_HEARTBEAT, &request.base);
 }
 
-static int commit(struct site *s, struct member *m, int64_t offset)
+static int commit(struct fixture *s, struct member *m, int64_t offset)
 {
     Flotilla__CommitOffset offsets[PARTITIONS], *list[PARTITIONS];
     Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
@@ -249,8 +250,8 @@ static int commit(struct site *s, struct member *m, int64_t offset)
     return call(m, FRAME_COMMIT_OFFSETS, &request.base);
 }
 
-/* Joins the coordinator, wherever it is by now. */
-static void find_and_join(struct site *s, struct member *m, unsigned not_node)
+/* Finds the current coordinator and joins the group, retrying until the timeout. */
+static void find_and_join(struct fixture *s, struct member *m, unsigned not_node)
 {
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
     int error = ERR_TIMED_OUT;
@@ -268,7 +269,7 @@ static void find_and_join(struct site *s, struct member *m, unsigned not_node)
     fail_msg("%s can't join: %s", m->id, error_name(error));
 }
 
-static void settle(struct site *s)
+static void wait_stable(struct fixture *s)
 {
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
     for (;;) {
@@ -282,13 +283,13 @@ static void settle(struct site *s)
         if (stable && total == PARTITIONS)
             return;
         if (cli_now_ns() > deadline)
-            fail_msg("the group does not settle");
+            fail_msg("the group did not become stable");
     }
 }
 
 /* ---- offsets ---- */
 
-static void check_committed(struct site *s, int64_t offset)
+static void check_committed(struct fixture *s, int64_t offset)
 {
     struct raw_frame frame;
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
@@ -296,7 +297,7 @@ static void check_committed(struct site *s, int64_t offset)
     int fd = connect_to(s, find_coordinator(s, 0));
     assert_true(fd >= 0);
     assert_true(raw_request(fd, FRAME_FETCH_OFFSETS, &request.base, NULL, 0));
-    assert_true(raw_receive(fd, &frame, ANSWER_MS));
+    assert_true(raw_receive(fd, &frame, RESPONSE_TIMEOUT_MS));
     Flotilla__FetchOffsetsResponse *r =
         flotilla__fetch_offsets_response__unpack(NULL, frame.head.header_length, frame.header);
     assert_int_equal(r->status->error, 0);
@@ -310,7 +311,7 @@ static void check_committed(struct site *s, int64_t offset)
 
 /* ---- the test ---- */
 
-static void kill_coordinator(struct site *s, int64_t round)
+static void kill_coordinator(struct fixture *s, int64_t round)
 {
     struct member before[MEMBERS];
     memcpy(before, s->members, sizeof(before));
@@ -323,9 +324,9 @@ static void kill_coordinator(struct site *s, int64_t round)
         find_and_join(s, m, victim);
         assert_int_equal(commit(s, m, round), 0);
     }
-    print_message("all commit again %.0f ms after the coordinator was killed\n",
+    print_message("all members committed again %.0f ms after the coordinator was killed\n",
                   (double)(cli_now_ns() - killed_ns) / 1e6);
-    settle(s);
+    wait_stable(s);
     for (unsigned i = 0; i < MEMBERS; i++) {
         assert_int_equal(s->members[i].epoch, before[i].epoch);
         assert_memory_equal(s->members[i].owned, before[i].owned, sizeof(before[i].owned));
@@ -336,8 +337,8 @@ static void kill_coordinator(struct site *s, int64_t round)
     assert_true(local_wait_ready(&s->cluster, TIMEOUT_MS));
 }
 
-/* Leadership may go home to the node that has come back: whoever is sent away joins there. */
-static void follow_coordinator(struct site *s)
+/* Rejoins each member whose heartbeat fails, because leadership may have returned to the restarted node. */
+static void follow_coordinator(struct fixture *s)
 {
     for (unsigned i = 0; i < MEMBERS; i++) {
         struct member *m = &s->members[i];
@@ -348,13 +349,13 @@ static void follow_coordinator(struct site *s)
     }
 }
 
-static void test_killed_coordinators(void **state)
+static void test_members_after_coordinator_kill_keep_assignments(void **state)
 {
-    struct site *s = *state;
+    struct fixture *s = *state;
     (void)find_coordinator(s, 0);
     for (unsigned i = 0; i < MEMBERS; i++)
         find_and_join(s, &s->members[i], 0);
-    settle(s);
+    wait_stable(s);
     for (int64_t round = 1; round <= KILLS; round++) {
         follow_coordinator(s);
         kill_coordinator(s, round);
@@ -364,7 +365,8 @@ static void test_killed_coordinators(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_killed_coordinators, open_site, close_site),
+        cmocka_unit_test_setup_teardown(test_members_after_coordinator_kill_keep_assignments, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The main job. First on real input: this system's own package lists through a dying cluster, compared line for line by the demo's
-# own check, which also gives the exit status.
+# Tests `flotilla demo`. The first run sends this system's package file lists through a cluster in which a node
+# is killed. The demo compares the records line by line and reports the result in its exit status.
 set -euo pipefail
 export PATH=$1:$PATH
 input=$(mktemp)
-TMPDIR=$(mktemp -d) # what the demo leaves behind would lie here
+TMPDIR=$(mktemp -d) # Any files that the demo leaves behind appear here.
 export TMPDIR
 trap 'rm -rf "$input" "$TMPDIR"' EXIT
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -18,14 +18,14 @@ for key in lost duplicated out_of_order altered; do grep -q "\"$key\":0[,}]" <<<
 grep -q "\"email\":$lines" <<<"$out"
 grep -qE '"failover_ms":[0-9.]+,' <<<"$out"
 
-# Without a terminal: plain lines, no escape sequences.
+# Without a terminal, the output must contain no escape sequences.
 out=$(flotilla demo --messages 20000 --rate 8000)
 ! grep -q $'\033' <<<"$out" || fail "escape sequences without a terminal"
 for line in 'kill -9 of node' 'ms after the kill' 'restarted' 'Nothing acknowledged was lost'; do
     grep -q "$line" <<<"$out" || fail "no \"$line\" in $out"
 done
 
-# On a terminal of 80 columns: nothing is wider, and the cursor comes back.
+# On an 80-column terminal, every line must fit and the cursor must be restored.
 if command -v script >/dev/null; then
     LC_ALL=C TERM=xterm script -qec 'stty cols 80 rows 24; flotilla demo --messages 20000 --rate 8000' /dev/null | tr -d '\r' >"$input"
     grep -q 'Nothing acknowledged was lost' "$input" || fail "on a terminal: $(cat "$input")"
@@ -34,7 +34,7 @@ if command -v script >/dev/null; then
     [ "$(grep -o $'\033\\[?25[hl]' "$input" | tail -n 1)" = $'\033[?25h' ] || fail "the cursor is left hidden"
 fi
 
-# Ctrl-C, in a shell where background jobs do not ignore it.
+# Test Ctrl-C. Job control is enabled because background jobs otherwise ignore SIGINT.
 set -m
 flotilla demo >/dev/null &
 demo=$!
@@ -44,4 +44,4 @@ rc=0
 wait $demo || rc=$?
 [ $rc -eq 130 ] || fail "interrupted: exit $rc"
 [ -z "$(ls "$TMPDIR")" ] || fail "left behind: $(ls "$TMPDIR")"
-echo "all as it should be"
+echo "passed"

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Nodes with a low limit of open files, filled with replicas and flooded on every port, stay administrable."""
+"""Nodes with a low open-file limit must accept admin requests when full of replicas and flooded on every
+port."""
 import json
 import re
 import resource
@@ -32,7 +33,8 @@ def topic(*arguments, **options):
 
 
 def flood(port, count):
-    """From another address than the probes', which HTTP limits separately."""
+    """Opens `count` connections from 127.0.0.2. HTTP limits each address separately, so the probes still
+    connect."""
     return [socket.create_connection(("127.0.0.1", port), source_address=("127.0.0.2", 0)) for _ in range(count)]
 
 
@@ -41,15 +43,15 @@ try:
     node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
     bootstrap = f"127.0.0.1:{node['client_port']}"
     rejected = topic("create", "large", "--partitions", str(2 * FILE_LIMIT), check=False)
-    room = re.search(r"do not fit, only (\d+) do", rejected.stderr)
-    if rejected.returncode == 0 or not room:
+    capacity = re.search(r"do not fit, only (\d+) do", rejected.stderr)
+    if rejected.returncode == 0 or not capacity:
         fail(f"a topic beyond the limit was not rejected with its reason: {rejected.stderr}")
-    topic("create", "large", "--partitions", room[1])
+    topic("create", "large", "--partitions", capacity[1])
 
     sockets = [s for port in ("client_port", "kafka_port", "peer_port", "http_port") for s in flood(node[port], FILE_LIMIT)]
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{node['http_port']}/livez", timeout=30)
     topic("delete", "large")
-    topic("create", "again", "--partitions", room[1])
+    topic("create", "again", "--partitions", capacity[1])
     for number in (1, 2, 3):
         if re.search("too many open files|too_many_files|stay closed", open(f"{directory}/c/node-{number}/log").read()):
             fail(f"node {number} ran out of descriptors")

@@ -1,5 +1,6 @@
-/* Damaged, cut, swapped and missing segments and indexes on one node: found, named in its log and repaired
- * from the others. Never wrong data, and nothing acknowledged is lost. */
+/* Tests corrupt, truncated, swapped and missing segment and index files. The node must detect and log the
+ * fault and repair its replica from its peers. No wrong data may be served and no acknowledged record may be
+ * lost. */
 #include "tests/cluster/support/disk_faults.h"
 
 #include <setjmp.h>
@@ -11,192 +12,196 @@
 
 #include <cmocka.h>
 
-/* The preferred leader is harmed, so that afterwards everything is read from its repaired files. */
-static void harm_node(struct scene *s, unsigned node, const struct harm *harm)
+/* Applies the fault to a stopped node and checks the repair. The node is the preferred leader, so the final
+ * read is served from the repaired files. */
+static void corrupt_and_repair(struct scenario *s, unsigned node, const struct disk_fault *disk_fault)
 {
-    struct damage_files files;
-    long from = scene_log_size(s, node);
+    struct replica_files files;
+    long from = scenario_log_size(s, node);
     uint64_t began = cli_now_ns();
-    if (harm->planned) {
-        scene_stop_node(s, node);
+    if (disk_fault->planned) {
+        scenario_stop_node(s, node);
     } else {
-        scene_kill(s, node);
+        scenario_kill(s, node);
     }
-    scene_find_files(s, node, &files);
-    assert_true(harm->apply(&files));
-    scene_bring_back(s, node);
-    scene_wait_leader(s, node);
-    scene_audit(s);
-    scene_wait_settled(s);
-    print_message("%s: %.1f s\n", harm->name, (double)(cli_now_ns() - began) / 1e9);
-    if (harm->found && !scene_log_has(s, node, from, "corrupt")) {
-        fail_msg("%s: node %u says nothing of it in %s", harm->name, node, s->cluster.directory);
+    scenario_find_files(s, node, &files);
+    assert_true(disk_fault->apply(&files));
+    scenario_restart_node(s, node);
+    scenario_wait_leader(s, node);
+    scenario_audit(s);
+    scenario_wait_settled(s);
+    print_message("%s: %.1f s\n", disk_fault->name, (double)(cli_now_ns() - began) / 1e9);
+    if (disk_fault->found && !scenario_log_has(s, node, from, "corrupt")) {
+        fail_msg("%s: node %u did not log the corruption; see %s", disk_fault->name, node,
+                 s->cluster.directory);
     }
-    if (harm->found) {
-        scene_wait_log(s, node, from, "replica is repaired");
+    if (disk_fault->found) {
+        scenario_wait_log(s, node, from, "replica is repaired");
     }
-    scene_stop_node(s, node);
-    scene_verify(s, node);
-    scene_bring_back(s, node);
+    scenario_stop_node(s, node);
+    scenario_verify_files(s, node);
+    scenario_restart_node(s, node);
 }
 
-static void stopped_node(void **state)
+static void test_corruption_on_stopped_node_is_repaired(void **state)
 {
     (void)state;
-    const char *only = getenv("ONLY_HARM");
-    struct scene *s = scene_start_files("harmed", 12000, 12000, false);
-    unsigned node = scene_leader(s, 0);
-    scene_judge(s);
-    scene_wait_settled(s);
-    cli_sleep_ms(2500); /* the durability floor lags by a second or two; that lag is documented */
-    for (size_t i = 0; i < HARM_COUNT; i++) {
-        if (only == NULL || strstr(harms[i].name, only) != NULL) {
-            harm_node(s, node, &harms[i]);
+    const char *only = getenv("ONLY_FAULT");
+    struct scenario *s = scenario_start_files("faulty", 12000, 12000, false);
+    unsigned node = scenario_leader(s, 0);
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
+    for (size_t i = 0; i < DISK_FAULT_COUNT; i++) {
+        if (only == NULL || strstr(disk_faults[i].name, only) != NULL) {
+            corrupt_and_repair(s, node, &disk_faults[i]);
         }
     }
-    scene_end(s);
+    scenario_end(s);
 }
 
-/* Two of three at once. The third one has everything, each of the two knows how much that is, and they elect
- * it. */
-static void two_of_three(void **state)
+/* Corrupts two of three replicas at the same time. Both know how long their logs were, so they elect the
+ * intact replica. */
+static void test_corruption_on_two_replicas_is_repaired(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("two-harmed", 12000, 12000, false);
-    unsigned whole = scene_random(s, 3) + 1;
-    struct damage_files files;
+    struct scenario *s = scenario_start_files("two-faulty", 12000, 12000, false);
+    unsigned intact = scenario_random(s, 3) + 1;
+    struct replica_files files;
     long from[4];
-    scene_judge(s);
-    scene_wait_settled(s);
+    scenario_verify(s);
+    scenario_wait_settled(s);
     for (unsigned node = 1; node <= 3; node++) {
-        from[node] = scene_log_size(s, node);
-        scene_kill(s, node);
+        from[node] = scenario_log_size(s, node);
+        scenario_kill(s, node);
     }
     for (unsigned node = 1; node <= 3; node++) {
-        scene_find_files(s, node, &files);
-        if (node != whole) {
-            assert_true((node % 2 == 0 ? harm_truncate_sealed : harm_delete_sealed)(&files));
+        scenario_find_files(s, node, &files);
+        if (node != intact) {
+            assert_true((node % 2 == 0 ? corrupt_truncate_sealed : corrupt_delete_sealed)(&files));
         }
-        scene_start_node(s, node);
+        scenario_start_node(s, node);
     }
-    scene_wait_settled(s);
+    scenario_wait_settled(s);
     for (unsigned node = 1; node <= 3; node++) {
-        if (node != whole) {
-            scene_wait_log(s, node, from[node], "replica is repaired");
+        if (node != intact) {
+            scenario_wait_log(s, node, from[node], "replica is repaired");
         }
     }
-    scene_audit(s);
-    scene_kill(s, whole);
-    scene_audit(s);
-    scene_start_node(s, whole);
-    scene_end(s);
+    scenario_audit(s);
+    scenario_kill(s, intact);
+    scenario_audit(s);
+    scenario_start_node(s, intact);
+    scenario_end(s);
 }
 
-/* ---- while it runs ---- */
+/* ---- corruption of a running node ---- */
 
-/* The leader's own files rot under it: the read that finds it is answered from a healthy replica, and the
- * leader repairs itself. */
-static void running_leader(void **state)
+/* Corrupts the files of a running leader. An intact replica must serve the read that detects the corruption,
+ * and the former leader must repair its log. */
+static void test_corruption_on_running_leader_is_repaired(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("rotting", 12000, 12000, false);
-    struct damage_files files;
-    scene_judge(s);
+    struct scenario *s = scenario_start_files("rotting", 12000, 12000, false);
+    struct replica_files files;
+    scenario_verify(s);
     for (unsigned round = 0; round < 3; round++) {
-        scene_wait_settled(s);
-        unsigned node = scene_leader(s, 0);
-        long from = scene_log_size(s, node);
-        scene_find_files(s, node, &files);
-        assert_true((round == 0   ? harm_flip_sealed
-                     : round == 1 ? harm_zero_sealed
-                                  : harm_truncate_sealed)(&files));
-        scene_audit(s);
-        scene_wait_log(s, node, from, "corrupt segment");
-        scene_wait_log(s, node, from, "replica is repaired");
-        scene_wait_settled(s);
-        scene_wait_leader(s, node);
-        scene_audit(s);
+        scenario_wait_settled(s);
+        unsigned node = scenario_leader(s, 0);
+        long from = scenario_log_size(s, node);
+        scenario_find_files(s, node, &files);
+        assert_true((round == 0   ? corrupt_flip_sealed
+                     : round == 1 ? corrupt_zero_sealed
+                                  : corrupt_truncate_sealed)(&files));
+        scenario_audit(s);
+        scenario_wait_log(s, node, from, "corrupt segment");
+        scenario_wait_log(s, node, from, "replica is repaired");
+        scenario_wait_settled(s);
+        scenario_wait_leader(s, node);
+        scenario_audit(s);
     }
-    scene_end(s);
+    scenario_end(s);
 }
 
-/* What rots where nobody reads is found all the same: on a follower, and of all segments in turn. */
-static void rot_that_nobody_reads(void **state)
+/* The background scrub must find corruption that no client reads, here in a sealed segment of a follower. */
+static void test_unread_corruption_is_found_by_scrub(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("unread", 12000, 12000, true);
-    struct damage_files files;
-    scene_judge(s);
-    scene_wait_settled(s);
-    unsigned node = scene_leader(s, 0) % 3 + 1;
-    long from = scene_log_size(s, node);
-    scene_find_files(s, node, &files);
-    assert_true(harm_flip_sealed(&files));
-    scene_wait_log(s, node, from, "corrupt segment");
-    scene_wait_log(s, node, from, "replica is repaired");
-    scene_wait_settled(s);
-    scene_end(s);
+    struct scenario *s = scenario_start_files("unread", 12000, 12000, true);
+    struct replica_files files;
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    unsigned node = scenario_leader(s, 0) % 3 + 1;
+    long from = scenario_log_size(s, node);
+    scenario_find_files(s, node, &files);
+    assert_true(corrupt_flip_sealed(&files));
+    scenario_wait_log(s, node, from, "corrupt segment");
+    scenario_wait_log(s, node, from, "replica is repaired");
+    scenario_wait_settled(s);
+    scenario_end(s);
 }
 
-/* A node that lost a part of its log, again and again, under load. Always the same one: what nobody reads is
- * found late, and with another node harmed before that is repaired, what is written meanwhile has no
- * majority. */
+/* Argument of has_enough_segments. */
 struct segment_wait {
-    struct scene *scene;
+    struct scenario *scenario;
     unsigned node;
 };
 
 static bool has_enough_segments(void *data)
 {
     const struct segment_wait *wait = data;
-    char path[DAMAGE_PATH];
-    struct damage_files files;
-    scene_data_path(wait->scene, wait->node, "", path);
-    return damage_find(path, &files) && files.count >= HARM_SEGMENTS;
+    char path[CORRUPTION_PATH_MAX];
+    struct replica_files files;
+    scenario_data_path(wait->scenario, wait->node, "", path);
+    return replica_files_find(path, &files) && files.count >= DISK_FAULT_SEGMENTS;
 }
 
 /* Kills the node at a moment when it has enough segments to corrupt. A node that is still repairing earlier
  * corruption can remove segments at any time, so only the files of the dead node count. */
-static void kill_with_enough_segments(struct scene *s, unsigned node)
+static void kill_with_enough_segments(struct scenario *s, unsigned node)
 {
     struct segment_wait wait = {s, node};
     for (;;) {
         wait_until(has_enough_segments, &wait, 60000, "the node has its segments again");
-        scene_kill(s, node);
+        scenario_kill(s, node);
         if (has_enough_segments(&wait)) {
             return;
         }
-        scene_bring_back(s, node);
+        scenario_restart_node(s, node);
     }
 }
 
-static void harm_under_load(void **state)
+/* Corrupts the same node repeatedly under load. Corruption in unread data is found late, so corrupting a
+ * second node before the repair could leave new records without an intact majority. */
+static void test_repeated_corruption_under_load_loses_nothing(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("harmed-under-load", SCENE_ENDLESS, 4000, false);
-    struct damage_files files;
-    scene_wait_acknowledged(s, 8000);
-    unsigned node = scene_random(s, 3) + 1;
+    struct scenario *s = scenario_start_files("faulty-under-load", SCENARIO_ENDLESS, 4000, false);
+    struct replica_files files;
+    scenario_wait_acknowledged(s, 8000);
+    unsigned node = scenario_random(s, 3) + 1;
     for (unsigned round = 0; round < 5; round++) {
-        const struct harm *harm = &harms[scene_random(s, HARM_COUNT)];
-        print_message("node %u: %s\n", node, harm->name);
+        const struct disk_fault *disk_fault = &disk_faults[scenario_random(s, DISK_FAULT_COUNT)];
+        print_message("node %u: %s\n", node, disk_fault->name);
         kill_with_enough_segments(s, node);
-        scene_find_files(s, node, &files);
-        assert_true(harm->apply(&files));
-        scene_bring_back(s, node);
+        scenario_find_files(s, node, &files);
+        assert_true(disk_fault->apply(&files));
+        scenario_restart_node(s, node);
     }
-    scene_end_load(s);
-    scene_judge(s);
-    scene_audit(s);
-    scene_end(s);
+    scenario_end_load(s);
+    scenario_verify(s);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(stopped_node),    cmocka_unit_test(two_of_three),
-        cmocka_unit_test(running_leader),  cmocka_unit_test(rot_that_nobody_reads),
-        cmocka_unit_test(harm_under_load),
+        cmocka_unit_test(test_corruption_on_stopped_node_is_repaired),
+        cmocka_unit_test(test_corruption_on_two_replicas_is_repaired),
+        cmocka_unit_test(test_corruption_on_running_leader_is_repaired),
+        cmocka_unit_test(test_unread_corruption_is_found_by_scrub),
+        cmocka_unit_test(test_repeated_corruption_under_load_loses_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
-/* What a node knows of itself is damaged, old or swapped: identity, journal, metadata, whole directories; and
- * damage on a majority. Repaired from the others, or refused with the file's name and what to do. */
+/* Tests corrupt, outdated and swapped node state (identity file, journal, metadata log and entire
+ * directories), and corruption on a majority. The node must either be repaired from its peers or fail with a
+ * message that names the file and the remedy. */
 #include "tests/cluster/support/disk_faults.h"
 
 #include <setjmp.h>
@@ -11,46 +12,47 @@
 
 #include <cmocka.h>
 
-/* ---- the cluster's own metadata ---- */
+/* ---- the metadata log ---- */
 
-static void metadata_log(void **state)
+static void test_corrupt_metadata_log_is_repaired(void **state)
 {
-    static bool (*const ways[])(struct damage_files *) = {
-        harm_flip_active, harm_truncate_active, harm_zero_active, harm_delete_all, harm_delete_indexes};
+    static bool (*const ways[])(struct replica_files *) = {corrupt_flip_active, corrupt_truncate_active,
+                                                           corrupt_zero_active, corrupt_delete_all,
+                                                           corrupt_delete_indexes};
     (void)state;
-    struct scene *s = scene_start("metadata-harmed", 3, SCENE_ENDLESS, 4000);
-    struct damage_files files;
-    cli_sleep_ms(2500); /* the durability floor, as above */
+    struct scenario *s = scenario_start("metadata-corrupt", 3, SCENARIO_ENDLESS, 4000);
+    struct replica_files files;
+    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-        char data[DAMAGE_PATH];
+        char data[CORRUPTION_PATH_MAX];
         unsigned node = (unsigned)i % 3 + 1;
-        long from = scene_log_size(s, node);
-        scene_stop_node(s, node);
-        scene_data_path(s, node, "", data);
-        assert_true(damage_find_group(data, 0, &files));
+        long from = scenario_log_size(s, node);
+        scenario_stop_node(s, node);
+        scenario_data_path(s, node, "", data);
+        assert_true(replica_files_find_group(data, 0, &files));
         assert_true(ways[i](&files));
-        scene_bring_back(s, node);
-        if (ways[i] != harm_delete_indexes) {
-            scene_wait_log(s, node, from, "corrupt");
-            scene_wait_log(s, node, from, "group=metadata/0 ");
-            scene_wait_log(s, node, from, "replica is repaired");
+        scenario_restart_node(s, node);
+        if (ways[i] != corrupt_delete_indexes) {
+            scenario_wait_log(s, node, from, "corrupt");
+            scenario_wait_log(s, node, from, "group=metadata/0 ");
+            scenario_wait_log(s, node, from, "replica is repaired");
         }
     }
-    scene_end_load(s);
-    scene_judge(s);
+    scenario_end_load(s);
+    scenario_verify(s);
     local_stop(&s->cluster, false, 10000);
     for (unsigned node = 1; node <= 3; node++) {
-        scene_verify(s, node);
+        scenario_verify_files(s, node);
     }
-    scene_end(s);
+    scenario_end(s);
 }
 
-/* ---- a majority ---- */
+/* ---- corruption on a majority ---- */
 
 static void run(const char *format, ...) __attribute__((format(printf, 1, 2)));
 static void run(const char *format, ...)
 {
-    char command[4 * DAMAGE_PATH];
+    char command[4 * CORRUPTION_PATH_MAX];
     va_list values;
     va_start(values, format);
     vsnprintf(command, sizeof(command), format, values);
@@ -58,269 +60,278 @@ static void run(const char *format, ...)
     assert_int_equal(system(command), 0);
 }
 
-/* Two of three have lost what they had acknowledged: nobody may decide alone what was committed. Nothing is
- * served, and nothing is thrown away; with one of the two put right, all is back. */
-static void majority(void **state)
+/* Two of three replicas have lost acknowledged entries, so the committed prefix is unknown. The partition
+ * must stay unavailable and discard no data. It recovers when one of the two replicas is restored. */
+static void test_corrupt_majority_waits_and_keeps_data(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("majority", 12000, 12000, false);
-    struct damage_files files;
-    char data[DAMAGE_PATH];
+    struct scenario *s = scenario_start_files("majority", 12000, 12000, false);
+    struct replica_files files;
+    char data[CORRUPTION_PATH_MAX];
     long from[4];
-    uint64_t left = 0; /* on node 1, after the harm */
-    scene_judge(s);
-    scene_wait_settled(s);
-    cli_sleep_ms(2500); /* the durability floor, as above */
+    uint64_t left = 0; /* Bytes that remain on node 1 after the truncation. */
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
     for (unsigned node = 1; node <= 3; node++) {
-        from[node] = scene_log_size(s, node);
-        scene_stop_node(s, node);
+        from[node] = scenario_log_size(s, node);
+        scenario_stop_node(s, node);
     }
-    scene_data_path(s, 1, "", data);
+    scenario_data_path(s, 1, "", data);
     run("cp -a %s %s.saved", data, data);
     for (unsigned node = 2; node >= 1; node--) {
-        scene_find_files(s, node, &files);
-        assert_true(harm_truncate_active(&files));
-        left = damage_kept(&files);
+        scenario_find_files(s, node, &files);
+        assert_true(corrupt_truncate_active(&files));
+        left = replica_files_used_bytes(&files);
     }
     for (unsigned node = 1; node <= 3; node++) {
-        scene_start_node(s, node);
+        scenario_start_node(s, node);
     }
     for (unsigned node = 1; node <= 2; node++) {
-        scene_wait_log(s, node, from[node], "the replica's log is corrupt");
-        scene_wait_log(s, node, from[node], "a corrupt replica waits for a leader to repair it");
+        scenario_wait_log(s, node, from[node], "the replica's log is corrupt");
+        scenario_wait_log(s, node, from[node], "a corrupt replica waits for a leader to repair it");
     }
     assert_false(local_wait_ready(&s->cluster, 1000));
-    scene_stop_node(s, 1);
-    assert_true(damage_kept(&files) + 8 >= left); /* a batch that now ends its file may end with zeros */
+    scenario_stop_node(s, 1);
+    /* Allow for trailing zeros in the file's last batch, which are not counted. */
+    assert_true(replica_files_used_bytes(&files) + 8 >= left);
     run("rm -rf %s && mv %s.saved %s", data, data, data);
-    scene_bring_back(s, 1);
-    scene_audit(s);
-    scene_end(s);
+    scenario_restart_node(s, 1);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
-/* ---- journal, identity ---- */
+/* ---- journal and identity file ---- */
 
-struct refusal {
+struct startup_fault {
     const char *file;
     const char *name;
-    void (*harm)(const char *path);
-    const char *says;
+    void (*apply)(const char *path);
+    const char *message;
 };
 
 static void flip_first(const char *path)
 {
-    assert_true(damage_flip(path, 2));
+    assert_true(corruption_flip(path, 2));
 }
 
 static void flip_middle(const char *path)
 {
-    assert_true(damage_flip(path, damage_used(path) / 2));
+    assert_true(corruption_flip(path, corruption_used_bytes(path) / 2));
 }
 
 static void zero_middle(const char *path)
 {
-    assert_true(damage_zero(path, damage_used(path) / 2, 64));
+    assert_true(corruption_zero(path, corruption_used_bytes(path) / 2, 64));
 }
 
-static void remove_it(const char *path)
+static void remove_file(const char *path)
 {
     assert_int_equal(unlink(path), 0);
 }
 
-static void empty_it(const char *path)
+static void empty_file(const char *path)
 {
-    assert_true(damage_truncate(path, 0));
+    assert_true(corruption_truncate(path, 0));
 }
 
-/* Valid to the last byte, with another node's votes in it. */
-static void take_next_node_s(const char *path)
+/* Replaces the file with the next node's file, which is valid but belongs to the wrong node. */
+static void copy_from_next_node(const char *path)
 {
-    char other[DAMAGE_PATH];
+    char other[CORRUPTION_PATH_MAX];
     snprintf(other, sizeof(other), "%s", path);
     char *number = strstr(other, "/node-") + strlen("/node-");
     *number = *number == '3' ? '1' : (char)(*number + 1);
-    assert_true(damage_copy(other, path));
+    assert_true(corruption_copy(other, path));
 }
 
-static const struct refusal refusals[] = {
+static const struct startup_fault startup_faults[] = {
     {"journal", "flip at the journal's beginning", flip_first, "emove this node's data directory"},
     {"journal", "flip in the journal", flip_middle, "emove this node's data directory"},
     {"journal", "journal zeroed in the middle", zero_middle, "emove this node's data directory"},
-    {"journal", "journal gone", remove_it, "journal is missing"},
-    {"journal", "journal empty", empty_it, "emove this node's data directory"},
-    {"journal", "another node's journal", take_next_node_s, "journal belongs to node"},
-    {"identity", "another node's identity", take_next_node_s, "belongs to node"},
+    {"journal", "journal gone", remove_file, "journal is missing"},
+    {"journal", "journal empty", empty_file, "emove this node's data directory"},
+    {"journal", "another node's journal", copy_from_next_node, "journal belongs to node"},
+    {"identity", "another node's identity", copy_from_next_node, "belongs to node"},
 };
 
 enum { JOURNALS = 6, COPIES = 2 };
 
-/* Copies whatever is there of the file's two copies. */
-static void keep(const char *from, const char *to)
+/* Copies the file and its ".copy" companion, each only if it exists. */
+static void copy_with_companion(const char *from, const char *to)
 {
     run("for copy in '' .copy; do ! [ -e %s$copy ] || cp %s$copy %s$copy; done", from, from, to);
 }
 
-static void refuse(struct scene *s, unsigned node, const struct refusal *r)
+static void assert_startup_fails(struct scenario *s, unsigned node, const struct startup_fault *r)
 {
-    char path[DAMAGE_PATH], copy[DAMAGE_PATH + 8], saved[DAMAGE_PATH], data[DAMAGE_PATH];
+    char path[CORRUPTION_PATH_MAX], copy[CORRUPTION_PATH_MAX + 8], saved[CORRUPTION_PATH_MAX],
+        data[CORRUPTION_PATH_MAX];
     long from;
-    scene_kill(s, node);
-    from = scene_log_size(s, node);
-    scene_data_path(s, node, "", data);
-    scene_data_path(s, node, r->file, path);
-    scene_data_path(s, node, "../saved", saved);
+    scenario_kill(s, node);
+    from = scenario_log_size(s, node);
+    scenario_data_path(s, node, "", data);
+    scenario_data_path(s, node, r->file, path);
+    scenario_data_path(s, node, "../saved", saved);
     snprintf(copy, sizeof(copy), "%s.copy", path);
-    keep(path, saved);
-    r->harm(path);
+    copy_with_companion(path, saved);
+    r->apply(path);
     if (access(copy, F_OK) == 0) {
-        r->harm(copy);
+        r->apply(copy);
     }
-    scene_start_node(s, node);
+    scenario_start_node(s, node);
     if (!local_wait_down(&s->cluster, node, 10000)) {
-        fail_msg("%s: the node starts all the same", r->name);
+        fail_msg("%s: the node started despite the fault", r->name);
     }
-    if (!scene_log_has(s, node, from, r->says) || !scene_log_has(s, node, from, data)) {
-        fail_msg("%s: no \"%s\" with the path in %s/node-%u/log", r->name, r->says, s->cluster.directory,
+    if (!scenario_log_has(s, node, from, r->message) || !scenario_log_has(s, node, from, data)) {
+        fail_msg("%s: no \"%s\" with the path in %s/node-%u/log", r->name, r->message, s->cluster.directory,
                  node);
     }
-    keep(saved, path);
+    copy_with_companion(saved, path);
     run("rm %s*", saved);
-    scene_bring_back(s, node);
+    scenario_restart_node(s, node);
 }
 
-static void refused(void **state)
+static void test_startup_with_unusable_journal_or_identity_fails(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("refused", 3, SCENE_ENDLESS, 5000);
-    scene_wait_acknowledged(s, 2000);
-    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
-        refuse(s, (unsigned)i % 3 + 1, &refusals[i]);
+    struct scenario *s = scenario_start("refused", 3, SCENARIO_ENDLESS, 5000);
+    scenario_wait_acknowledged(s, 2000);
+    for (size_t i = 0; i < sizeof(startup_faults) / sizeof(startup_faults[0]); i++) {
+        assert_startup_fails(s, (unsigned)i % 3 + 1, &startup_faults[i]);
     }
-    scene_end_load(s);
-    scene_end(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-/* One copy of a node's journal is damaged: the other has it all. */
-static void healed_journal(void **state)
+/* When one copy of the journal is corrupt, the node restores it from the other copy. */
+static void test_journal_with_one_corrupt_copy_is_restored(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("healed-journal", 3, SCENE_ENDLESS, 5000);
-    char path[DAMAGE_PATH];
+    struct scenario *s = scenario_start("healed-journal", 3, SCENARIO_ENDLESS, 5000);
+    char path[CORRUPTION_PATH_MAX];
     for (unsigned i = 0; i < JOURNALS * COPIES; i++) {
         unsigned node = i % 3 + 1;
-        scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 500);
-        scene_kill(s, node);
-        long from = scene_log_size(s, node);
-        scene_data_path(s, node, i / JOURNALS == 0 ? "journal" : "journal.copy", path);
-        refusals[i % JOURNALS].harm(path);
-        scene_bring_back(s, node);
-        if (!scene_log_has(s, node, from, "restoring a corrupt or missing copy") ||
-            !scene_log_has(s, node, from, path)) {
-            fail_msg("%s: not in %s/node-%u/log", refusals[i % JOURNALS].name, s->cluster.directory, node);
+        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 500);
+        scenario_kill(s, node);
+        long from = scenario_log_size(s, node);
+        scenario_data_path(s, node, i / JOURNALS == 0 ? "journal" : "journal.copy", path);
+        startup_faults[i % JOURNALS].apply(path);
+        scenario_restart_node(s, node);
+        if (!scenario_log_has(s, node, from, "restoring a corrupt or missing copy") ||
+            !scenario_log_has(s, node, from, path)) {
+            fail_msg("%s: not in %s/node-%u/log", startup_faults[i % JOURNALS].name, s->cluster.directory,
+                     node);
         }
     }
-    scene_end_load(s);
-    scene_judge(s);
-    scene_audit(s);
-    scene_end(s);
+    scenario_end_load(s);
+    scenario_verify(s);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
-/* The journal knows as well whose directory it is. */
-static void lost_identity(void **state)
+/* The journal also records the node's identity, so a corrupt or missing identity file can be restored. */
+static void test_lost_identity_is_restored_from_journal(void **state)
 {
-    static void (*const ways[])(const char *) = {flip_middle, empty_it, remove_it};
+    static void (*const ways[])(const char *) = {flip_middle, empty_file, remove_file};
     (void)state;
-    struct scene *s = scene_start("lost-identity", 3, SCENE_ENDLESS, 5000);
-    char path[DAMAGE_PATH];
-    scene_wait_acknowledged(s, 2000);
+    struct scenario *s = scenario_start("lost-identity", 3, SCENARIO_ENDLESS, 5000);
+    char path[CORRUPTION_PATH_MAX];
+    scenario_wait_acknowledged(s, 2000);
     for (unsigned node = 1; node <= 3; node++) {
-        scene_kill(s, node);
-        long from = scene_log_size(s, node);
-        scene_data_path(s, node, "identity", path);
+        scenario_kill(s, node);
+        long from = scenario_log_size(s, node);
+        scenario_data_path(s, node, "identity", path);
         ways[node - 1](path);
-        scene_bring_back(s, node);
-        assert_true(scene_log_has(s, node, from, "identity was corrupt or missing"));
+        scenario_restart_node(s, node);
+        assert_true(scenario_log_has(s, node, from, "identity was corrupt or missing"));
     }
-    scene_end_load(s);
-    scene_end(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-/* An old copy of the journal, as from a backup: the node has voted since, and must not vote again as if it
- * had not. */
-static void old_journal(void **state)
+/* Restores an old journal, as from a backup. The node has voted since then and must not vote twice in a
+ * term. */
+static void test_outdated_journal_is_detected_and_repaired(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("old-journal", 1, SCENE_ENDLESS, 5000);
-    char path[DAMAGE_PATH], saved[DAMAGE_PATH];
-    unsigned node = scene_leader(s, 0) % 3 + 1;
-    scene_wait_acknowledged(s, 2000);
-    scene_kill(s, node);
-    scene_data_path(s, node, "journal", path);
-    scene_data_path(s, node, "../saved", saved);
-    keep(path, saved);
-    scene_bring_back(s, node);
-    unsigned leader = scene_leader(s, 0); /* the next one has a newer term */
-    scene_kill(s, leader);
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
-    scene_bring_back(s, leader);
-    scene_kill(s, node);
-    long from = scene_log_size(s, node);
-    keep(saved, path);
-    scene_bring_back(s, node);
-    scene_wait_log(s, node, from, "the journal is older than the replica's log");
-    scene_wait_log(s, node, from, "replica is repaired");
-    scene_end_load(s);
-    scene_judge(s);
-    scene_audit(s);
-    scene_end(s);
+    struct scenario *s = scenario_start("old-journal", 1, SCENARIO_ENDLESS, 5000);
+    char path[CORRUPTION_PATH_MAX], saved[CORRUPTION_PATH_MAX];
+    unsigned node = scenario_leader(s, 0) % 3 + 1;
+    scenario_wait_acknowledged(s, 2000);
+    scenario_kill(s, node);
+    scenario_data_path(s, node, "journal", path);
+    scenario_data_path(s, node, "../saved", saved);
+    copy_with_companion(path, saved);
+    scenario_restart_node(s, node);
+    unsigned leader = scenario_leader(s, 0); /* Killing the leader advances the term. */
+    scenario_kill(s, leader);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_restart_node(s, leader);
+    scenario_kill(s, node);
+    long from = scenario_log_size(s, node);
+    copy_with_companion(saved, path);
+    scenario_restart_node(s, node);
+    scenario_wait_log(s, node, from, "the journal is older than the replica's log");
+    scenario_wait_log(s, node, from, "replica is repaired");
+    scenario_end_load(s);
+    scenario_verify(s);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
-/* Two partitions' directories change places: every batch in them is valid, and in the wrong partition. */
-static void swapped_partitions(void **state)
+/* Swaps the directories of two partitions. Every batch is valid but belongs to the other partition. */
+static void test_swapped_partition_directories_are_repaired(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("swapped", 2, 20000, 10000);
-    char a[DAMAGE_PATH], b[DAMAGE_PATH];
-    unsigned node = scene_leader(s, 0);
-    scene_judge(s);
-    scene_wait_settled(s);
-    cli_sleep_ms(2500); /* the durability floor, as above */
-    scene_stop_node(s, node);
-    scene_data_path(s, node, "groups/0000000000000011", a);
-    scene_data_path(s, node, "groups/0000000000000012", b);
-    assert_true(damage_swap(a, b));
-    scene_bring_back(s, node);
-    scene_wait_leader(s, node);
-    scene_audit(s);
-    scene_end(s);
+    struct scenario *s = scenario_start("swapped", 2, 20000, 10000);
+    char a[CORRUPTION_PATH_MAX], b[CORRUPTION_PATH_MAX];
+    unsigned node = scenario_leader(s, 0);
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
+    scenario_stop_node(s, node);
+    scenario_data_path(s, node, "groups/0000000000000011", a);
+    scenario_data_path(s, node, "groups/0000000000000012", b);
+    assert_true(corruption_swap(a, b));
+    scenario_restart_node(s, node);
+    scenario_wait_leader(s, node);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
-/* The advice that a refusal gives: without its directory, the node comes back as a new, empty replica. */
-static void lost_disk(void **state)
+/* Follows the advice of the startup errors: without its data directory, the node rejoins with empty
+ * replicas. */
+static void test_node_without_data_directory_rejoins(void **state)
 {
     (void)state;
-    struct scene *s = scene_start_files("lost-disk", 20000, 8000, false);
-    char data[DAMAGE_PATH], aside[DAMAGE_PATH];
-    unsigned node = scene_leader(s, 0);
-    scene_wait_acknowledged(s, 8000);
-    scene_kill(s, node);
-    scene_data_path(s, node, "", data);
-    scene_data_path(s, node, "../lost", aside);
+    struct scenario *s = scenario_start_files("lost-disk", 20000, 8000, false);
+    char data[CORRUPTION_PATH_MAX], aside[CORRUPTION_PATH_MAX];
+    unsigned node = scenario_leader(s, 0);
+    scenario_wait_acknowledged(s, 8000);
+    scenario_kill(s, node);
+    scenario_data_path(s, node, "", data);
+    scenario_data_path(s, node, "../lost", aside);
     assert_int_equal(rename(data, aside), 0);
-    scene_start_node(s, node);
-    scene_judge(s);
-    scene_wait_settled(s);
-    scene_wait_leader(s, node);
-    scene_audit(s);
-    scene_end(s);
+    scenario_start_node(s, node);
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    scenario_wait_leader(s, node);
+    scenario_audit(s);
+    scenario_end(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(metadata_log),  cmocka_unit_test(majority),           cmocka_unit_test(refused),
-        cmocka_unit_test(old_journal),   cmocka_unit_test(swapped_partitions), cmocka_unit_test(lost_disk),
-        cmocka_unit_test(lost_identity), cmocka_unit_test(healed_journal),
+        cmocka_unit_test(test_corrupt_metadata_log_is_repaired),
+        cmocka_unit_test(test_corrupt_majority_waits_and_keeps_data),
+        cmocka_unit_test(test_startup_with_unusable_journal_or_identity_fails),
+        cmocka_unit_test(test_outdated_journal_is_detected_and_repaired),
+        cmocka_unit_test(test_swapped_partition_directories_are_repaired),
+        cmocka_unit_test(test_node_without_data_directory_rejoins),
+        cmocka_unit_test(test_lost_identity_is_restored_from_journal),
+        cmocka_unit_test(test_journal_with_one_corrupt_copy_is_restored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

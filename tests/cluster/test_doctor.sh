@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# flotilla doctor: finds what is wrong, says what to do, and keeps quiet about what is right.
+# Tests that `flotilla doctor` reports each problem with advice, and accepts a correct setup.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
 trap 'flotilla local stop --now --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 fail() { echo "FAILED: $*" >&2; exit 1; }
-# finds STATE CHECK TEXT -- NODE OPTIONS...: a finding in that state, with this text in what was found
+# finds STATE CHECK TEXT -- NODE_OPTIONS...: checks that CHECK reports a finding in STATE that contains TEXT.
 finds() {
     local state=$1 check=$2 text=$3 out
     shift 4
     out=$(flotilla doctor --json -- "$@") || true
     grep -F "\"check\":\"$check\",\"state\":\"$state\"" <<<"$out" | grep -F -- "$text" >/dev/null || fail "$* should be \"$state\" for \"$text\": $out"
-    # Whatever is not fine comes with advice.
+    # Every finding that is not "ok" must include advice.
     ! grep -v '"state":"ok"' <<<"$out" | grep -F '"advice":""' || fail "no advice"
 }
 
@@ -33,7 +33,8 @@ flotilla local stop --dir "$directory/c" >/dev/null
 finds consider addresses "node 2 is not reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 finds change addresses 'advertise-host no-such-host.invalid' -- --advertise-host no-such-host.invalid
 finds change addresses 'advertises 127.0.0.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.0.1
-finds ok addresses 'advertises 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1 # a host's own name on Debian
+# Debian maps the host's name to 127.0.1.1.
+finds ok addresses 'advertises 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2@127.0.0.2:2 --advertise-host 127.0.1.1
 finds change addresses 'lists this node as 192.0.2.7' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2
 finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --client-port 9192
 (
@@ -48,8 +49,8 @@ finds change memory 'the node may use' -- --clients-bytes 60GiB --produce-bytes 
 [ ! -w /dev/shm ] || finds change disk tmpfs -- --data-dir /dev/shm/flotilla-doctor
 
 flotilla doctor >"$directory/out" || fail "$(cat "$directory/out")"
-[ ! -e "$directory/data" ] || fail "it left something behind"
+[ ! -e "$directory/data" ] || fail "doctor created the data directory"
 status=0
 flotilla doctor -- --node-idd 1 2>"$directory/err" || status=$?
 [ $status -eq 2 ] && grep -q 'did you mean' "$directory/err" || fail "a wrong setting: $status, $(cat "$directory/err")"
-echo "as it should be"
+echo "passed"

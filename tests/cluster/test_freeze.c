@@ -1,4 +1,4 @@
-/* Frozen nodes, cut links and planned stops. */
+/* Tests frozen nodes, network partitions and graceful restarts. */
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/raw.h"
 #include "tests/cluster/support/scrape.h"
@@ -13,41 +13,41 @@
 #include <cmocka.h>
 
 struct leader_elsewhere {
-    struct scene *scene;
+    struct scenario *scenario;
     unsigned old;
 };
 
 static bool led_by_another(void *data)
 {
     struct leader_elsewhere *e = data;
-    unsigned leader = scene_leader(e->scene, 0);
+    unsigned leader = scenario_leader(e->scenario, 0);
     return leader != e->old;
 }
 
-/* A leader that is frozen and comes back must neither acknowledge nor serve anything stale. */
-static void frozen_leader(void **state)
+/* A leader that resumes after SIGSTOP must not acknowledge writes or serve stale data. */
+static void test_frozen_leader_after_resume_loses_nothing(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("frozen", 1, SCENE_ENDLESS, 5000);
-    scene_wait_acknowledged(s, 5000);
-    unsigned old = scene_leader(s, 0);
+    struct scenario *s = scenario_start("frozen", 1, SCENARIO_ENDLESS, 5000);
+    scenario_wait_acknowledged(s, 5000);
+    unsigned old = scenario_leader(s, 0);
     assert_true(local_signal(&s->cluster, old, SIGSTOP));
     uint64_t before = s->fleet.ledger.acknowledged;
-    scene_wait_acknowledged(s, before + 3000);
+    scenario_wait_acknowledged(s, before + 3000);
     assert_true(local_signal(&s->cluster, old, SIGCONT));
-    scene_wait_settled(s);
-    scene_end_load(s);
-    scene_end(s);
+    scenario_wait_settled(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-static int node_bootstrap(struct scene *s, unsigned node, char *out, size_t size)
+static int node_bootstrap(struct scenario *s, unsigned node, char *out, size_t size)
 {
     return snprintf(out, size, "127.0.0.1:%u", s->cluster.nodes[node - 1].client_port);
 }
 
-/* A raw connection to the cut-off node itself: it neither acknowledges a record nor tells where the log ends.
- */
-static void assert_serves_nothing(struct scene *s, unsigned node)
+/* Connects directly to the isolated node and checks that it neither acknowledges a record nor returns the log
+ * end offset. */
+static void assert_serves_nothing(struct scenario *s, unsigned node)
 {
     const struct flotilla_topic_info *info = NULL;
     int64_t end = -1;
@@ -64,7 +64,7 @@ static void assert_serves_nothing(struct scene *s, unsigned node)
     flotilla_result_free(info);
 }
 
-static void block(struct scene *s, unsigned node, const uint32_t *peers, size_t count)
+static void block(struct scenario *s, unsigned node, const uint32_t *peers, size_t count)
 {
     char bootstrap[64], error[256] = "";
     struct flotilla_client *client = NULL;
@@ -76,57 +76,57 @@ static void block(struct scene *s, unsigned node, const uint32_t *peers, size_t 
     flotilla_client_destroy(client);
 }
 
-/* The leader is cut off from both others: it acknowledges and serves nothing from the moment of the cut, they
- * go on without it, and all heals. */
-static void minority(void **state)
+/* Isolates the leader from both followers. It must stop serving immediately, the followers must elect a new
+ * leader, and the cluster must recover when the links return. */
+static void test_isolated_leader_serves_nothing(void **state)
 {
     (void)state;
     static const char *const node_options[] = {"--allow-fault-injection=true"};
-    struct scene_options options = {.topic = "mainland",
-                                    .partitions = 1,
-                                    .count = SCENE_ENDLESS,
-                                    .rate = 5000,
-                                    .node_options = node_options,
-                                    .node_option_count = 1};
-    struct scene *s = scene_start_with(&options);
-    scene_wait_acknowledged(s, 3000);
-    unsigned cut = scene_leader(s, 0);
+    struct scenario_options options = {.topic = "mainland",
+                                       .partitions = 1,
+                                       .count = SCENARIO_ENDLESS,
+                                       .rate = 5000,
+                                       .node_options = node_options,
+                                       .node_option_count = 1};
+    struct scenario *s = scenario_start_with(&options);
+    scenario_wait_acknowledged(s, 3000);
+    unsigned cut = scenario_leader(s, 0);
     uint32_t others[2] = {cut % 3 + 1, (cut + 1) % 3 + 1};
     block(s, cut, others, 2);
     assert_serves_nothing(s, cut);
     struct leader_elsewhere elsewhere = {s, cut};
     wait_until(led_by_another, &elsewhere, 20000, "the majority elects another leader");
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
     assert_serves_nothing(s, cut);
     block(s, cut, others, 0);
-    scene_wait_settled(s);
-    scene_end_load(s);
-    scene_end(s);
+    scenario_wait_settled(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-/* Asks the nodes for /readyz all the time: one that was ready stays so until it is restarted itself. */
+/* A thread that polls /readyz on all nodes. A ready node must stay ready until that node is restarted. */
 struct probe {
-    struct scene *scene;
+    struct scenario *scenario;
     pthread_t thread;
-    _Atomic unsigned restarting; /* node; 0: none */
+    _Atomic unsigned restarting; /* ID of the node that is being restarted, or 0. */
     _Atomic bool stop;
     bool ready[3];
-    unsigned asked, flips;
-    char answer[256]; /* of the first flip */
+    unsigned polls, flips;
+    char response[256]; /* The first response in which a ready node became unready. */
 };
 
 static void probe_node(struct probe *p, unsigned node)
 {
     int status = 0;
-    char *body = scrape(&p->scene->cluster.nodes[node - 1], "/readyz", &status);
+    char *body = scrape(&p->scenario->cluster.nodes[node - 1], "/readyz", &status);
     if (p->restarting == node || (status != 200 && !p->ready[node - 1])) {
         p->ready[node - 1] = false;
     } else {
-        p->asked++;
+        p->polls++;
         p->ready[node - 1] = status == 200;
         if (status != 200 && p->flips++ == 0) {
-            snprintf(p->answer, sizeof(p->answer), "node %u: %d %.200s", node, status,
-                     body != NULL ? body : "no answer");
+            snprintf(p->response, sizeof(p->response), "node %u: %d %.200s", node, status,
+                     body != NULL ? body : "no response");
         }
     }
     free(body);
@@ -142,41 +142,41 @@ static void *probe_run(void *data)
     return NULL;
 }
 
-/* Every node restarted as planned, one after the other: no record may fail, and no other node's readiness
- * may flip while leaderships move away and back. */
-static void rolling_restart(void **state)
+/* Restarts each node gracefully. No record may fail, and the other nodes must stay ready while leadership
+ * moves away and back. */
+static void test_rolling_restart_keeps_other_nodes_ready(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("rolling", 6, SCENE_ENDLESS, 5000);
-    struct probe probe = {.scene = s};
+    struct scenario *s = scenario_start("rolling", 6, SCENARIO_ENDLESS, 5000);
+    struct probe probe = {.scenario = s};
     assert_int_equal(pthread_create(&probe.thread, NULL, probe_run, &probe), 0);
     for (unsigned node = 1; node <= 3; node++) {
-        scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
+        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
         probe.restarting = node;
         assert_true(local_signal(&s->cluster, node, SIGTERM));
         if (!local_wait_down(&s->cluster, node, 30000)) {
             fail_msg("%s", s->cluster.error);
         }
-        scene_bring_back(s, node);
+        scenario_restart_node(s, node);
         probe.restarting = 0;
     }
-    scene_wait_settled(s);
+    scenario_wait_settled(s);
     probe.stop = true;
     pthread_join(probe.thread, NULL);
-    print_message("asked %u times whether a ready node is ready, %u flips %s\n", probe.asked, probe.flips,
-                  probe.answer);
+    print_message("%u readiness polls of ready nodes, %u failed %s\n", probe.polls, probe.flips,
+                  probe.response);
     assert_int_equal(s->fleet.ledger.failed, 0);
     assert_int_equal(probe.flips, 0);
-    scene_end_load(s);
-    scene_end(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(frozen_leader),
-        cmocka_unit_test(minority),
-        cmocka_unit_test(rolling_restart),
+        cmocka_unit_test(test_frozen_leader_after_resume_loses_nothing),
+        cmocka_unit_test(test_isolated_leader_serves_nothing),
+        cmocka_unit_test(test_rolling_restart_keeps_other_nodes_ready),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Wrong bytes at the client and peer ports of a real node: a clear end of the connection, and the node serves
- * on. */
+/* Sends invalid data to the client and peer ports of a real node. The node must close the connection and keep
+ * serving. */
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/raw.h"
 
@@ -47,14 +47,14 @@ static void assert_closes(const void *data, size_t size)
     for (int i = 0; i < 2; i++) {
         int fd = raw_connect(ports[i]);
         assert_true(fd >= 0);
-        raw_send(fd, data, size); /* the node may close before all is sent */
+        raw_send(fd, data, size); /* The node may close the connection before all bytes are sent. */
         assert_true(raw_closed(fd, CLOSE_MS));
         close(fd);
     }
     assert_serves();
 }
 
-static void foreign_protocols(void **state)
+static void test_http_or_tls_bytes_close_connection(void **state)
 {
     (void)state;
     static const char http[] = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
@@ -64,7 +64,7 @@ static void foreign_protocols(void **state)
     assert_closes(tls, sizeof(tls));
 }
 
-static void frame_too_long(void **state)
+static void test_oversized_frame_closes_connection(void **state)
 {
     (void)state;
     unsigned char head[FRAME_HEAD_SIZE] = {0};
@@ -73,28 +73,29 @@ static void frame_too_long(void **state)
     store_le16(head + 8, FRAME_HELLO);
     assert_closes(head, sizeof(head));
     store_le32(head, 100);
-    store_le32(head + 4, 0xffffffffu); /* a header longer than its frame */
+    store_le32(head + 4, 0xffffffffu); /* The header is longer than its frame. */
     assert_closes(head, sizeof(head));
 }
 
-static void unknown_version(void **state)
+static void test_hello_with_unknown_version_is_rejected(void **state)
 {
     (void)state;
     Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
-    struct raw_frame answer;
+    struct raw_frame reply;
     hello.min_version = 900;
     hello.max_version = 901;
     int fd = raw_connect(cluster.nodes[0].client_port);
     assert_true(raw_request(fd, FRAME_HELLO, &hello.base, NULL, 0));
-    assert_true(raw_receive(fd, &answer, CLOSE_MS)); /* it says why before it closes */
-    raw_frame_free(&answer);
+    /* The node sends an error before it closes the connection. */
+    assert_true(raw_receive(fd, &reply, CLOSE_MS));
+    raw_frame_free(&reply);
     assert_true(raw_closed(fd, CLOSE_MS));
     close(fd);
     assert_serves();
 }
 
-/* What a client of a later version says beyond what this node knows is passed over, on every request. */
-static void unknown_fields(void **state)
+/* The node must ignore protobuf fields that only a newer client knows. */
+static void test_request_with_unknown_fields_is_accepted(void **state)
 {
     (void)state;
     ProtobufCMessageUnknownField later[] = {
@@ -106,40 +107,40 @@ static void unknown_fields(void **state)
     };
     Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
     Flotilla__MetadataRequest metadata = FLOTILLA__METADATA_REQUEST__INIT;
-    struct raw_frame answer;
+    struct raw_frame reply;
     hello.min_version = FRAME_PROTOCOL_MIN;
     hello.max_version = FRAME_PROTOCOL_MAX;
     hello.base.n_unknown_fields = metadata.base.n_unknown_fields = 2;
     hello.base.unknown_fields = metadata.base.unknown_fields = later;
     int fd = raw_connect(cluster.nodes[0].client_port);
     assert_true(raw_request(fd, FRAME_HELLO, &hello.base, NULL, 0));
-    assert_true(raw_receive(fd, &answer, CLOSE_MS));
-    assert_int_equal(answer.head.type, FRAME_HELLO);
-    raw_frame_free(&answer);
+    assert_true(raw_receive(fd, &reply, CLOSE_MS));
+    assert_int_equal(reply.head.type, FRAME_HELLO);
+    raw_frame_free(&reply);
     assert_true(raw_request(fd, FRAME_METADATA, &metadata.base, NULL, 0));
-    assert_true(raw_receive(fd, &answer, CLOSE_MS));
+    assert_true(raw_receive(fd, &reply, CLOSE_MS));
     Flotilla__MetadataResponse *response =
-        flotilla__metadata_response__unpack(NULL, answer.head.header_length, answer.header);
+        flotilla__metadata_response__unpack(NULL, reply.head.header_length, reply.header);
     assert_non_null(response);
     assert_true(response->n_nodes == 1 && (response->status == NULL || response->status->error == 0));
     flotilla__metadata_response__free_unpacked(response, NULL);
-    raw_frame_free(&answer);
+    raw_frame_free(&reply);
     close(fd);
 }
 
-static void random_bytes(void **state)
+static void test_node_after_random_bytes_keeps_serving(void **state)
 {
     (void)state;
-    const char *given = getenv("SCENE_SEED");
+    const char *given = getenv("SCENARIO_SEED");
     unsigned seed = given != NULL ? (unsigned)strtoul(given, NULL, 0) : (unsigned)cli_wall_ms();
-    print_message("seed %u (SCENE_SEED replays it)\n", seed);
+    print_message("seed %u (SCENARIO_SEED replays it)\n", seed);
     for (int round = 0; round < 200; round++) {
         unsigned char bytes[512 + FRAME_HEAD_SIZE];
         size_t size = (size_t)(rand_r(&seed) % 512) + FRAME_HEAD_SIZE;
         for (size_t i = 0; i < size; i++) {
             bytes[i] = (unsigned char)rand_r(&seed);
         }
-        if (round % 2 == 0) { /* a plausible frame around them */
+        if (round % 2 == 0) { /* Give the random bytes a valid frame head. */
             frame_head_encode(bytes, (uint16_t)(rand_r(&seed) % 80), 0, 7, size - FRAME_HEAD_SIZE, 0);
         }
         int fd = raw_connect(round % 4 < 2 ? cluster.nodes[0].client_port : cluster.nodes[0].peer_port);
@@ -156,9 +157,11 @@ static void random_bytes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(foreign_protocols), cmocka_unit_test(frame_too_long),
-        cmocka_unit_test(unknown_version),   cmocka_unit_test(unknown_fields),
-        cmocka_unit_test(random_bytes),
+        cmocka_unit_test(test_http_or_tls_bytes_close_connection),
+        cmocka_unit_test(test_oversized_frame_closes_connection),
+        cmocka_unit_test(test_hello_with_unknown_version_is_rejected),
+        cmocka_unit_test(test_request_with_unknown_fields_is_accepted),
+        cmocka_unit_test(test_node_after_random_bytes_keeps_serving),
     };
     return cmocka_run_group_tests(tests, start, stop);
 }

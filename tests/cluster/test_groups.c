@@ -1,5 +1,5 @@
-/* Consumer groups with real nodes: whatever happens to members and coordinator, everything acknowledged is
- * processed; and as long as members come and go in order, nothing is processed twice. */
+/* Tests consumer groups on real nodes. Every acknowledged record must be processed despite member and
+ * coordinator failures. If members join and leave cleanly, no record may be processed twice. */
 #include "client/cli/local/local.h"
 #include "client/cli/workload/consumer_workload.h"
 #include "tests/cluster/support/harness.h"
@@ -14,17 +14,17 @@
 
 enum { NODES = 3, PARTITIONS = 12, RATE = 2000, TIMEOUT_MS = 20000 };
 
-struct site {
+struct fixture {
     struct local_cluster cluster;
     struct flotilla_client *client;
     char bootstrap[256];
-    struct crew crew; /* of the test that runs */
-    bool has_crew;
+    struct crew crew; /* Consumer workload of the current test. */
+    bool has_workload;
 };
 
-static int open_site(void **state)
+static int set_up(void **state)
 {
-    struct site *s = calloc(1, sizeof(*s));
+    struct fixture *s = calloc(1, sizeof(*s));
     char error[512] = "";
     *state = s;
     if (s == NULL || !local_scratch(&s->cluster, NODES)) {
@@ -34,27 +34,28 @@ static int open_site(void **state)
     return flotilla_client_create(&s->client, s->bootstrap, NULL, error, sizeof(error));
 }
 
-static int close_site(void **state)
+static int tear_down(void **state)
 {
-    struct site *s = *state;
+    struct fixture *s = *state;
     flotilla_client_destroy(s->client);
     local_destroy(&s->cluster);
     free(s);
     return 0;
 }
 
-/* Also after a test that failed: its members must not disturb the next one. */
-static int end_crew(void **state)
+/* Stops the consumer workload. This also runs after a failure, so leftover members cannot disturb the next
+ * test. */
+static int stop_workload(void **state)
 {
-    struct site *s = *state;
-    if (s->has_crew) {
+    struct fixture *s = *state;
+    if (s->has_workload) {
         crew_close(&s->crew);
     }
-    s->has_crew = false;
+    s->has_workload = false;
     return 0;
 }
 
-static struct crew *start_crew(struct site *s, const char *topic, const char *const *options)
+static struct crew *start_workload(struct fixture *s, const char *topic, const char *const *options)
 {
     char error[512] = "";
     if (flotilla_topic_create(s->client, topic, PARTITIONS, 3, NULL, 0, TIMEOUT_MS, error, sizeof(error)) !=
@@ -67,7 +68,7 @@ static struct crew *start_crew(struct site *s, const char *topic, const char *co
                             .partitions = PARTITIONS,
                             .rate = RATE,
                             .options = options};
-    s->has_crew = true;
+    s->has_workload = true;
     assert_true(crew_start(&s->crew));
     return &s->crew;
 }
@@ -97,7 +98,7 @@ static bool has_processed(void *data)
 static void finish(struct crew *c)
 {
     uint64_t lost = crew_finish(c, TIMEOUT_MS);
-    print_message("acknowledged %llu, processed %llu, twice %llu, never %llu\n",
+    print_message("acknowledged %llu, processed %llu, duplicated %llu, lost %llu\n",
                   (unsigned long long)c->acknowledged, (unsigned long long)c->processed,
                   (unsigned long long)c->duplicates, (unsigned long long)lost);
     assert_string_equal(c->error, "");
@@ -105,9 +106,9 @@ static void finish(struct crew *c)
     assert_int_equal(lost, 0);
 }
 
-static void in_order_exactly_once(void **state)
+static void test_clean_joins_and_leaves_process_exactly_once(void **state)
 {
-    struct crew *c = start_crew(*state, "in-order", NULL);
+    struct crew *c = start_workload(*state, "in-order", NULL);
     static const unsigned sizes[] = {1, 3, 6, 14, 4, 2};
     int members[16];
     unsigned size = 0;
@@ -118,16 +119,16 @@ static void in_order_exactly_once(void **state)
         while (size > sizes[i]) {
             assert_true(crew_leave(c, members[--size]));
         }
-        wait_stable(c); /* with 14 members, two stand by */
+        wait_stable(c); /* With 14 members and 12 partitions, two members are idle. */
     }
     wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
     finish(c);
     assert_int_equal(c->duplicates, 0);
 }
 
-static void a_killed_member_is_replaced(void **state)
+static void test_killed_member_is_replaced(void **state)
 {
-    struct crew *c = start_crew(*state, "killed", NULL);
+    struct crew *c = start_workload(*state, "killed", NULL);
     join(c, false);
     join(c, false);
     int victim = join(c, true);
@@ -142,11 +143,11 @@ static void a_killed_member_is_replaced(void **state)
     finish(c);
 }
 
-/* What it commits when it wakes up is refused; it comes back as a new member. */
-static void a_frozen_member_is_replaced_and_comes_back(void **state)
+/* When the frozen member resumes, its commits are rejected and it rejoins as a new member. */
+static void test_frozen_member_is_replaced_and_rejoins(void **state)
 {
     static const char *const options[] = {"session.timeout.ms", "1500", NULL};
-    struct crew *c = start_crew(*state, "frozen", options);
+    struct crew *c = start_workload(*state, "frozen", options);
     join(c, false);
     int victim = join(c, true);
     wait_stable(c);
@@ -161,7 +162,7 @@ static void a_frozen_member_is_replaced_and_comes_back(void **state)
     finish(c);
 }
 
-static unsigned coordinator(struct site *s, const char *group)
+static unsigned coordinator(struct fixture *s, const char *group)
 {
     const struct flotilla_topic_info *info = NULL;
     assert_int_equal(flotilla_topic_describe(s->client, "__consumer_offsets", TIMEOUT_MS, &info, NULL, 0), 0);
@@ -171,10 +172,10 @@ static unsigned coordinator(struct site *s, const char *group)
     return node;
 }
 
-static void nobody_notices_a_dead_coordinator(void **state)
+static void test_coordinator_kill_causes_no_rebalance(void **state)
 {
-    struct site *s = *state;
-    struct crew *c = start_crew(s, "coordinator", NULL);
+    struct fixture *s = *state;
+    struct crew *c = start_workload(s, "coordinator", NULL);
     for (int i = 0; i < 3; i++) {
         join(c, false);
     }
@@ -194,23 +195,23 @@ static void nobody_notices_a_dead_coordinator(void **state)
     assert_int_equal(c->duplicates, 0);
 }
 
-/* ---- members one by one ---- */
+/* ---- tests with individual consumers ---- */
 
 struct reader {
     struct flotilla_consumer *consumer;
-    unsigned events[3]; /* by enum flotilla_rebalance */
+    unsigned events[3]; /* Event counts, indexed by enum flotilla_rebalance. */
     long records;
 };
 
-static void note(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
-                 const struct flotilla_partition *const *partitions, size_t count)
+static void count_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
+                            const struct flotilla_partition *const *partitions, size_t count)
 {
     struct reader *r = data;
     (void)consumer, (void)partitions, (void)count;
     r->events[event]++;
 }
 
-static void open_reader(struct reader *r, struct site *s, const char *topic, const char *pattern,
+static void open_reader(struct reader *r, struct fixture *s, const char *topic, const char *pattern,
                         const char *const *options)
 {
     struct flotilla_options *o = flotilla_options_create();
@@ -220,13 +221,13 @@ static void open_reader(struct reader *r, struct site *s, const char *topic, con
         assert_int_equal(flotilla_options_set(o, options[0], options[1], error, sizeof(error)), 0);
     }
     assert_int_equal(flotilla_consumer_create(&r->consumer, s->client, o, error, sizeof(error)), 0);
-    assert_int_equal(
-        flotilla_consumer_join(r->consumer, &topic, topic != NULL, pattern, note, r, error, sizeof(error)),
-        0);
+    assert_int_equal(flotilla_consumer_join(r->consumer, &topic, topic != NULL, pattern, count_rebalance, r,
+                                            error, sizeof(error)),
+                     0);
     flotilla_options_destroy(o);
 }
 
-static void read_on(struct reader *r)
+static void drain_reader(struct reader *r)
 {
     struct flotilla_batch *batch;
     while ((batch = flotilla_consumer_poll(r->consumer, 0)) != NULL) {
@@ -238,20 +239,20 @@ static void read_on(struct reader *r)
     }
 }
 
-struct share {
+struct expected_assignment {
     struct reader *readers;
     size_t count;
-    size_t partitions; /* of all together */
+    size_t partitions; /* Expected total number of partitions assigned to the readers. */
 };
 
-static bool has_share(void *data)
+static bool is_assigned(void *data)
 {
-    const struct share *s = data;
+    const struct expected_assignment *s = data;
     size_t owned = 0;
     bool stable = true;
     for (size_t i = 0; i < s->count; i++) {
         const struct flotilla_membership *m = NULL;
-        read_on(&s->readers[i]);
+        drain_reader(&s->readers[i]);
         assert_int_equal(flotilla_consumer_membership(s->readers[i].consumer, &m), 0);
         owned += m->partition_count;
         stable &= m->is_stable != 0;
@@ -260,13 +261,13 @@ static bool has_share(void *data)
     return stable && owned == s->partitions;
 }
 
-static void await_share(struct reader *readers, size_t count, size_t partitions)
+static void wait_assigned(struct reader *readers, size_t count, size_t partitions)
 {
-    struct share s = {readers, count, partitions};
-    wait_until(has_share, &s, TIMEOUT_MS, "every partition has a reader");
+    struct expected_assignment s = {readers, count, partitions};
+    wait_until(is_assigned, &s, TIMEOUT_MS, "every partition has a reader");
 }
 
-static void make_topic(struct site *s, const char *topic, uint32_t partitions)
+static void make_topic(struct fixture *s, const char *topic, uint32_t partitions)
 {
     char error[512] = "";
     if (flotilla_topic_create(s->client, topic, partitions, 3, NULL, 0, TIMEOUT_MS, error, sizeof(error)) !=
@@ -275,51 +276,51 @@ static void make_topic(struct site *s, const char *topic, uint32_t partitions)
     }
 }
 
-static void a_restarted_static_member_gets_its_place_back(void **state)
+static void test_restarted_static_member_keeps_assignment(void **state)
 {
     static const char *const options[][5] = {{"group", "static", "group.instance.id", "a", NULL},
                                              {"group", "static", "group.instance.id", "b", NULL}};
-    struct site *s = *state;
+    struct fixture *s = *state;
     struct reader readers[2];
     make_topic(s, "static", 4);
     open_reader(&readers[0], s, "static", NULL, options[0]);
     open_reader(&readers[1], s, "static", NULL, options[1]);
-    await_share(readers, 2, 4);
+    wait_assigned(readers, 2, 4);
     unsigned before = readers[0].events[FLOTILLA_ASSIGNED] + readers[0].events[FLOTILLA_REVOKED];
     flotilla_consumer_destroy(readers[1].consumer);
     open_reader(&readers[1], s, "static", NULL, options[1]);
-    await_share(readers, 2, 4);
+    wait_assigned(readers, 2, 4);
     assert_int_equal(readers[0].events[FLOTILLA_ASSIGNED] + readers[0].events[FLOTILLA_REVOKED], before);
     assert_int_equal(flotilla_consumer_leave(readers[1].consumer, TIMEOUT_MS, NULL, 0), 0);
-    await_share(readers, 1, 4);
+    wait_assigned(readers, 1, 4);
     flotilla_consumer_destroy(readers[1].consumer);
     flotilla_consumer_destroy(readers[0].consumer);
 }
 
-static void new_topics_and_partitions_are_picked_up(void **state)
+static void test_pattern_subscription_gets_new_partitions(void **state)
 {
     static const char *const options[] = {"group", "pattern", NULL};
-    struct site *s = *state;
+    struct fixture *s = *state;
     struct reader readers[2];
     make_topic(s, "pick.one", 2);
     open_reader(&readers[0], s, NULL, "pick.*", options);
     open_reader(&readers[1], s, NULL, "pick.*", options);
-    await_share(readers, 2, 2);
+    wait_assigned(readers, 2, 2);
     make_topic(s, "pick.two", 3);
-    await_share(readers, 2, 5);
+    wait_assigned(readers, 2, 5);
     assert_int_equal(flotilla_topic_alter(s->client, "pick.one", 4, NULL, 0, NULL, 0, TIMEOUT_MS, NULL, 0),
                      0);
-    await_share(readers, 2, 7);
+    wait_assigned(readers, 2, 7);
     flotilla_consumer_destroy(readers[1].consumer);
-    await_share(readers, 1, 7);
+    wait_assigned(readers, 1, 7);
     flotilla_consumer_destroy(readers[0].consumer);
 }
 
-/* With at-most-once what was returned is committed, whether it is finished or not. */
-static void at_most_once_commits_first(void **state)
+/* In at-most-once mode, a batch is committed before the poll returns it. */
+static void test_at_most_once_commits_before_delivery(void **state)
 {
     static const char *const options[] = {"group", "most", "processing", "at-most-once", NULL};
-    struct site *s = *state;
+    struct fixture *s = *state;
     struct reader r;
     struct flotilla_producer *producer;
     make_topic(s, "most", 1);
@@ -345,13 +346,13 @@ static void at_most_once_commits_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(in_order_exactly_once, end_crew),
-        cmocka_unit_test_teardown(a_killed_member_is_replaced, end_crew),
-        cmocka_unit_test_teardown(a_frozen_member_is_replaced_and_comes_back, end_crew),
-        cmocka_unit_test(a_restarted_static_member_gets_its_place_back),
-        cmocka_unit_test(new_topics_and_partitions_are_picked_up),
-        cmocka_unit_test(at_most_once_commits_first),
-        cmocka_unit_test_teardown(nobody_notices_a_dead_coordinator, end_crew),
+        cmocka_unit_test_teardown(test_clean_joins_and_leaves_process_exactly_once, stop_workload),
+        cmocka_unit_test_teardown(test_killed_member_is_replaced, stop_workload),
+        cmocka_unit_test_teardown(test_frozen_member_is_replaced_and_rejoins, stop_workload),
+        cmocka_unit_test(test_restarted_static_member_keeps_assignment),
+        cmocka_unit_test(test_pattern_subscription_gets_new_partitions),
+        cmocka_unit_test(test_at_most_once_commits_before_delivery),
+        cmocka_unit_test_teardown(test_coordinator_kill_causes_no_rebalance, stop_workload),
     };
-    return cmocka_run_group_tests(tests, open_site, close_site);
+    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -95,7 +95,7 @@ class Node:
     def __init__(self, node_id, ports):
         self.id = node_id
         self.peer = f"{node_id}@{INSIDE_HOST}:{next(ports)}"
-        self.addresses = {}  # advertised, by (listener name, protocol)
+        self.addresses = {}  # Advertised addresses, by (listener name, protocol).
         self.listeners = []
         for protocol in ("native", "kafka", "http"):
             inside, forwarder = f"{INSIDE_HOST}:{next(ports)}", Forwarder(next(ports))
@@ -168,7 +168,7 @@ def produce(network, tool, phase):
 
 
 def consume(network, tool, phase):
-    """Reads as the member of a new group, so that the coordinator's address is used too."""
+    """Reads as a member of a new group, so the coordinator's address is also used."""
     group, count = f"{phase}-{network}-{tool.__name__}", str(len(produced))
     arguments = ("-X", "auto.offset.reset=earliest") if tool is kcat else ("consume",)
     take_forwarded()

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Partitions on a real network: three nodes and two clients, each in a network namespace of its own, on one bridge. Everything
-# lives in namespaces (network, mounts, processes) that vanish with this script. Skipped (77) where those are not permitted.
+# Tests network partitions with three nodes and two clients, each in a separate network namespace on one bridge.
+# The network, mount and PID namespaces disappear when the script exits. Skipped (77) where namespaces are not
+# permitted.
 #
-# Packets are lost silently and one way at a time: the sender is given a neighbour entry that leads nowhere.
+# To drop packets silently in one direction, the sender gets a neighbor entry with a nonexistent MAC address.
 set -euo pipefail
 
 if [ "${INSIDE:-}" != yes ]; then
@@ -48,9 +49,9 @@ plug() {
 }
 for host in 1 2 3 8 9; do plug $host; done
 
-lose() { within "$1" ip neigh replace "$(address "$2")" lladdr 02:00:00:00:00:99 dev eth0 nud permanent; } # FROM TO
+drop_packets() { within "$1" ip neigh replace "$(address "$2")" lladdr 02:00:00:00:00:99 dev eth0 nud permanent; } # FROM TO
 heal() { within "$1" ip neigh del "$(address "$2")" dev eth0; }
-each_peer() { # ACTION NODE: in both directions
+each_peer() { # ACTION NODE: applies ACTION to both directions of the node's peer links
     local peer
     for peer in 1 2 3; do
         [ $peer = "$2" ] || { $1 "$2" $peer && $1 $peer "$2"; }
@@ -62,19 +63,19 @@ for node in 1 2 3; do
     within $node flotillad --node-id=$node --peers=$peers --data-dir="$directory/node-$node" >node-$node.log 2>&1 &
 done
 
-# The client of most questions asks a node that is not the cut-off one.
-ask=1
-client() { FLOTILLA_BOOTSTRAP=$(address "$ask"):9192 within 9 flotilla "$@"; }
+# The node that the test's client connects to. It is never the isolated node.
+contact=1
+client() { FLOTILLA_BOOTSTRAP=$(address "$contact"):9192 within 9 flotilla "$@"; }
 column() { client topic describe orders --timeout 5s 2>/dev/null | awk -v column="$1" '$1 == "0" { print $column }'; }
 leader() { column 2; }
 high_watermark() { column 7; }
 
-# wait_for SECONDS WHAT COMMAND...
+# wait_for SECONDS DESCRIPTION COMMAND...
 wait_for() {
     local until=$((SECONDS + $1)) what=$2
     shift 2
     until "$@"; do
-        [ $SECONDS -lt $until ] || fail "not in time: $what"
+        [ $SECONDS -lt $until ] || fail "timed out waiting for: $what"
         sleep 0.05
     done
 }
@@ -82,19 +83,19 @@ all_up() { grep -q '"leaderless":0' <(client cluster status --timeout 5s --json 
 in_sync() { [ "$(client topic describe orders 2>/dev/null | awk '$1 ~ /^[0-9]+$/ { print split($5, ids, ",") }' | sort -u)" = 3 ]; }
 leads() { local now; now=$(leader) && [[ $now =~ ^[1-3]$ ]]; }
 other_leads() { leads && [ "$(leader)" != "$1" ]; }
-moves_on() { local now; now=$(high_watermark) && [[ $now =~ ^[0-9]+$ ]] && [ "$now" -gt "$1" ]; }
-grows() { # SECONDS WHAT: records of partition 0 are committed
+advanced_past() { local now; now=$(high_watermark) && [[ $now =~ ^[0-9]+$ ]] && [ "$now" -gt "$1" ]; }
+grows() { # SECONDS DESCRIPTION: waits until partition 0 commits 200 more records
     local since
-    wait_for "$1" "$2 (no high watermark)" moves_on -1
+    wait_for "$1" "$2 (no high watermark)" advanced_past -1
     since=$(high_watermark)
-    wait_for "$1" "$2" moves_on "$((${since:-0} + 200))"
+    wait_for "$1" "$2" advanced_past "$((${since:-0} + 200))"
 }
-say() { printf '%3d s  %s\n' $SECONDS "$*"; }
+report() { printf '%3d s  %s\n' $SECONDS "$*"; }
 
 wait_for 30 'three nodes' all_up
 client topic create orders --partitions 3 --replicas 3 >/dev/null
 
-# Numbered lines until told to stop, and a list of them.
+# Produce numbered lines until the file `stop` appears, and keep a copy in `sent`.
 for ((i = 0; ; i++)); do
     [ -e stop ] && break
     seq $((i * 200)) $((i * 200 + 199))
@@ -109,44 +110,44 @@ settle() {
     wait_for 30 'partition 0 has a leader' leads
 }
 
-say 'a leader is cut off from both others, not from clients'
+report 'a leader is cut off from both others, not from clients'
 settle
 old=$(leader)
-ask=$((old % 3 + 1))
-each_peer lose "$old"
+contact=$((old % 3 + 1))
+each_peer drop_packets "$old"
 wait_for 20 'the majority elects another leader' other_leads "$old"
-grows 20 'the majority goes on'
-# A client that reaches the minority only gets nothing acknowledged, whatever it tries.
-for peer in 1 2 3; do [ $peer = "$old" ] || { lose 8 $peer; lose $peer 8; }; done
+grows 20 'the majority makes progress'
+# A client that reaches only the isolated node must get no acknowledgement on any partition.
+for peer in 1 2 3; do [ $peer = "$old" ] || { drop_packets 8 $peer; drop_packets $peer 8; }; done
 for partition in 0 1 2; do
     out=$(FLOTILLA_BOOTSTRAP=$(address "$old"):9192 within 8 flotilla produce orders --partition $partition --json \
-        --delivery-timeout 2s <<<"minority" 2>/dev/null) && fail "a minority took a record: $out"
+        --delivery-timeout 2s <<<"minority" 2>/dev/null) && fail "a minority accepted a record: $out"
     [ -z "$out" ] || grep -q '"acknowledged":0' <<<"$out" || fail "a minority acknowledged: $out"
 done
 for peer in 1 2 3; do [ $peer = "$old" ] || { heal 8 $peer; heal $peer 8; }; done
 each_peer heal "$old"
 settle
 
-say 'what a leader sends is lost, what the others send arrives'
+report 'packets from the leader to its followers are dropped'
 old=$(leader)
-ask=$((old % 3 + 1))
-for peer in 1 2 3; do [ $peer = "$old" ] || lose "$old" $peer; done
+contact=$((old % 3 + 1))
+for peer in 1 2 3; do [ $peer = "$old" ] || drop_packets "$old" $peer; done
 wait_for 20 'another leader after a one-way cut' other_leads "$old"
-grows 20 'progress with a leader that nobody hears'
+grows 20 'progress with a leader that cannot send'
 for peer in 1 2 3; do [ $peer = "$old" ] || heal "$old" $peer; done
 settle
 
-say 'what the others send to a leader is lost'
+report 'packets from the followers to the leader are dropped'
 old=$(leader)
-ask=$((old % 3 + 1))
-for peer in 1 2 3; do [ $peer = "$old" ] || lose $peer "$old"; done
-grows 30 'progress with a leader that hears nobody'
+contact=$((old % 3 + 1))
+for peer in 1 2 3; do [ $peer = "$old" ] || drop_packets $peer "$old"; done
+grows 30 'progress with a leader that cannot receive'
 for peer in 1 2 3; do [ $peer = "$old" ] || heal $peer "$old"; done
 settle
 
-say 'a cable is pulled'
+report 'a cable is pulled'
 old=$(leader)
-ask=$((old % 3 + 1))
+contact=$((old % 3 + 1))
 ip link set "v$old" down
 wait_for 20 'another leader without the unplugged one' other_leads "$old"
 grows 20 'progress with a node unplugged'
@@ -156,10 +157,10 @@ settle
 touch stop
 wait $producer || fail "not everything was acknowledged: $(cat produce.err)"
 FLOTILLA_BOOTSTRAP=$(address 1):9192 within 9 flotilla consume orders --from beginning --exit-at-end --format '%p %s\n' >read
-# The minority's attempts may have been kept, for their outcome was never told; they are no part of the numbered ones.
+# Ignore the records sent to the isolated node. Their outcome was unknown, so they may have been stored.
 grep -v minority read >numbered || true
 lost=$(comm -23 <(sort sent) <(cut -d' ' -f2 numbered | sort) | wc -l)
 twice=$(cut -d' ' -f2 numbered | sort | uniq -d | wc -l)
 disorder=$(awk '$1 in last && $2 <= last[$1] { n++ } { last[$1] = $2 } END { print n + 0 }' numbered)
-say "$(wc -l <sent) acknowledged, $lost lost, $twice duplicated, $disorder out of order"
-[ "$lost$twice$disorder" = 000 ] || fail 'a promise was broken'
+report "$(wc -l <sent) acknowledged, $lost lost, $twice duplicated, $disorder out of order"
+[ "$lost$twice$disorder" = 000 ] || fail 'a guarantee was violated'

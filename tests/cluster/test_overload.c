@@ -1,5 +1,5 @@
-/* What strangers and greedy clients do to a node: its memory stays bounded, and its other clients hardly
- * notice. Figures are printed; the bounds are generous, since the machine may be busy with other things. */
+/* Tests a node under hostile and greedy clients. Its memory must stay limited and a well-behaved client must
+ * see little extra latency. The limits are generous because the machine may be busy. */
 #include "tests/cluster/support/crowd.h"
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/raw.h"
@@ -23,44 +23,44 @@
 
 #include <cmocka.h>
 
-#ifdef __SANITIZE_ADDRESS__ /* its shadow, red zones and quarantine are not the node's */
-enum { SANITIZERS_SHARE = 8 };
+#ifdef __SANITIZE_ADDRESS__ /* Shadow memory, red zones and the quarantine inflate the RSS. */
+enum { SANITIZER_RSS_FACTOR = 8 };
 #else
-enum { SANITIZERS_SHARE = 1 };
+enum { SANITIZER_RSS_FACTOR = 1 };
 #endif
 enum { MIB = 1024 * 1024, CLIENTS_BYTES = 128 * MIB, SAMPLES = 1000 };
 
-/* Elections are not what this is about: a busy machine must not cause any. */
+/* The long election timeout prevents elections on a busy machine. */
 static const char *const node_options[] = {"--clients-bytes=128MiB", "--connection-bytes=8MiB",
                                            "--election-timeout=10s"};
 
-/* A cluster with a topic of one partition, and its leader under attack. */
-struct siege {
+/* A cluster with a single-partition topic whose leader is the target of the overload. */
+struct fixture {
     struct local_cluster cluster;
     struct flotilla_client *client;
     char bootstrap[256];
-    struct innocent innocent;
+    struct latency_probe latency_probe;
     unsigned leader;
     pid_t pid;
     uint64_t rss;
-    double p99_ms; /* before */
+    double p99_ms; /* Baseline latency, measured before the overload. */
 };
 
-static struct siege *current;
+static struct fixture *current;
 
-static void find_leader(struct siege *s)
+static void find_leader(struct fixture *s)
 {
     const struct flotilla_topic_info *info = NULL;
     assert_int_equal(flotilla_topic_describe(s->client, "siege", 10000, &info, NULL, 0), 0);
     s->leader = info->partitions[0]->leader_id;
-    memcpy(s->innocent.topic_id, info->id, 16);
+    memcpy(s->latency_probe.topic_id, info->id, 16);
     flotilla_result_free(info);
     assert_int_not_equal(s->leader, 0);
-    s->innocent.port = s->cluster.nodes[s->leader - 1].client_port;
+    s->latency_probe.port = s->cluster.nodes[s->leader - 1].client_port;
     assert_int_equal(local_node_state(&s->cluster, s->leader, &s->pid), LOCAL_RUNNING);
 }
 
-static void start_cluster(struct siege *s)
+static void start_cluster(struct fixture *s)
 {
     char directory[] = "/tmp/flotilla-XXXXXX";
     struct cli_list options = {(const char **)(uintptr_t)node_options, 3};
@@ -80,13 +80,13 @@ static int begin(void **state)
     getrlimit(RLIMIT_NOFILE, &files);
     files.rlim_cur = files.rlim_max;
     setrlimit(RLIMIT_NOFILE, &files);
-    struct siege *s = current = calloc(1, sizeof(*s));
+    struct fixture *s = current = calloc(1, sizeof(*s));
     start_cluster(s);
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
     assert_int_equal(flotilla_client_create(&s->client, s->bootstrap, NULL, NULL, 0), 0);
     assert_int_equal(flotilla_topic_create(s->client, "siege", 1, 3, NULL, 0, 20000, NULL, 0), 0);
     find_leader(s);
-    innocent_measure(&s->innocent, 100); /* warms up */
+    latency_probe_measure(&s->latency_probe, 100); /* Warm up the node. */
     return 0;
 }
 
@@ -99,85 +99,87 @@ static int end(void **state)
     return ok ? 0 : -1;
 }
 
-static void before(struct siege *s)
+static void measure_baseline(struct fixture *s)
 {
     find_leader(s);
-    innocent_measure(&s->innocent, SAMPLES);
-    assert_int_equal(s->innocent.failed, 0);
-    s->p99_ms = s->innocent.p99_ms;
+    latency_probe_measure(&s->latency_probe, SAMPLES);
+    assert_int_equal(s->latency_probe.failed, 0);
+    s->p99_ms = s->latency_probe.p99_ms;
     s->rss = process_rss(s->pid);
 }
 
-static uint64_t grown(const struct siege *s)
+static uint64_t rss_growth(const struct fixture *s)
 {
     uint64_t now = process_rss(s->pid);
     return now > s->rss ? now - s->rss : 0;
 }
 
-/* While it lasts: latency, memory, and that the node lives. */
-static void during(struct siege *s, const char *what, uint64_t rss_limit)
+/* Checks, during the overload, that latency and memory growth are within their limits and that the node is
+ * running. */
+static void check_under_load(struct fixture *s, const char *what, uint64_t rss_limit)
 {
-    innocent_measure(&s->innocent, SAMPLES);
-    uint64_t more = grown(s) / SANITIZERS_SHARE;
-    print_message(
-        "%s: p99 %.2f ms before, %.2f ms during (p50 %.2f, most %.2f); RSS %.1f MiB, grown by %.1f, "
-        "limit %.1f\n",
-        what, s->p99_ms, s->innocent.p99_ms, s->innocent.p50_ms, s->innocent.most_ms,
-        (double)process_rss(s->pid) / MIB, (double)more / MIB, (double)rss_limit / MIB);
-    assert_int_equal(s->innocent.failed, 0);
-    assert_true(s->innocent.p99_ms <= 10 * s->p99_ms + 250);
+    latency_probe_measure(&s->latency_probe, SAMPLES);
+    uint64_t more = rss_growth(s) / SANITIZER_RSS_FACTOR;
+    print_message("%s: p99 %.2f ms before, %.2f ms during (p50 %.2f, max %.2f); RSS %.1f MiB, grown by %.1f, "
+                  "limit %.1f\n",
+                  what, s->p99_ms, s->latency_probe.p99_ms, s->latency_probe.p50_ms, s->latency_probe.max_ms,
+                  (double)process_rss(s->pid) / MIB, (double)more / MIB, (double)rss_limit / MIB);
+    assert_int_equal(s->latency_probe.failed, 0);
+    assert_true(s->latency_probe.p99_ms <= 10 * s->p99_ms + 250);
     assert_true(more <= rss_limit);
     assert_int_equal(local_node_state(&s->cluster, s->leader, NULL), LOCAL_RUNNING);
 }
 
 /* ---- connections ---- */
 
-static size_t affordable(size_t wanted)
+static size_t cap_connections(size_t wanted)
 {
     struct rlimit files;
     getrlimit(RLIMIT_NOFILE, &files);
-    size_t at_least = files.rlim_cur < 8192 ? files.rlim_cur * 2 / 5 : files.rlim_cur / 2; /* file_budget.c */
-    size_t node_takes = at_least < 10000 ? at_least : 10000; /* max-connections */
+    /* This mirrors the calculation in file_budget.c. */
+    size_t at_least = files.rlim_cur < 8192 ? files.rlim_cur * 2 / 5 : files.rlim_cur / 2;
+    /* 10000 is the default of max-connections. */
+    size_t node_takes = at_least < 10000 ? at_least : 10000;
     return wanted < node_takes - 100 ? wanted : node_takes - 100;
 }
 
-static void idle_connections(void **state)
+static void test_idle_connections_use_little_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
-    before(s);
-    crowd_open(&crowd, s->innocent.port, affordable(10000));
-    print_message("%zu connections say HELLO and nothing more\n", crowd.count);
-    assert_true(crowd.count >= affordable(10000));
+    measure_baseline(s);
+    crowd_open(&crowd, s->latency_probe.port, cap_connections(10000));
+    print_message("%zu connections are idle after HELLO\n", crowd.count);
+    assert_true(crowd.count >= cap_connections(10000));
     assert_true(crowd_hello(&crowd));
-    during(s, "idle connections", crowd.count * 6144 + 8 * MIB);
-    assert_int_equal(crowd_left(&crowd), crowd.count);
+    check_under_load(s, "idle connections", crowd.count * 6144 + 8 * MIB);
+    assert_int_equal(crowd_count_open(&crowd), crowd.count);
     crowd_close(&crowd);
 }
 
-static bool nobody_is_left(void *data)
+static bool all_closed(void *data)
 {
-    return crowd_left(data) == 0;
+    return crowd_count_open(data) == 0;
 }
 
-/* At both ports; who says no HELLO is sent away. */
-static void silent_strangers(void **state)
+/* The client port and the peer port must close connections that never send HELLO. */
+static void test_connections_without_hello_are_closed(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd clients, peers;
-    before(s);
-    crowd_open(&clients, s->innocent.port, affordable(2000));
-    crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, affordable(2000));
-    during(s, "silent strangers", 32 * MIB);
-    wait_until(nobody_is_left, &peers, 20000, "silent connections at the peer port are closed");
-    wait_until(nobody_is_left, &clients, 20000, "silent connections at the client port are closed");
+    measure_baseline(s);
+    crowd_open(&clients, s->latency_probe.port, cap_connections(2000));
+    crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, cap_connections(2000));
+    check_under_load(s, "connections without HELLO", 32 * MIB);
+    wait_until(all_closed, &peers, 20000, "silent connections at the peer port are closed");
+    wait_until(all_closed, &clients, 20000, "silent connections at the client port are closed");
     crowd_close(&clients);
     crowd_close(&peers);
 }
 
-static double connections(const struct siege *s)
+static double connections(const struct fixture *s)
 {
     double count = scrape_metric(&s->cluster.nodes[s->leader - 1], "flotilla_connections");
     assert_true(count >= 0);
@@ -186,44 +188,44 @@ static double connections(const struct siege *s)
 
 static bool only_these_are_connected(void *data)
 {
-    enum { OUR_OWN = 2 };
+    enum { TEST_CONNECTIONS = 2 };
     const struct crowd *crowd = data;
-    return connections(current) <= (double)(crowd->count + OUR_OWN);
+    return connections(current) <= (double)(crowd->count + TEST_CONNECTIONS);
 }
 
-/* Hosts vanish, some in the middle of a frame. A node finds out by asking, after a minute of silence; who is
- * as silent, but there, stays. */
-static void half_open(void **state)
+/* Hosts disappear, some in the middle of a frame. The node must detect this with keepalive probes after a
+ * minute of silence, and must keep idle connections whose hosts are alive. */
+static void test_half_open_connections_are_closed(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd living, idle, sending;
     unsigned char beginning[FRAME_HEAD_SIZE + 1000] = {0};
-    size_t each = affordable(10000) / 2 - 10;
-    /* All frames together must fit into clients-bytes, or the node closes their connections for that reason.
-     */
+    size_t each = cap_connections(10000) / 2 - 10;
+    /* All frames together must fit into clients-bytes, or the node would close the connections for exceeding
+     * that limit. */
     frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, 2 * sizeof(beginning));
-    before(s);
-    crowd_open(&living, s->innocent.port, 20);
+    measure_baseline(s);
+    crowd_open(&living, s->latency_probe.port, 20);
     assert_true(crowd_hello(&living));
-    crowd_open(&idle, s->innocent.port, each);
+    crowd_open(&idle, s->latency_probe.port, each);
     assert_true(crowd_hello(&idle) && crowd_vanish(&idle));
-    crowd_open(&sending, s->innocent.port, each);
+    crowd_open(&sending, s->latency_probe.port, each);
     assert_true(crowd_hello(&sending));
     crowd_send(&sending, beginning, sizeof(beginning));
     assert_true(crowd_vanish(&sending));
     uint64_t vanished_ns = cli_now_ns();
     assert_true(connections(s) >= (double)(2 * each));
-    during(s, "half-open connections", 2 * each * 6144 + 8 * MIB);
+    check_under_load(s, "half-open connections", 2 * each * 6144 + 8 * MIB);
     wait_until(only_these_are_connected, &living, 120000, "the node has closed the half-open connections");
     print_message("%zu are closed after %.0f s\n", 2 * each, (double)(cli_now_ns() - vanished_ns) / 1e9);
-    assert_int_equal(crowd_left(&living), living.count);
+    assert_int_equal(crowd_count_open(&living), living.count);
     crowd_close(&living);
     crowd_close(&idle);
     crowd_close(&sending);
 }
 
-static void *trickle(void *data)
+static void *send_slowly(void *data)
 {
     struct crowd *c = data;
     unsigned char head[FRAME_HEAD_SIZE];
@@ -234,20 +236,20 @@ static void *trickle(void *data)
     return NULL;
 }
 
-/* Every read of theirs is time that the others wait. */
-static void one_byte_at_a_time(void **state)
+/* The node must rate-limit its reads from slow senders, because each read delays the other clients. */
+static void test_slow_senders_are_rate_limited(void **state)
 {
     enum { SENDERS = 500, READS_AT_FIRST = 20, READS_PER_SAMPLE = 20, READS_PER_MS = 10 };
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     pthread_t thread;
-    before(s);
-    crowd_open(&crowd, s->innocent.port, SENDERS);
+    measure_baseline(s);
+    crowd_open(&crowd, s->latency_probe.port, SENDERS);
     assert_true(crowd_hello(&crowd));
     uint64_t began_ns = cli_now_ns(), reads_before = process_reads(s->pid);
-    assert_int_equal(pthread_create(&thread, NULL, trickle, &crowd), 0);
-    during(s, "one byte at a time", 16 * MIB);
+    assert_int_equal(pthread_create(&thread, NULL, send_slowly, &crowd), 0);
+    check_under_load(s, "one byte at a time", 16 * MIB);
     uint64_t reads = process_reads(s->pid) - reads_before, ms = (cli_now_ns() - began_ns) / 1000000;
     crowd.port = 0;
     pthread_join(thread, NULL);
@@ -256,61 +258,63 @@ static void one_byte_at_a_time(void **state)
     assert_in_range(reads, 0, SENDERS * READS_AT_FIRST + SAMPLES * READS_PER_SAMPLE + ms * READS_PER_MS);
 }
 
-/* ---- lengths ---- */
+/* ---- oversized and incomplete frames ---- */
 
-static void huge_lengths(void **state)
+static void test_oversized_frames_close_connections(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd clients, peers;
     unsigned char head[FRAME_HEAD_SIZE] = {0};
     store_le32(head, 1u << 30);
     store_le32(head + 4, 10);
     store_le16(head + 8, FRAME_PRODUCE);
-    before(s);
-    crowd_open(&clients, s->innocent.port, 500);
+    measure_baseline(s);
+    crowd_open(&clients, s->latency_probe.port, 500);
     crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, 500);
     assert_true(crowd_hello(&clients));
     crowd_send(&clients, head, sizeof(head));
     crowd_send(&peers, head, sizeof(head));
-    during(s, "lengths of 1 GiB", 16 * MIB);
-    wait_until(nobody_is_left, &clients, 20000, "they are closed");
-    wait_until(nobody_is_left, &peers, 20000, "they are closed at the peer port");
+    check_under_load(s, "lengths of 1 GiB", 16 * MIB);
+    wait_until(all_closed, &clients, 20000, "the connections are closed");
+    wait_until(all_closed, &peers, 20000, "the connections are closed at the peer port");
     crowd_close(&clients);
     crowd_close(&peers);
 }
 
-/* As long as a frame may be, all but the end sent: together more than the node gives to all clients. */
-static void frames_without_end(void **state)
+/* Each connection sends part of a 60 MiB frame. Together the parts exceed the node's memory limit for
+ * clients. */
+static void test_incomplete_frames_use_limited_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd clients, peers;
     size_t size = 6 * MIB;
     unsigned char *frame = calloc(1, size);
     frame_head_encode(frame, FRAME_PRODUCE, 0, 1, 40, 60 * MIB);
-    before(s);
-    crowd_open(&clients, s->innocent.port, 100);
+    measure_baseline(s);
+    crowd_open(&clients, s->latency_probe.port, 100);
     crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, 60);
     assert_true(crowd_hello(&clients));
-    for (unsigned round = 0; round < 20; round++) { /* the socket buffers take a part at a time */
+    /* The socket buffers accept only part of the data in each round. */
+    for (unsigned round = 0; round < 20; round++) {
         crowd_send(&clients, frame, size / 4);
         crowd_send(&peers, frame, size / 4);
-        cli_sleep_ms(20); /* lets the node read; not waited for */
+        cli_sleep_ms(20); /* Give the node time to read. */
     }
-    /* Buffers that grew have left others behind, which the process keeps for some seconds (base/heap_trim.h).
-     */
-    during(s, "frames without end", 2 * CLIENTS_BYTES + 80 * MIB);
+    /* Growing buffers leave freed memory behind, which the process keeps for a few seconds
+     * (base/heap_trim.h). */
+    check_under_load(s, "incomplete frames", 2 * CLIENTS_BYTES + 80 * MIB);
     crowd_close(&clients);
     crowd_close(&peers);
     free(frame);
 }
 
-/* Each says that it is a node of this cluster, one that nobody knows, and begins a large frame. */
-static void invented_peers(void **state)
+/* Each connection claims to be an unknown node of this cluster and then begins a large frame. */
+static void test_unknown_peers_are_disconnected(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd peers;
     size_t size = 2 * MIB;
     unsigned char *frame = calloc(1, size);
@@ -319,22 +323,22 @@ static void invented_peers(void **state)
     hello.cluster_id = s->cluster.cluster_id;
     hello.to_node_id = s->leader;
     frame_head_encode(frame, FRAME_PEER_RAFT, 0, 1, 40, 60 * MIB);
-    before(s);
+    measure_baseline(s);
     crowd_open(&peers, s->cluster.nodes[s->leader - 1].peer_port, 60);
     for (size_t i = 0; i < peers.count; i++) {
         hello.node_id = 1000 + (uint32_t)i;
         assert_true(raw_request(peers.sockets[i], FRAME_PEER_HELLO, &hello.base, NULL, 0));
         (void)raw_send(peers.sockets[i], frame, size);
     }
-    during(s, "invented peers", 32 * MIB);
-    wait_until(nobody_is_left, &peers, 20000, "they are closed");
+    check_under_load(s, "unknown peers", 32 * MIB);
+    wait_until(all_closed, &peers, 20000, "the connections are closed");
     crowd_close(&peers);
     free(frame);
 }
 
 /* ---- readers ---- */
 
-static void ask_for_much(int fd, const uint8_t topic_id[16], uint64_t number)
+static void request_large_reads(int fd, const uint8_t topic_id[16], uint64_t number)
 {
     Flotilla__FetchRequest fetch = FLOTILLA__FETCH_REQUEST__INIT;
     Flotilla__SubscribeRequest subscribe = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
@@ -348,41 +352,41 @@ static void ask_for_much(int fd, const uint8_t topic_id[16], uint64_t number)
     }
 }
 
-/* 24 MiB, so that every reader could be owed more than its share. */
-static void fill_topic(struct siege *s)
+/* Writes 24 MiB, so each reader can request more than its share of memory. */
+static void fill_topic(struct fixture *s)
 {
     static char value[64 * 1024];
-    int fd = raw_connect(s->innocent.port);
+    int fd = raw_connect(s->latency_probe.port);
     assert_true(raw_hello(fd));
     for (size_t i = 0; i < sizeof(value) - 1; i++) {
         value[i] = (char)('a' + i % 26);
     }
     for (unsigned i = 0; i < 384; i++) {
-        assert_int_equal(raw_produce(fd, s->innocent.topic_id, 0, value, 30000), 0);
+        assert_int_equal(raw_produce(fd, s->latency_probe.topic_id, 0, value, 30000), 0);
     }
     close(fd);
 }
 
-/* They ask for the whole topic, 32 times, and read nothing. */
-static void slow_readers(void **state)
+/* The clients subscribe to the topic, send 32 fetch requests each, and never read a response. */
+static void test_slow_readers_use_limited_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     fill_topic(s);
-    before(s);
-    crowd_open(&crowd, s->innocent.port, 300);
+    measure_baseline(s);
+    crowd_open(&crowd, s->latency_probe.port, 300);
     assert_true(crowd_hello(&crowd));
     for (size_t i = 0; i < crowd.count; i++) {
-        ask_for_much(crowd.sockets[i], s->innocent.topic_id, i + 1);
+        request_large_reads(crowd.sockets[i], s->latency_probe.topic_id, i + 1);
     }
-    /* Their shares come on top, and what the allocator can't fill. */
-    during(s, "slow readers", (uint64_t)4 * CLIENTS_BYTES);
+    /* The limit allows for the per-connection shares and for heap fragmentation. */
+    check_under_load(s, "slow readers", (uint64_t)4 * CLIENTS_BYTES);
     crowd_close(&crowd);
 }
 
-/* Partition of the topic that this node leads. */
-static unsigned find_led(struct siege *s, const char *topic, uint8_t topic_id[16])
+/* Returns a partition of `topic` that the target node leads, and stores the topic ID. */
+static unsigned find_led_partition(struct fixture *s, const char *topic, uint8_t topic_id[16])
 {
     const struct flotilla_topic_info *info = NULL;
     unsigned index = 0;
@@ -395,34 +399,34 @@ static unsigned find_led(struct siege *s, const char *topic, uint8_t topic_id[16
     return index;
 }
 
-/* They ask for what comes next, a thousand times each. */
-static void patient_readers(void **state)
+/* Each client sends 1000 long-polling fetch requests at the end of the log. */
+static void test_many_waiting_fetches_use_limited_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     Flotilla__FetchRequest fetch = FLOTILLA__FETCH_REQUEST__INIT;
     int64_t end;
     assert_int_equal(flotilla_topic_create(s->client, "patience", 12, 3, NULL, 0, 20000, NULL, 0), 0);
-    before(s);
+    measure_baseline(s);
     uint8_t topic_id[16];
-    fetch.partition = find_led(s, "patience", topic_id);
+    fetch.partition = find_led_partition(s, "patience", topic_id);
     fetch.topic_id = (ProtobufCBinaryData){16, topic_id};
     fetch.max_bytes = fetch.min_bytes = 1;
     fetch.max_wait_ms = 60000;
-    crowd_open(&crowd, s->innocent.port, 100);
+    crowd_open(&crowd, s->latency_probe.port, 100);
     assert_true(crowd_hello(&crowd));
     assert_int_equal(raw_list_end(crowd.sockets[0], topic_id, fetch.partition, &end, 10000), 0);
     fetch.offset = end;
     for (size_t i = 0; i < crowd.count * 1000; i++)
         raw_request(crowd.sockets[i % crowd.count], FRAME_FETCH, &fetch.base, NULL, 0);
-    during(s, "patient readers", CLIENTS_BYTES + 16 * MIB);
+    check_under_load(s, "waiting fetches", CLIENTS_BYTES + 16 * MIB);
     crowd_close(&crowd);
 }
 
 /* ---- Kafka clients ---- */
 
-/* A whole frame. It waits for a minute and a half while there is nothing. */
+/* Encodes a complete Fetch frame that lists the partition `times` times and waits up to 90 s for data. */
 static void encode_kafka_fetch(struct bytes *out, const char *name, unsigned index, int32_t times,
                                int32_t max_bytes)
 {
@@ -451,7 +455,7 @@ static void encode_kafka_fetch(struct bytes *out, const char *name, unsigned ind
     free(partitions);
 }
 
-static size_t answered(const struct crowd *c)
+static size_t count_responses(const struct crowd *c)
 {
     size_t count = 0;
     char byte;
@@ -460,70 +464,72 @@ static size_t answered(const struct crowd *c)
     return count;
 }
 
-static bool all_answered(void *data)
+static bool all_have_response(void *data)
 {
     const struct crowd *crowd = data;
-    return answered(crowd) == crowd->count;
+    return count_responses(crowd) == crowd->count;
 }
 
-/* As many consumers as a fleet of services has, all of them waiting; then there is a record. */
-static void kafka_consumers(void **state)
+/* Thousands of consumers wait in a fetch. A single new record must complete all of their requests. */
+static void test_waiting_kafka_consumers_all_receive_record(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
     uint8_t topic_id[16];
     assert_int_equal(flotilla_topic_create(s->client, "quiet", 12, 3, NULL, 0, 20000, NULL, 0), 0);
-    before(s);
-    unsigned index = find_led(s, "quiet", topic_id);
+    measure_baseline(s);
+    unsigned index = find_led_partition(s, "quiet", topic_id);
     encode_kafka_fetch(&fetch, "quiet", index, 1, MIB);
-    crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, affordable(5000));
-    assert_int_equal(crowd.count, affordable(5000));
+    crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, cap_connections(5000));
+    assert_int_equal(crowd.count, cap_connections(5000));
     crowd_send(&crowd, fetch.data, fetch.size);
-    during(s, "Kafka consumers that wait", crowd.count * 12288 + 8 * MIB);
-    assert_int_equal(answered(&crowd), 0);
-    int fd = raw_connect(s->innocent.port);
+    check_under_load(s, "Kafka consumers that wait", crowd.count * 12288 + 8 * MIB);
+    assert_int_equal(count_responses(&crowd), 0);
+    int fd = raw_connect(s->latency_probe.port);
     assert_true(raw_hello(fd));
     assert_int_equal(raw_produce(fd, topic_id, index, "news", 30000), 0);
     close(fd);
-    wait_until(all_answered, &crowd, 30000, "every consumer has the record");
+    wait_until(all_have_response, &crowd, 30000, "every consumer has the record");
     crowd_close(&crowd);
     bytes_close(&fetch);
 }
 
-static void kafka_slow_readers(void **state)
+static void test_slow_kafka_readers_use_limited_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
     fill_topic(s);
-    before(s);
+    measure_baseline(s);
     encode_kafka_fetch(&fetch, "siege", 0, 1, 4 * MIB);
     crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 300);
     for (unsigned i = 0; i < 32; i++)
         crowd_send(&crowd, fetch.data, fetch.size);
-    during(s, "slow Kafka readers", (uint64_t)3 * CLIENTS_BYTES); /* as above */
+    /* The limit allows for the per-connection shares and for heap fragmentation. */
+    check_under_load(s, "slow Kafka readers", (uint64_t)3 * CLIENTS_BYTES);
     crowd_close(&crowd);
     bytes_close(&fetch);
 }
 
-/* Each names a partition tens of thousands of times, and waits. */
-static void kafka_long_lists(void **state)
+/* Each waiting Fetch request lists the same partition tens of thousands of times. */
+static void test_long_kafka_partition_lists_use_limited_memory(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
     uint8_t topic_id[16];
     assert_int_equal(flotilla_topic_create(s->client, "lists", 12, 3, NULL, 0, 20000, NULL, 0), 0);
-    before(s);
-    encode_kafka_fetch(&fetch, "lists", find_led(s, "lists", topic_id), KAFKA_REQUEST_MAX_COUNT - 1, MIB);
+    measure_baseline(s);
+    encode_kafka_fetch(&fetch, "lists", find_led_partition(s, "lists", topic_id), KAFKA_REQUEST_MAX_COUNT - 1,
+                       MIB);
     crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 30);
     for (size_t i = 0; i < crowd.count; i++)
         assert_true(raw_send(crowd.sockets[i], fetch.data, fetch.size));
-    during(s, "long lists of Kafka readers", (uint64_t)2 * CLIENTS_BYTES);
+    check_under_load(s, "long Kafka partition lists", (uint64_t)2 * CLIENTS_BYTES);
     crowd_close(&crowd);
     bytes_close(&fetch);
 }
@@ -534,7 +540,7 @@ enum { PRODUCERS = 3, FLOOD = 150000 };
 
 static const char *const no_readers[] = {"unused"};
 
-static void flood_start(struct siege *s, struct fleet *f, uint64_t count)
+static void flood_start(struct fixture *s, struct fleet *f, uint64_t count)
 {
     *f = (struct fleet){.bootstrap = s->bootstrap,
                         .topic = "flood",
@@ -555,59 +561,60 @@ static double flood_rate(struct fleet *f, unsigned n, uint64_t began_ns)
     return (double)acknowledged / ((double)(cli_now_ns() - began_ns) / 1e9);
 }
 
-/* Each producer alone would take all that the cluster can give. */
-static void producers_beyond_capacity(void **state)
+/* Runs three producers, each of which could saturate the cluster alone. */
+static void test_producers_beyond_capacity_all_succeed(void **state)
 {
     (void)state;
-    struct siege *s = current;
+    struct fixture *s = current;
     struct fleet alone, together[PRODUCERS];
     assert_int_equal(flotilla_topic_create(s->client, "flood", 6, 3, NULL, 0, 20000, NULL, 0), 0);
     uint64_t began = cli_now_ns();
     flood_start(s, &alone, FLOOD);
     double capacity = flood_rate(&alone, 1, began);
-    before(s);
+    measure_baseline(s);
     began = cli_now_ns();
     for (unsigned i = 0; i < PRODUCERS; i++) {
         flood_start(s, &together[i], FLOOD);
     }
-    uint64_t most = 0;
+    uint64_t max_growth = 0;
     while (!fleet_finished(&together[0]) || !fleet_finished(&together[1]) || !fleet_finished(&together[2])) {
-        uint64_t now = grown(s);
-        most = now > most ? now : most;
+        uint64_t now = rss_growth(s);
+        max_growth = now > max_growth ? now : max_growth;
         cli_sleep_ms(5);
     }
     double rate = flood_rate(together, PRODUCERS, began);
     print_message(
         "one producer as fast as it can: %.0f records/s; %d of them: %.0f; RSS grew by at most %.1f MiB\n",
-        capacity, PRODUCERS, rate, (double)most / MIB);
+        capacity, PRODUCERS, rate, (double)max_growth / MIB);
     for (unsigned i = 0; i < PRODUCERS; i++) {
         assert_int_equal(together[i].ledger.failed, 0);
         assert_int_equal(together[i].ledger.acknowledged, FLOOD);
         fleet_close(&together[i]);
     }
     fleet_close(&alone);
-    assert_true(most < 256 * (uint64_t)MIB);
+    assert_true(max_growth < 256 * (uint64_t)MIB);
 }
 
-/* On nodes of its own: how much a process grows depends on what earlier attacks have left in its heap. */
-#define ALONE(name) cmocka_unit_test_setup_teardown(name, begin, end)
+/* Each test gets a new cluster, because memory growth depends on the heap state that earlier tests leave
+ * behind. */
+#define ISOLATED(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
 {
     const struct CMUnitTest attacks[] = {
-        ALONE(idle_connections),
-        ALONE(silent_strangers),
-        ALONE(half_open),
-        ALONE(one_byte_at_a_time),
-        ALONE(huge_lengths),
-        ALONE(frames_without_end),
-        ALONE(kafka_consumers),
-        ALONE(patient_readers),
-        ALONE(invented_peers),
-        ALONE(kafka_long_lists),
-        ALONE(producers_beyond_capacity),
-        ALONE(slow_readers),
-        ALONE(kafka_slow_readers),
+        ISOLATED(test_idle_connections_use_little_memory),
+        ISOLATED(test_connections_without_hello_are_closed),
+        ISOLATED(test_half_open_connections_are_closed),
+        ISOLATED(test_slow_senders_are_rate_limited),
+        ISOLATED(test_oversized_frames_close_connections),
+        ISOLATED(test_incomplete_frames_use_limited_memory),
+        ISOLATED(test_waiting_kafka_consumers_all_receive_record),
+        ISOLATED(test_many_waiting_fetches_use_limited_memory),
+        ISOLATED(test_unknown_peers_are_disconnected),
+        ISOLATED(test_long_kafka_partition_lists_use_limited_memory),
+        ISOLATED(test_producers_beyond_capacity_all_succeed),
+        ISOLATED(test_slow_readers_use_limited_memory),
+        ISOLATED(test_slow_kafka_readers_use_limited_memory),
     };
     return cmocka_run_group_tests(attacks, NULL, NULL);
 }

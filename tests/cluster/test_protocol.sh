@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A client that was written from the documents speaks with a cluster.
+# Runs protocol_client.py, a client written only from the documentation, against a cluster.
 set -euo pipefail
 export PATH=$1:$PATH
 command -v python3 >/dev/null || { echo "skipped: no python3" >&2; exit 77; }

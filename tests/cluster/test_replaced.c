@@ -1,6 +1,6 @@
-/* A node whose data directory was emptied comes back while another one that lags is up and the one that has
- * everything is down: two of three disks survive, so nothing that was acknowledged may be lost, even if that
- * means to wait. */
+/* Tests nodes that restart with a wiped data directory. In the hardest case the only complete replica is down
+ * and the third replica lags. The partition must then stay unavailable rather than lose acknowledged
+ * records. */
 #include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static void empty_disk(struct scene *s, unsigned node)
+static void wipe_disk(struct scenario *s, unsigned node)
 {
     char path[4300], command[4400];
     local_node_path(&s->cluster, node, "data", path, sizeof(path));
@@ -19,7 +19,7 @@ static void empty_disk(struct scene *s, unsigned node)
     assert_int_equal(system(command), 0);
 }
 
-static bool has_leader(struct scene *s)
+static bool has_leader(struct scenario *s)
 {
     const struct flotilla_topic_info *info = NULL;
     if (flotilla_topic_describe(s->client, s->topic, 1000, &info, NULL, 0) != 0) {
@@ -30,77 +30,77 @@ static bool has_leader(struct scene *s)
     return led;
 }
 
-static void emptied_disk_and_laggard(void **state)
+static void test_wiped_and_lagging_replicas_elect_no_leader(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("replaced", 1, SCENE_ENDLESS, 5000);
-    scene_wait_acknowledged(s, 2000);
-    unsigned whole = scene_leader(s, 0), emptied = whole % 3 + 1, laggard = (whole + 1) % 3 + 1;
-    scene_kill(s, laggard);
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 5000);
-    scene_kill(s, whole);
-    scene_kill(s, emptied);
+    struct scenario *s = scenario_start("replaced", 1, SCENARIO_ENDLESS, 5000);
+    scenario_wait_acknowledged(s, 2000);
+    unsigned complete = scenario_leader(s, 0), wiped = complete % 3 + 1, lagging = (complete + 1) % 3 + 1;
+    scenario_kill(s, lagging);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 5000);
+    scenario_kill(s, complete);
+    scenario_kill(s, wiped);
     uint64_t before = s->fleet.ledger.acknowledged;
-    empty_disk(s, emptied);
-    scene_start_node(s, emptied);
-    scene_start_node(s, laggard);
-    /* Several election time-outs, in which the two could elect one of them. */
+    wipe_disk(s, wiped);
+    scenario_start_node(s, wiped);
+    scenario_start_node(s, lagging);
+    /* Wait for several election timeouts. Neither the wiped nor the lagging replica may become leader. */
     for (uint64_t end = cli_now_ns() + 5000000000u; cli_now_ns() < end;) {
-        assert_false(has_leader(s) && scene_leader(s, 0) != whole);
+        assert_false(has_leader(s) && scenario_leader(s, 0) != complete);
         assert_int_equal(s->fleet.ledger.acknowledged, before);
     }
-    scene_start_node(s, whole);
-    scene_wait_acknowledged(s, before + 1000);
-    scene_wait_settled(s);
-    scene_end_load(s);
-    scene_end(s);
+    scenario_start_node(s, complete);
+    scenario_wait_acknowledged(s, before + 1000);
+    scenario_wait_settled(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-/* The emptied node alone, with the others up: it is filled again and may then be needed at once. */
-static void emptied_disk_is_filled(void **state)
+/* The wiped node catches up from the other two and must then immediately count toward the quorum. */
+static void test_wiped_node_catches_up(void **state)
 {
     (void)state;
-    struct scene *s = scene_start("filled", 3, SCENE_ENDLESS, 5000);
-    scene_wait_acknowledged(s, 4000);
-    scene_kill(s, 2);
-    empty_disk(s, 2);
-    scene_bring_back(s, 2);
-    scene_kill(s, 1);
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
-    scene_bring_back(s, 1);
-    scene_end_load(s);
-    scene_end(s);
+    struct scenario *s = scenario_start("filled", 3, SCENARIO_ENDLESS, 5000);
+    scenario_wait_acknowledged(s, 4000);
+    scenario_kill(s, 2);
+    wipe_disk(s, 2);
+    scenario_restart_node(s, 2);
+    scenario_kill(s, 1);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_restart_node(s, 1);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
-/* It does not need to live through being filled. */
-static void emptied_disk_survives_kills(void **state)
+/* The wiped node must recover even if it is killed repeatedly before it has caught up. */
+static void test_wiped_node_killed_during_catchup_recovers(void **state)
 {
     enum { KILLS = 5 };
     (void)state;
-    struct scene *s = scene_start("refilled", 3, SCENE_ENDLESS, 5000);
-    scene_wait_acknowledged(s, 4000);
-    scene_kill(s, 2);
-    empty_disk(s, 2);
+    struct scenario *s = scenario_start("refilled", 3, SCENARIO_ENDLESS, 5000);
+    scenario_wait_acknowledged(s, 4000);
+    scenario_kill(s, 2);
+    wipe_disk(s, 2);
     for (int i = 0; i < KILLS; i++) {
-        scene_start_node(s, 2);
-        scene_kill(s, 2);
+        scenario_start_node(s, 2);
+        scenario_kill(s, 2);
     }
-    scene_start_node(s, 2);
-    scene_wait_settled(s);
-    scene_kill(s, 1);
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
-    scene_start_node(s, 1);
-    scene_wait_settled(s);
-    scene_end_load(s);
-    scene_end(s);
+    scenario_start_node(s, 2);
+    scenario_wait_settled(s);
+    scenario_kill(s, 1);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_start_node(s, 1);
+    scenario_wait_settled(s);
+    scenario_end_load(s);
+    scenario_end(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(emptied_disk_is_filled),
-        cmocka_unit_test(emptied_disk_survives_kills),
-        cmocka_unit_test(emptied_disk_and_laggard),
+        cmocka_unit_test(test_wiped_node_catches_up),
+        cmocka_unit_test(test_wiped_node_killed_during_catchup_recovers),
+        cmocka_unit_test(test_wiped_and_lagging_replicas_elect_no_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The Java client through Kafka's own command-line tools. Prints "pass FEATURE" or "fail FEATURE REASON".
+# Runs Kafka's Java command-line tools against the cluster. Prints "pass FEATURE" or "fail FEATURE REASON".
 set -uo pipefail
 b=(--bootstrap-server "$KAFKA_BOOTSTRAP")
 t=${COMPAT_PREFIX:-compat}
@@ -24,7 +24,7 @@ create() {
     topic "$t-create" 3 && has 'PartitionCount: 3.*ReplicationFactor: 3' "$(tool org.apache.kafka.tools.TopicCommand "${b[@]}" --describe --topic "$t-create")"
 }
 produce() { topic "$t-p" && perf "$t-p" 20000 enable.idempotence=false && same "$(total "$t-p")" 20000; }
-idempotence() { topic "$t-i" && perf "$t-i" 20000 && same "$(total "$t-i")" 20000; } # the default
+idempotence() { topic "$t-i" && perf "$t-i" 20000 && same "$(total "$t-i")" 20000; } # Idempotence is on by default.
 codec() {
     topic "$t-$1" && perf "$t-$1" 5000 "compression.type=$1" &&
         has ', 5000, ' "$(tool org.apache.kafka.tools.ConsumerPerformance "${b[@]}" --topic "$t-$1" --num-records 5000 --group "$t-$1")"
@@ -35,7 +35,7 @@ group() {
         has "$t-g" "$(tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --list)" &&
         has " $t-p " "$(tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --describe --group "$t-g")"
 }
-offset() { # of a group, moved and deleted
+offset() { # Resets and deletes a group's offsets, then deletes the group.
     local command=(org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --group "$t-g")
     has "$t-p *0 *7$" "$(tool "${command[@]}" --reset-offsets --topic "$t-p:0" --to-offset 7 --execute | sed 's/ *$//')" &&
         has 'Successful' "$(tool "${command[@]}" --delete-offsets --topic "$t-p")" &&
@@ -43,7 +43,7 @@ offset() { # of a group, moved and deleted
 }
 out_of_range() {
     local name=$t-range
-    first_offset() { # of so many records that a member reads and commits
+    first_offset() { # COUNT: reads and commits COUNT records, and prints the first offset
         tool org.apache.kafka.tools.consumer.ConsoleConsumer "${b[@]}" --topic "$name" --group "$name" --from-beginning \
             --max-messages "$1" --formatter-property print.offset=true | awk -F'[:\t]' '/^Offset:/ && !n++ {print $2}'
     }
@@ -86,7 +86,7 @@ run time time_
 run group group
 run offset offset
 run out-of-range out_of_range
-# These have no column, and use the topic of "produce".
+# These checks have no column in the client table, and reuse the topic of "produce".
 PART_OF=produce run configs configs
 PART_OF=produce run delete-records delete_records
 PART_OF=produce run log-dirs log_dirs

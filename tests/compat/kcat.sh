@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# kcat, which is librdkafka as Debian has it. Prints "pass FEATURE" or "fail FEATURE REASON".
+# The compatibility checks for kcat, which uses Debian's librdkafka. Prints "pass FEATURE" or "fail FEATURE
+# REASON".
 set -uo pipefail
 b=(-b "$KAFKA_BOOTSTRAP")
 prefix=${COMPAT_PREFIX:-compat}

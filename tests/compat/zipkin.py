@@ -1,10 +1,9 @@
-"""A Zipkin server with its Kafka collector, as it comes, that is down while spans arrive.
+"""Checks an unmodified Zipkin server, whose Kafka collector is down while spans arrive.
 
-  zipkin.py ZIPKIN_JAR
+    zipkin.py ZIPKIN_JAR
 
-down:    all spans that came before it ran are found once it does
-restart: what came while it was down again is found too, and nothing is read twice (its storage begins empty each time)
-"""
+    down:    the server finds all spans that were produced before its first start
+    restart: after a restart with empty storage, it finds exactly the spans produced while it was down"""
 import json
 import os
 import socket
@@ -15,7 +14,7 @@ import urllib.request
 
 BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP"]
 SPANS = 300
-WAIT_S = 180  # a busy machine takes its time to start a server
+WAIT_S = 180  # The server can start slowly on a busy machine.
 
 
 def free_port():
@@ -32,11 +31,11 @@ class Zipkin:
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def traces(self):
-        """The ids of all traces; empty while it does not answer."""
+        """Returns the IDs of all traces, or an empty list if the server does not respond."""
         url = "http://127.0.0.1:%d/api/v2/traces?limit=100000&lookback=86400000" % self.port
         try:
-            with urllib.request.urlopen(url, timeout=10) as answer:
-                return [trace[0]["traceId"] for trace in json.load(answer)]
+            with urllib.request.urlopen(url, timeout=10) as response:
+                return [trace[0]["traceId"] for trace in json.load(response)]
         except OSError:
             return []
 
@@ -52,7 +51,7 @@ class Zipkin:
 
 
 def send_spans(first):
-    """One trace per message, as Zipkin's own senders encode them; returns their ids."""
+    """Produces one trace per message, encoded as Zipkin's senders do, and returns the trace IDs."""
     now_us = int(time.time() * 1e6)
     ids = ["a%031x" % (first + i) for i in range(SPANS)]
     lines = [json.dumps([{"traceId": id, "id": "%016x" % 1, "name": "get /", "kind": "SERVER", "timestamp": now_us, "duration": 1000,
@@ -61,7 +60,7 @@ def send_spans(first):
     return ids
 
 
-def tell(feature, good, zipkin):
+def report(feature, good, zipkin):
     print("pass %s" % feature if good else "fail %s %d traces of %d" % (feature, len(zipkin.traces()), SPANS), flush=True)
     return good
 
@@ -69,7 +68,7 @@ def tell(feature, good, zipkin):
 def round_of(feature, jar, first):
     ids = send_spans(first)
     zipkin = Zipkin(jar)
-    good = tell(feature, zipkin.wait(ids), zipkin)
+    good = report(feature, zipkin.wait(ids), zipkin)
     zipkin.stop()
     return good
 

@@ -7,7 +7,7 @@ VALUE_WIDTH = 40
 
 
 class Difference(NamedTuple):
-    """What each broker did in one check, reduced to the parts that differ."""
+    """The parts of both brokers' results that differ in one check."""
     api: str
     check: str
     kafka: str
@@ -81,7 +81,7 @@ class Intended(NamedTuple):
 
 
 def read_intended(page):
-    """Returns the entries of the table. A row stands for each combination of its APIs and its checks."""
+    """Returns the entries of the table. A row expands to each combination of its APIs and its checks."""
     table = page.read_text().split(TABLE_BEGIN)[1].split(TABLE_END)[0]
     entries = []
     for row in table.strip().splitlines()[2:]:

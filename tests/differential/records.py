@@ -14,7 +14,7 @@ CODEC_MASK, LOG_APPEND_TIME, TRANSACTIONAL, CONTROL = 0x07, 0x08, 0x10, 0x20  # 
 TIMESTAMP_MS = 1_600_000_000_000
 
 PREFIX = struct.Struct(">qiibI")  # base offset, length, leader epoch, magic, CRC
-HEADER = struct.Struct(">hiqqqhii")  # attributes to record count; the CRC covers it
+HEADER = struct.Struct(">hiqqqhii")  # The fields from attributes to record count; the CRC covers them.
 LENGTH_END = 12  # The length field counts the bytes after this position.
 SNAPPY_JAVA_MAGIC, SNAPPY_JAVA_HEADER_SIZE = b"\x82SNAPPY\0", 16
 

@@ -124,7 +124,7 @@ class Session:
         return MEMBER_ID_SUFFIX.sub(lambda match: self._aliases.get(match.group(), ""), key)
 
     def _normalize(self, field, value):
-        """Removes what legitimately differs between any two brokers, such as generated ids."""
+        """Removes values that legitimately differ between any two brokers, such as generated ids."""
         if isinstance(value, dict):
             return {name: self._normalize(name, item) for name, item in value.items() if name not in IGNORED_FIELDS}
         if isinstance(value, list):

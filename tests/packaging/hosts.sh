@@ -76,7 +76,7 @@ host_boot() {
 }
 
 host_reboot() {
-    kill -TERM "$(cat "$1/pid")" # an orderly shutdown
+    kill -TERM "$(cat "$1/pid")" # systemd-nspawn turns SIGTERM into a clean shutdown.
     wait_until "$1 is down" host_is_down "$1"
     host_boot "$1" || fail "$1 does not boot again"
 }

@@ -45,7 +45,7 @@ all_is_up() {
     tool cluster status >status && grep -q ' 0 without leader, 0 under-replicated' status && [ "$(grep -cE ' up +[a-z]+:9192' status)" -eq 3 ]
 }
 
-see_that_it_works() {
+verify_cluster() {
     quietly on client dpkg --install flotilla-tool_*.deb
     wait_until "all nodes are up" all_is_up # the last node has only just started
     step 4 | type_on client | tee seen || fail "step 4"
@@ -95,5 +95,5 @@ for host in "${!address[@]}"; do
 done
 trap '[ $? -eq 0 ] || for host in "${nodes[@]}"; do on "$host" journalctl --unit flotilla --lines 20; done' EXIT
 for host in "${nodes[@]}"; do set_up_node "$host"; done
-see_that_it_works
+verify_cluster
 upgrade_under_load

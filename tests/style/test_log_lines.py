@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Every line that a node logs is explained in docs/reference/log-messages.md, and nothing is explained that no node logs.
+"""Checks that docs/reference/log-messages.md lists exactly the messages that a node logs.
 
-Messages are looked up in the sources: the message argument of LOG, LOG_LIMITED and LOG_REJECTION, or what the variable that
-stands there is set to in the same file. Debug lines are for engineers and need no entry."""
+A message is the message argument of LOG, LOG_LIMITED or LOG_REJECTION in the sources. If that argument is
+a variable, the strings assigned to it in the same file are used. Debug messages need no entry."""
 import pathlib
 import re
 import sys
@@ -13,7 +13,7 @@ LITERAL = re.compile(r'"((?:[^"\\]|\\.)*)"')
 
 
 def arguments(text, start):
-    """The top-level arguments of the call whose parenthesis opens before `start`."""
+    """Returns the top-level arguments of the call whose opening parenthesis precedes `start`."""
     parts, depth, begin, at = [], 0, start, start
     while True:
         c = text[at]
@@ -33,7 +33,7 @@ def arguments(text, start):
 
 
 def literals(text):
-    """Adjacent literals are one message; those of `a ? "x" : "y"` or of an array are several."""
+    """Returns the string literals in `text`, with adjacent literals concatenated."""
     return LITERAL.findall(re.sub(r'"\s*"', "", text))
 
 
@@ -46,13 +46,13 @@ def messages_of(argument, text):
 
 
 def passed_on(argument, text, at):
-    """Whether the message is a parameter of the function around: of the classic groups' notes, which have one entry."""
+    """Returns True if the message is a parameter of the enclosing function. Such wrappers are not checked."""
     head = text[:at].rsplit("\n{", 1)[0].rsplit("\n\n", 1)[-1]
     return f"const char *{argument.strip()}" in head
 
 
 def logged():
-    """message -> where"""
+    """Returns {message: source location}, and the locations whose message could not be determined."""
     result, unresolved = {}, []
     for path in sorted((ROOT / "node").rglob("*.c")):
         text = path.read_text()
@@ -79,13 +79,14 @@ def explained():
 
 
 def covers(entry, message):
-    """An entry may be shortened with "..." at its end."""
+    """Returns True if the documented entry matches the message. An entry that ends in "..." matches by
+    prefix."""
     return message.startswith(entry[:-3].rstrip()) if entry.endswith("...") else message == entry
 
 
 def main():
     messages, problems = logged()
-    problems = [f"{where}: what does this line say? (not found in the same file)" for where in problems]
+    problems = [f"{where}: cannot determine the message; define it in the same file" for where in problems]
     entries = explained()
     problems += [f'{where}: "{m}" is not in the table of docs/reference/log-messages.md'
                  for m, where in messages.items() if not any(covers(e, m) for e in entries)]

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# The man pages in the tree are what the programs print, and the formatter has nothing to complain about.
-#   tests/style/test_man.sh BUILD_DIR [--write]
+# Checks that the man pages in the tree match the programs' output and that groff formats them without warnings.
+#
+#     tests/style/test_man.sh BUILD_DIR [--write]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 build=$1
@@ -13,13 +14,13 @@ check() {
     "$@" >"$fresh"
     [ "${write:-}" = yes ] && cp "$fresh" "$page"
     if ! cmp -s "$fresh" "$page"; then
-        echo "$page is not what \`$*\` prints; tests/style/test_man.sh BUILD_DIR --write puts it right" >&2
+        echo "$page differs from the output of \`$*\`; run tests/style/test_man.sh BUILD_DIR --write" >&2
         failures=$((failures + 1))
     fi
     if command -v groff >/dev/null; then
-        local complaints
-        complaints=$(groff -man -Tutf8 -ww "$fresh" 2>&1 >/dev/null)
-        [ -z "$complaints" ] || { echo "$page: $complaints" >&2; failures=$((failures + 1)); }
+        local warnings
+        warnings=$(groff -man -Tutf8 -ww "$fresh" 2>&1 >/dev/null)
+        [ -z "$warnings" ] || { echo "$page: $warnings" >&2; failures=$((failures + 1)); }
     fi
     rm -f "$fresh"
 }

@@ -1,4 +1,4 @@
-/* The clients of the torture, from their start to the verdict: the scene's libflotilla producer with its two
+/* Starts, stops and verifies the torture test's clients: the scenario's libflotilla producer with its two
  * consumer groups, and the Kafka clients. */
 #include "tests/torture/torture.h"
 
@@ -6,9 +6,9 @@
 
 enum { DRAIN_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
 
-void clients_start(struct torture *t, const struct scene_options *options)
+void clients_start(struct torture *t, const struct scenario_options *options)
 {
-    struct fleet *fleet = &t->scene->fleet;
+    struct fleet *fleet = &t->scenario->fleet;
     struct monitor *monitor = &t->monitor;
     for (unsigned i = 0; i < NATIVE_GROUPS; i++) {
         monitor->clients[monitor->count++] = (struct monitored_client){
@@ -23,7 +23,7 @@ void clients_start(struct torture *t, const struct scene_options *options)
     }
     for (unsigned i = 0; i < t->kafka_count; i++) {
         struct kafka_client *client = &t->kafka[i];
-        kafka_client_start(client, t->scene, options);
+        kafka_client_start(client, t->scenario, options);
         monitor->clients[monitor->count++] = (struct monitored_client){
             .library = client->name,
             .topic = client->name,
@@ -35,7 +35,7 @@ void clients_start(struct torture *t, const struct scene_options *options)
             .kafka = &client->ledger,
         };
     }
-    monitor_start(monitor, t->scene->bootstrap);
+    monitor_start(monitor, t->scenario->bootstrap);
     monitor_wait_progress(monitor);
     monitor_expect_service(monitor, cli_now_ns());
 }
@@ -70,13 +70,13 @@ static bool is_drained(const struct torture *t)
 static void end_load(struct torture *t)
 {
     monitor_wait_progress(&t->monitor);
-    monitor_expect_outage(&t->monitor); /* without load, every counter pauses */
+    monitor_expect_outage(&t->monitor); /* Without load, every counter pauses. */
     for (unsigned i = 0; i < t->kafka_count; i++) {
         kafka_client_end_load(&t->kafka[i]);
     }
-    fleet_enough(&t->scene->fleet);
-    scene_judge(t->scene);
-    /* After a timeout the verdict shows what is missing. */
+    fleet_enough(&t->scenario->fleet);
+    scenario_verify(t->scenario);
+    /* If this wait times out, the verification reports the missing records. */
     uint64_t deadline_ns = cli_now_ns() + (uint64_t)DRAIN_TIMEOUT_MS * 1000000;
     while (!is_drained(t) && cli_now_ns() < deadline_ns) {
         cli_sleep_ms(5);
@@ -87,7 +87,7 @@ static void end_load(struct torture *t)
     }
 }
 
-/* ---- the verdict ---- */
+/* ---- verification ---- */
 
 static void add_row(struct cli_table *table, const struct monitored_client *client,
                     const struct ledger_verdict *verdict)
@@ -159,21 +159,22 @@ static bool check_kafka_client(const struct kafka_client *client)
     return client->ledger.errors == 0 && unacknowledged == 0;
 }
 
-void clients_judge(struct torture *t)
+void clients_verify(struct torture *t)
 {
-    struct scene *s = t->scene;
+    struct scenario *s = t->scenario;
     end_load(t);
     bool ok = check_groups(t);
     for (unsigned i = 0; i < t->kafka_count; i++) {
         ok &= check_kafka_client(&t->kafka[i]);
     }
     if (!ok) {
-        fail_msg("a promise was broken; the logs of the nodes and clients are in %s", s->cluster.directory);
+        fail_msg("a guarantee was violated; the logs of the nodes and clients are in %s",
+                 s->cluster.directory);
     }
     /* A record can also be lost after its consumer has received it. */
-    scene_audit(s);
+    scenario_audit(s);
     for (unsigned i = 0; i < t->kafka_count; i++) {
-        scene_audit_topic(s, t->kafka[i].name, &t->kafka[i].ledger.produced);
+        scenario_audit_topic(s, t->kafka[i].name, &t->kafka[i].ledger.produced);
         kafka_client_close(&t->kafka[i]);
     }
 }

@@ -1,3 +1,4 @@
+/* Detects committed offsets that decrease. */
 #include "tests/torture/commits.h"
 
 static uint64_t greater(uint64_t a, uint64_t b)

@@ -7,12 +7,14 @@
 
 #include "client/cli/workload/verifier.h"
 
-/* Zero-initialize it. The offset 0 also stands for "nothing committed". */
+/* Must be zero-initialized. Offset 0 also means that nothing is committed. */
 struct commits {
-    _Atomic uint64_t confirmed[LEDGER_PARTITIONS_MAX]; /* the highest that was confirmed to the consumer */
-    _Atomic uint64_t stored[LEDGER_PARTITIONS_MAX];    /* the highest that a query returned */
+    /* Highest offset that was confirmed to the consumer. */
+    _Atomic uint64_t confirmed[LEDGER_PARTITIONS_MAX];
+    _Atomic uint64_t stored[LEDGER_PARTITIONS_MAX]; /* Highest offset that a query returned. */
     _Atomic uint64_t regressions;
-    uint64_t minimum[LEDGER_PARTITIONS_MAX]; /* private: the least that the pending query may return */
+    /* Private: lowest offset that the pending query may return. */
+    uint64_t minimum[LEDGER_PARTITIONS_MAX];
 };
 
 void commits_confirm(struct commits *commits, unsigned partition, uint64_t offset);

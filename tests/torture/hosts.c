@@ -1,3 +1,4 @@
+/* Builds the virtual network and injects link faults with ip(8) and tc(8). */
 #include "tests/torture/hosts.h"
 
 #include "tests/torture/torture.h"
@@ -20,7 +21,7 @@ __attribute__((format(printf, 1, 2))) static bool run(const char *format, ...)
 
 /* ---- the network ---- */
 
-/* Every host has an eth0: that of the clients is the bridge. */
+/* Creates the bridge, which also serves as eth0 of the clients' host. */
 static bool make_bridge(void)
 {
     return run("ip netns attach host-%u $$", CLIENTS_HOST) && run("ip link add eth0 up type bridge") &&
@@ -49,7 +50,7 @@ bool hosts_create(void)
     return ok;
 }
 
-void hosts_place_nodes(struct scene *s)
+void hosts_place_nodes(struct scenario *s)
 {
     static const char *const networks[NODES] = {"/run/netns/host-1", "/run/netns/host-2",
                                                 "/run/netns/host-3"};
@@ -59,9 +60,10 @@ void hosts_place_nodes(struct scene *s)
     }
 }
 
-/* ---- its links ---- */
+/* ---- link faults ---- */
 
-/* The sender is told of a hardware address that nobody has. A route or a filter would tell it of the loss. */
+/* Gives the sender a nonexistent MAC address for the receiver. A route or a filter would report the loss to
+ * the sender. */
 void hosts_lose(unsigned from, unsigned to)
 {
     assert_true(

@@ -1,26 +1,26 @@
-/* A network of four hosts on one bridge: each node has a network namespace, and the clients have this
- * process's. All of it goes with the process. What is done to its links is done by the kernel, and no node
- * knows of it. */
+/* A virtual network of four hosts on one bridge. Each node has a network namespace, and the clients use the
+ * namespace of this process. The network disappears when the process exits. The kernel applies the link
+ * faults, so the nodes are unaware of them. */
 #ifndef TESTS_TORTURE_HOSTS_H
 #define TESTS_TORTURE_HOSTS_H
 
 #include "tests/cluster/support/harness.h"
 
-/* Hosts 1 to 3 are the nodes'. */
+/* Hosts 1 to 3 run the nodes. */
 enum { CLIENTS_HOST = 4, HOSTS = 4 };
 
-/* Needs a mount namespace of the process's own, and that no thread has started. False: not permitted here,
- * and loopback works as before. */
+/* Creates the network. The process must have a private mount namespace and no other threads. Returns false if
+ * this is not permitted; loopback then remains usable. */
 bool hosts_create(void);
-/* Before any node starts. */
-void hosts_place_nodes(struct scene *s);
+/* Assigns each node its address and namespace. Call it before any node starts. */
+void hosts_place_nodes(struct scenario *s);
 
-/* All that one host sends to the other is lost without a word; or arrives again. */
+/* hosts_lose silently drops all packets from one host to another; hosts_deliver restores the link. */
 void hosts_lose(unsigned from, unsigned to);
 void hosts_deliver(unsigned from, unsigned to);
 
-/* A queueing discipline in the words of tc(8), for both directions of a node's link. False: the kernel has no
- * such one. */
+/* Applies a tc(8) queueing discipline to both directions of a node's link. Returns false if the kernel does
+ * not support it. */
 bool hosts_shape(unsigned node, const char *discipline);
 void hosts_unshape(unsigned node);
 

@@ -1,3 +1,4 @@
+/* Spawns a Kafka driver process, feeds it records and reads its events. */
 #include "tests/torture/kafka_client.h"
 
 #include "client/cli/demo/source.h"
@@ -58,10 +59,10 @@ static void *listener_main(void *argument)
     /* Killing the driver may cut its last line short. */
     while ((size = getline(&line, &capacity, events)) > 0 && line[size - 1] == '\n') {
         line[size - 1] = '\0';
-        kafka_ledger_enter(&client->ledger, line);
+        kafka_verifier_enter(&client->ledger, line);
     }
     if (!client->is_stopping) {
-        kafka_ledger_enter(&client->ledger, "error the driver exited");
+        kafka_verifier_enter(&client->ledger, "error the driver exited");
     }
     free(line);
     fclose(events);
@@ -109,16 +110,18 @@ static void spawn_driver(struct kafka_client *client, const struct local_cluster
     }
 }
 
-void kafka_client_start(struct kafka_client *client, struct scene *scene, const struct scene_options *options)
+void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
+                        const struct scenario_options *options)
 {
     char error[512] = "";
-    if (flotilla_topic_create(scene->client, client->name, KAFKA_PARTITIONS, NODES, options->config,
+    if (flotilla_topic_create(scenario->client, client->name, KAFKA_PARTITIONS, NODES, options->config,
                               options->config_count, CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", client->name, error);
     }
-    kafka_ledger_init(&client->ledger, demo_orders, options->count);
-    snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scene->cluster.directory, client->name);
-    spawn_driver(client, &scene->cluster);
+    kafka_verifier_init(&client->ledger, demo_orders, options->count);
+    snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scenario->cluster.directory,
+             client->name);
+    spawn_driver(client, &scenario->cluster);
     client->is_feeding = true;
     assert_int_equal(pthread_create(&client->listener, NULL, listener_main, client), 0);
     assert_int_equal(pthread_create(&client->feeder, NULL, feeder_main, client), 0);
@@ -142,6 +145,6 @@ void kafka_client_stop(struct kafka_client *client)
 
 void kafka_client_close(struct kafka_client *client)
 {
-    kafka_ledger_close(&client->ledger);
+    kafka_verifier_close(&client->ledger);
     unlink(client->log_path);
 }

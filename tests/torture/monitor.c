@@ -1,3 +1,4 @@
+/* Implements the thread that samples acknowledgements and committed offsets. */
 #include "tests/torture/monitor.h"
 
 #include "tests/torture/torture.h"

@@ -5,7 +5,7 @@
 #ifndef TESTS_TORTURE_MONITOR_H
 #define TESTS_TORTURE_MONITOR_H
 
-#include "tests/torture/kafka_ledger.h"
+#include "tests/torture/kafka_verifier.h"
 #include "tests/torture/pause.h"
 
 enum { MONITOR_CLIENTS_MAX = 4 };
@@ -19,7 +19,7 @@ struct monitored_client {
     const struct ledger *produced;
     const struct ledger_reader *consumed;
     struct commits *commits;
-    const struct kafka_ledger *kafka; /* NULL for libflotilla */
+    const struct kafka_verifier *kafka; /* NULL for libflotilla */
     /* Results; read them after monitor_stop. */
     struct pause_meter ack_pause, commit_pause;
 };
@@ -39,7 +39,8 @@ struct monitor {
 void monitor_start(struct monitor *monitor, const char *bootstrap);
 void monitor_stop(struct monitor *monitor);
 
-/* Pauses stop counting, or count again from `since_ns` (by cli_now_ns; may be in the future). */
+/* monitor_expect_outage suspends the measurement of pauses. monitor_expect_service resumes it at `since_ns`
+ * (a cli_now_ns time, which may be in the future). */
 void monitor_expect_outage(struct monitor *monitor);
 void monitor_expect_service(struct monitor *monitor, uint64_t since_ns);
 

@@ -1,4 +1,5 @@
-/* What people do: they stop, freeze and kill processes, and make and delete topics. */
+/* The torture test's operator actions: stopping, freezing and killing nodes, and creating and deleting
+ * topics. */
 #include "tests/torture/torture.h"
 
 #include <signal.h>
@@ -7,7 +8,8 @@ enum { DOWN_WITHIN_MS = 60000, FLEETING_MAX = 8, TOPIC_TIMEOUT_MS = 2000 };
 
 /* ---- processes ---- */
 
-/* Returns those that were there to get it. Only a node whose disk fails may have gone by itself. */
+/* Signals the running nodes in the set and returns the set that received the signal. Only a node with a
+ * failing disk may have exited unexpectedly. */
 static unsigned signal_nodes(struct torture *t, unsigned nodes, int signal, const char *name)
 {
     unsigned reached = 0;
@@ -15,11 +17,11 @@ static unsigned signal_nodes(struct torture *t, unsigned nodes, int signal, cons
         if ((nodes & ~(t->stopped | t->killed) & node_bit(node)) == 0) {
             continue;
         }
-        if (local_signal(&t->scene->cluster, node, signal)) {
-            say(t, "%s to node %u", name, node);
+        if (local_signal(&t->scenario->cluster, node, signal)) {
+            log_event(t, "%s to node %u", name, node);
             reached |= node_bit(node);
         } else if (node != t->failing_node) {
-            fail_msg("%s", t->scene->cluster.error);
+            fail_msg("%s", t->scenario->cluster.error);
         }
     }
     return reached;
@@ -29,9 +31,9 @@ static void start_nodes(struct torture *t, unsigned *nodes)
 {
     for (unsigned node = 1; node <= NODES; node++) {
         if ((*nodes & node_bit(node)) != 0) {
-            assert_true(local_wait_down(&t->scene->cluster, node, DOWN_WITHIN_MS));
-            say(t, "node %u starts", node);
-            scene_start_node(t->scene, node);
+            assert_true(local_wait_down(&t->scenario->cluster, node, DOWN_WITHIN_MS));
+            log_event(t, "node %u starts", node);
+            scenario_start_node(t->scenario, node);
         }
     }
     *nodes = 0;
@@ -82,31 +84,32 @@ static void thaw(struct torture *t)
     t->frozen = 0;
 }
 
-static bool restart_in_turn(struct torture *t)
+static bool restart_each_node(struct torture *t)
 {
-    scene_wait_settled(t->scene);
-    say(t, "rolling restart");
+    scenario_wait_settled(t->scenario);
+    log_event(t, "rolling restart");
     for (unsigned node = 1; node <= NODES; node++) {
-        scene_stop_node(t->scene, node);
-        scene_bring_back(t->scene, node);
+        scenario_stop_node(t->scenario, node);
+        scenario_restart_node(t->scenario, node);
     }
     return true;
 }
 
 /* ---- topics ---- */
 
-/* Either may time out while too few nodes are up; what counts is that nobody comes to harm. */
+/* Creates or deletes a temporary topic. The request may time out while too few nodes are up; the test only
+ * requires that it breaks nothing. */
 static bool make_or_delete_topic(struct torture *t)
 {
-    struct flotilla_client *client = t->scene->client;
-    unsigned standing = t->fleeting_next - t->fleeting_oldest;
-    bool deletes = standing == FLEETING_MAX || (standing > 0 && chance(t, 2) == 0);
+    struct flotilla_client *client = t->scenario->client;
+    unsigned existing = t->fleeting_next - t->fleeting_oldest;
+    bool deletes = existing == FLEETING_MAX || (existing > 0 && random_below(t, 2) == 0);
     char name[32];
     snprintf(name, sizeof(name), "fleeting-%u", deletes ? t->fleeting_oldest++ : t->fleeting_next++);
     int status = deletes ? flotilla_topic_delete(client, name, TOPIC_TIMEOUT_MS, NULL, 0)
-                         : flotilla_topic_create(client, name, 1 + chance(t, 12), NODES, NULL, 0,
+                         : flotilla_topic_create(client, name, 1 + random_below(t, 12), NODES, NULL, 0,
                                                  TOPIC_TIMEOUT_MS, NULL, 0);
-    say(t, "topic %s is %s: status %d", name, deletes ? "deleted" : "created", status);
+    log_event(t, "topic %s is %s: status %d", name, deletes ? "deleted" : "created", status);
     return true;
 }
 
@@ -114,5 +117,6 @@ const struct fault fault_kill = {"kill -9", kill_some, start_killed, OUTAGE};
 const struct fault fault_kill_all = {"kill -9 of all nodes", kill_all, start_all, OUTAGE};
 const struct fault fault_stop = {"planned stop", stop_some, start_stopped, OUTAGE};
 const struct fault fault_freeze = {"freeze", freeze_some, thaw, OUTAGE};
-const struct fault fault_rolling_restart = {"rolling restart", restart_in_turn, NULL, SERVICE_CONTINUES};
-const struct fault fault_topics = {"topic comes or goes", make_or_delete_topic, NULL, SERVICE_CONTINUES};
+const struct fault fault_rolling_restart = {"rolling restart", restart_each_node, NULL, SERVICE_CONTINUES};
+const struct fault fault_topics = {"topic creation or deletion", make_or_delete_topic, NULL,
+                                   SERVICE_CONTINUES};

@@ -1,3 +1,4 @@
+/* Measures the longest pause of per-partition counters. */
 #include "tests/torture/pause.h"
 
 void pause_sample(struct pause_meter *meter, const uint64_t *counters, uint64_t now_ns,

@@ -16,8 +16,8 @@ enum { RATE = 2000, TIMEOUT_MS = 60000, OLD_LEVEL = 1 };
 
 static char old_flotillad[4200], old_flotilla[4200], new_flotilla[4200];
 
-/* Runs a command of the tool against one node, and checks its exit status and its output. */
-static void expect(struct scene *s, const char *tool, unsigned node, const char *arguments, int status,
+/* Runs a flotilla command against one node, and checks its exit status and its output. */
+static void expect(struct scenario *s, const char *tool, unsigned node, const char *arguments, int status,
                    const char *text)
 {
     char command[8800], output[4096];
@@ -33,25 +33,25 @@ static void expect(struct scene *s, const char *tool, unsigned node, const char 
     assert_non_null(strstr(output, text));
 }
 
-/* `program`: NULL for the current version. */
+/* Restarts the node with `program`, or with the current version if `program` is NULL. */
 static void restart_with(struct torture *t, unsigned node, const char *program)
 {
     print_message("node %u restarts with the %s version\n", node, program != NULL ? "old" : "new");
-    scene_stop_node(t->scene, node);
-    t->scene->programs[node - 1] = program;
-    scene_bring_back(t->scene, node);
+    scenario_stop_node(t->scenario, node);
+    t->scenario->programs[node - 1] = program;
+    scenario_restart_node(t->scenario, node);
     monitor_wait_progress(&t->monitor);
 }
 
 static bool metadata_versions_agree(void *data)
 {
-    double first = scene_metric(data, 1, "flotilla_metadata_version");
-    return first == scene_metric(data, 2, "flotilla_metadata_version") &&
-           first == scene_metric(data, 3, "flotilla_metadata_version");
+    double first = scenario_metric(data, 1, "flotilla_metadata_version");
+    return first == scenario_metric(data, 2, "flotilla_metadata_version") &&
+           first == scenario_metric(data, 3, "flotilla_metadata_version");
 }
 
 /* Changes the metadata through every node, with both versions of the tool. */
-static void change_metadata(struct scene *s, const char *prefix)
+static void change_metadata(struct scenario *s, const char *prefix)
 {
     for (unsigned node = 1; node <= NODES; node++) {
         char arguments[100];
@@ -63,12 +63,12 @@ static void change_metadata(struct scene *s, const char *prefix)
 
 static bool all_at_highest_level(void *data)
 {
-    return scene_metric(data, 0, "flotilla_feature_level") == NODES * FEATURE_LEVEL_MAX;
+    return scenario_metric(data, 0, "flotilla_feature_level") == NODES * FEATURE_LEVEL_MAX;
 }
 
 static void upgrade_binaries(struct torture *t)
 {
-    struct scene *s = t->scene;
+    struct scenario *s = t->scenario;
     expect(s, new_flotilla, 1, "cluster upgrade", 1,
            "node 1 is too old, node 2 is too old, node 3 is too old");
     restart_with(t, 1, NULL);
@@ -80,8 +80,8 @@ static void upgrade_binaries(struct torture *t)
     expect(s, new_flotilla, 3, "cluster status", 0, "2 of 3 nodes support");
     restart_with(t, 3, NULL);
     expect(s, new_flotilla, 3, "cluster upgrade --dry-run", 0, "nothing was changed");
-    assert_true(scene_metric(s, 3, "flotilla_feature_level") == OLD_LEVEL);
-    assert_true(scene_metric(s, 3, "flotilla_feature_level_available") == FEATURE_LEVEL_MAX);
+    assert_true(scenario_metric(s, 3, "flotilla_feature_level") == OLD_LEVEL);
+    assert_true(scenario_metric(s, 3, "flotilla_feature_level_available") == FEATURE_LEVEL_MAX);
 
     restart_with(t, 1, old_flotillad);
     change_metadata(s, "rolled-back");
@@ -90,7 +90,7 @@ static void upgrade_binaries(struct torture *t)
 
 static void raise_level(struct torture *t)
 {
-    struct scene *s = t->scene;
+    struct scenario *s = t->scenario;
     expect(s, new_flotilla, 2, "cluster upgrade --json", 0, "\"previous_feature_level\":1,");
     wait_until(all_at_highest_level, s, TIMEOUT_MS, "the new feature level on all nodes");
     expect(s, new_flotilla, 1, "cluster upgrade", 0, "already");
@@ -98,33 +98,34 @@ static void raise_level(struct torture *t)
     monitor_wait_progress(&t->monitor);
 }
 
-/* The old binary can use neither the node's data directory nor, with an empty one, its peers. */
+/* Checks that the old binary rejects the upgraded data directory, and that it cannot join its peers with an
+ * empty directory. */
 static void try_old_binary(struct torture *t, unsigned node)
 {
-    struct scene *s = t->scene;
-    char data[DAMAGE_PATH], saved[DAMAGE_PATH + 16], discarded[DAMAGE_PATH + 16];
-    scene_stop_node(s, node);
+    struct scenario *s = t->scenario;
+    char data[CORRUPTION_PATH_MAX], saved[CORRUPTION_PATH_MAX + 16], discarded[CORRUPTION_PATH_MAX + 16];
+    scenario_stop_node(s, node);
     s->programs[node - 1] = old_flotillad;
-    scene_start_node(s, node);
-    scene_wait_log(s, node, 0, "this flotillad reads version 1");
+    scenario_start_node(s, node);
+    scenario_wait_log(s, node, 0, "this flotillad reads version 1");
     assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
 
     local_node_path(&s->cluster, node, "data", data, sizeof(data));
     snprintf(saved, sizeof(saved), "%s.saved", data);
     snprintf(discarded, sizeof(discarded), "%s.discarded", data);
     assert_int_equal(rename(data, saved), 0);
-    scene_start_node(s, node);
-    scene_wait_log(s, node, 0, "supports only level 1");
-    assert_true(scene_metric(s, node, "flotilla_metadata_version") == 0);
-    scene_kill(s, node);
+    scenario_start_node(s, node);
+    scenario_wait_log(s, node, 0, "supports only level 1");
+    assert_true(scenario_metric(s, node, "flotilla_metadata_version") == 0);
+    scenario_kill(s, node);
     assert_int_equal(rename(data, discarded), 0);
     assert_int_equal(rename(saved, data), 0);
 
     s->programs[node - 1] = NULL;
-    scene_bring_back(s, node);
+    scenario_restart_node(s, node);
 }
 
-static void use_old_binaries(struct scene *s)
+static void use_old_binaries(struct scenario *s)
 {
     for (unsigned i = 0; i < NODES; i++) {
         s->programs[i] = old_flotillad;
@@ -134,14 +135,14 @@ static void use_old_binaries(struct scene *s)
 static void test_rolling_upgrade_under_load_loses_nothing(void **state)
 {
     (void)state;
-    static struct torture t; /* threads use it after a failure has left this function */
+    static struct torture t; /* Static, because threads still use it after a failed assertion. */
     static char driver[4200];
-    const struct scene_options options = {.topic = "upgrade",
-                                          .partitions = PARTITIONS,
-                                          .count = SCENE_ENDLESS,
-                                          .rate = RATE,
-                                          .prepare = use_old_binaries};
-    t.scene = scene_start_with(&options);
+    const struct scenario_options options = {.topic = "upgrade",
+                                             .partitions = PARTITIONS,
+                                             .count = SCENARIO_ENDLESS,
+                                             .rate = RATE,
+                                             .prepare = use_old_binaries};
+    t.scenario = scenario_start_with(&options);
     t.began_ns = cli_now_ns();
     local_program("torture_librdkafka", driver, sizeof(driver));
     t.kafka[t.kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {driver}};
@@ -151,8 +152,8 @@ static void test_rolling_upgrade_under_load_loses_nothing(void **state)
     raise_level(&t);
     try_old_binary(&t, 3);
 
-    clients_judge(&t);
-    scene_end(t.scene);
+    clients_verify(&t);
+    scenario_end(t.scenario);
 }
 
 int main(int argc, char **argv)

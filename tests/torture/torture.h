@@ -1,5 +1,5 @@
-/* What the torture can do to three real nodes. main.c deals these faults out, several at a time, and judges.
- */
+/* Shared state and fault types of the torture test. main.c injects several faults at a time into three real
+ * nodes and verifies the results. */
 #ifndef TESTS_TORTURE_TORTURE_H
 #define TESTS_TORTURE_TORTURE_H
 
@@ -13,31 +13,37 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, ALL_NODES = (1 << NODES) - 1, PARTITIONS = 6, SMALL_DISK_NODE = 3, STRANGERS = 240 };
+enum {
+    NODES = 3,
+    ALL_NODES = (1 << NODES) - 1,
+    PARTITIONS = 6,
+    SMALL_DISK_NODE = 3,
+    INVALID_CONNECTIONS = 240
+};
 enum { NATIVE_GROUPS = 2, KAFKA_CLIENTS_MAX = MONITOR_CLIENTS_MAX - NATIVE_GROUPS };
 
 struct cut {
     unsigned node;
-    unsigned others; /* hosts, as a set of node_bit() */
+    unsigned others; /* The hosts that `node` is cut off from, as a set of node_bit(). */
     enum cut_ways { CUT_BOTH_WAYS, CUT_OUTWARD, CUT_INWARD, CUT_WAYS } ways;
     uint64_t began_ns;
 };
 
 struct torture {
-    struct scene *scene;
+    struct scenario *scenario;
     uint64_t began_ns;
-    bool has_hosts; /* else all run on loopback */
+    bool has_hosts; /* False if all nodes run on loopback. */
     bool has_small_disk;
-    /* Always the same one loses what it has stored: the promise needs a majority of the disks. */
-    unsigned rotting_node;
-    /* What is wrong just now. */
-    unsigned stopped, killed, killed_together, frozen, slow; /* sets of node_bit() */
-    unsigned failing_node;                                   /* 0: none */
+    /* The only node whose files are corrupted, because durability requires a majority of intact disks. */
+    unsigned corrupted_node;
+    /* The currently active faults. */
+    unsigned stopped, killed, killed_together, frozen, slow; /* Each is a set of node_bit(). */
+    unsigned failing_node;                                   /* Node whose disk returns EIO, or 0. */
     struct cut cut;
-    int strangers[STRANGERS];
-    unsigned fleeting_next, fleeting_oldest; /* topics that come and go: "fleeting-N" */
-    unsigned outages;                        /* active faults that may prevent service */
-    uint64_t retransmitted_ns;               /* by then TCP has resent what the last cut lost */
+    int invalid_connections[INVALID_CONNECTIONS];
+    unsigned fleeting_next, fleeting_oldest; /* Range of N in the temporary topics "fleeting-N". */
+    unsigned outages;                        /* Number of active faults that may prevent service. */
+    uint64_t retransmitted_ns; /* Time by which TCP has resent the packets lost in the last cut. */
     /* The clients. */
     struct commits native_commits[NATIVE_GROUPS];
     struct kafka_client kafka[KAFKA_CLIENTS_MAX];
@@ -47,9 +53,9 @@ struct torture {
 
 struct fault {
     const char *name;
-    bool (*begin)(struct torture *t); /* false: not possible here or now */
-    void (*end)(struct torture *t);   /* NULL: the cluster gets over it by itself */
-    /* OUTAGE: alone or with other faults, it may leave no majority that works and that clients can reach. */
+    bool (*begin)(struct torture *t); /* Injects the fault. Returns false if that is not possible. */
+    void (*end)(struct torture *t);   /* Ends the fault. NULL if the cluster recovers without help. */
+    /* OUTAGE means that the fault, alone or with others, may leave clients without a working majority. */
     enum fault_effect { SERVICE_CONTINUES, OUTAGE } effect;
 };
 
@@ -58,38 +64,39 @@ static inline unsigned node_bit(unsigned node)
     return 1u << (node - 1);
 }
 
-static inline unsigned chance(struct torture *t, unsigned below)
+static inline unsigned random_below(struct torture *t, unsigned below)
 {
-    return scene_random(t->scene, below);
+    return scenario_random(t->scenario, below);
 }
 
-/* Mostly one, so that the others go on and leave it behind. */
+/* Returns a random nonempty set of nodes. It is usually a single node, which then falls behind the other
+ * two. */
 static inline unsigned some_nodes(struct torture *t)
 {
-    return chance(t, 2) == 0 ? node_bit(1 + chance(t, NODES)) : 1 + chance(t, ALL_NODES);
+    return random_below(t, 2) == 0 ? node_bit(1 + random_below(t, NODES)) : 1 + random_below(t, ALL_NODES);
 }
 
 #define COUNT_OF(array)  (sizeof(array) / sizeof((array)[0]))
-#define ONE_OF(t, array) ((array)[chance(t, COUNT_OF(array))])
+#define ONE_OF(t, array) ((array)[random_below(t, COUNT_OF(array))])
 
-void say(struct torture *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void log_event(struct torture *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* clients.c */
+/* ---- clients.c ---- */
 /* Starts the Kafka clients and the monitor, and waits until every client makes progress. */
-void clients_start(struct torture *t, const struct scene_options *options);
-/* Ends the load, prints a table of the results, and fails the test if a promise was broken. */
-void clients_judge(struct torture *t);
+void clients_start(struct torture *t, const struct scenario_options *options);
+/* Ends the load, prints a table of the results, and fails the test if a guarantee was violated. */
+void clients_verify(struct torture *t);
 
-/* operator.c */
+/* ---- operator.c ---- */
 extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault_kill, fault_kill_all,
     fault_topics;
 
-/* network.c */
-extern const struct fault fault_cut, fault_slow_links, fault_strangers;
+/* ---- network.c ---- */
+extern const struct fault fault_cut, fault_slow_links, fault_invalid_connections;
 
-/* disks.c */
-extern const struct fault fault_damaged_log, fault_damaged_state, fault_full_disk, fault_failing_disk;
-/* Has the rotting node read all that it stores, and waits until what it finds is repaired. */
+/* ---- disks.c ---- */
+extern const struct fault fault_corrupt_log, fault_corrupt_state, fault_full_disk, fault_failing_disk;
+/* Makes the corrupted node scrub all of its files, and waits until every replica is repaired. */
 void disks_scrub(struct torture *t);
 
 #endif

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs the torture with the Java client as well. Maven fetches the client first, because the torture's network
-# namespace has no route to the outside. Exits with 77 when the client cannot be installed.
+# Runs the torture test with the Java client included. Maven fetches the client first, because the test's
+# network namespace has no external route. Exits with 77 if the client cannot be installed.
 #
-#   with_java.sh BUILD_DIRECTORY MINUTES [SEED]
+#     with_java.sh BUILD_DIRECTORY MINUTES [SEED]
 set -euo pipefail
 build=$(realpath "$1")
 drivers=$(dirname "$(realpath "${BASH_SOURCE[0]}")")/drivers

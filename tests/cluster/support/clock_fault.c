@@ -1,4 +1,4 @@
-/* A wrong wall clock, preloaded below a node: CLOCK_REALTIME is ahead by $CLOCK_FAULT_SECONDS. */
+/* An LD_PRELOAD library that skews a node's wall clock: CLOCK_REALTIME is ahead by $CLOCK_FAULT_SECONDS. */
 #include <dlfcn.h>
 #include <stdlib.h>
 #include <time.h>

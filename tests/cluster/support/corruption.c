@@ -1,3 +1,4 @@
+/* Locates, reads and corrupts the files of a replica. */
 #include "tests/cluster/support/corruption.h"
 
 #include <dirent.h>
@@ -9,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* ---- finding ---- */
+/* ---- locating files ---- */
 
 static int by_number(const void *a, const void *b)
 {
@@ -23,14 +24,14 @@ static bool segment_name(const char *name, uint64_t *base)
     return sscanf(name, "%" SCNu64 ".log%n", base, &used) == 1 && used > 0 && name[used] == 0;
 }
 
-static uint64_t list_segments(struct damage_files *files)
+static uint64_t list_segments(struct replica_files *files)
 {
     DIR *d = opendir(files->directory);
     uint64_t total = 0;
     files->count = 0;
     for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
         uint64_t base;
-        if (segment_name(e->d_name, &base) && files->count < DAMAGE_FILES_MAX) {
+        if (segment_name(e->d_name, &base) && files->count < CORRUPTION_FILES_MAX) {
             files->base[files->count++] = base;
         }
     }
@@ -39,20 +40,20 @@ static uint64_t list_segments(struct damage_files *files)
     }
     qsort(files->base, files->count, sizeof(files->base[0]), by_number);
     for (unsigned i = 0; i < files->count; i++) {
-        char path[DAMAGE_PATH];
-        damage_path(files, i, ".log", path);
-        total += damage_used(path);
+        char path[CORRUPTION_PATH_MAX];
+        replica_files_path(files, i, ".log", path);
+        total += corruption_used_bytes(path);
     }
     return total;
 }
 
-bool damage_find(const char *data, struct damage_files *files)
+bool replica_files_find(const char *data, struct replica_files *files)
 {
-    char groups[DAMAGE_PATH];
+    char groups[CORRUPTION_PATH_MAX];
     uint64_t largest = 0;
     snprintf(groups, sizeof(groups), "%s/groups", data);
     DIR *d = opendir(groups);
-    struct damage_files *candidate = malloc(sizeof(*candidate));
+    struct replica_files *candidate = malloc(sizeof(*candidate));
     for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
         if (e->d_name[0] == '.') {
             continue;
@@ -71,42 +72,43 @@ bool damage_find(const char *data, struct damage_files *files)
     return largest > 0;
 }
 
-bool damage_find_group(const char *data, uint64_t group_id, struct damage_files *files)
+bool replica_files_find_group(const char *data, uint64_t group_id, struct replica_files *files)
 {
     snprintf(files->directory, sizeof(files->directory), "%.4300s/groups/%016" PRIx64, data, group_id);
     return list_segments(files) > 0;
 }
 
-void damage_path(const struct damage_files *files, unsigned number, const char *suffix, char *out)
+void replica_files_path(const struct replica_files *files, unsigned number, const char *suffix, char *out)
 {
-    snprintf(out, DAMAGE_PATH, "%.4300s/%020" PRIu64 "%s", files->directory, files->base[number], suffix);
+    snprintf(out, CORRUPTION_PATH_MAX, "%.4300s/%020" PRIu64 "%s", files->directory, files->base[number],
+             suffix);
 }
 
-/* ---- looking ---- */
+/* ---- reading files ---- */
 
-uint64_t damage_size(const char *path)
+uint64_t corruption_file_size(const char *path)
 {
     struct stat status;
     return stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
 }
 
-bool damage_read(const char *path, struct bytes *content)
+bool corruption_read(const char *path, struct bytes *content)
 {
     bytes_init(content);
     FILE *f = fopen(path, "re");
     if (f == NULL) {
         return false;
     }
-    size_t size = (size_t)damage_size(path);
+    size_t size = (size_t)corruption_file_size(path);
     content->size = fread(bytes_extend(content, size + 1), 1, size, f);
     fclose(f);
     return content->size == size;
 }
 
-uint64_t damage_used(const char *path)
+uint64_t corruption_used_bytes(const char *path)
 {
     struct bytes content;
-    size_t size = damage_read(path, &content) ? content.size : 0;
+    size_t size = corruption_read(path, &content) ? content.size : 0;
     while (size > 0 && content.data[size - 1] == 0) {
         size--;
     }
@@ -120,15 +122,15 @@ static bool ends_with(const char *name, const char *end)
     return length >= strlen(end) && strcmp(name + length - strlen(end), end) == 0;
 }
 
-uint64_t damage_kept(const struct damage_files *files)
+uint64_t replica_files_used_bytes(const struct replica_files *files)
 {
     uint64_t total = 0;
     DIR *d = opendir(files->directory);
     for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-        char path[DAMAGE_PATH + 256];
+        char path[CORRUPTION_PATH_MAX + 256];
         if (ends_with(e->d_name, ".log") || ends_with(e->d_name, ".damaged")) {
             snprintf(path, sizeof(path), "%s/%s", files->directory, e->d_name);
-            total += damage_used(path);
+            total += corruption_used_bytes(path);
         }
     }
     if (d != NULL) {
@@ -137,7 +139,7 @@ uint64_t damage_kept(const struct damage_files *files)
     return total;
 }
 
-/* ---- harming ---- */
+/* ---- modifying files ---- */
 
 static bool overwrite(const char *path, uint64_t position, const void *bytes, size_t size)
 {
@@ -149,10 +151,10 @@ static bool overwrite(const char *path, uint64_t position, const void *bytes, si
     return ok;
 }
 
-bool damage_flip(const char *path, uint64_t position)
+bool corruption_flip(const char *path, uint64_t position)
 {
     struct bytes content;
-    bool ok = damage_read(path, &content) && position < content.size;
+    bool ok = corruption_read(path, &content) && position < content.size;
     if (ok) {
         content.data[position] ^= 0x10;
         ok = overwrite(path, position, content.data + position, 1);
@@ -161,27 +163,27 @@ bool damage_flip(const char *path, uint64_t position)
     return ok;
 }
 
-bool damage_zero(const char *path, uint64_t position, uint64_t size)
+bool corruption_zero(const char *path, uint64_t position, uint64_t size)
 {
     void *zeros = calloc(1, size);
-    bool ok = position + size <= damage_size(path) && overwrite(path, position, zeros, size);
+    bool ok = position + size <= corruption_file_size(path) && overwrite(path, position, zeros, size);
     free(zeros);
     return ok;
 }
 
-bool damage_truncate(const char *path, uint64_t size)
+bool corruption_truncate(const char *path, uint64_t size)
 {
     return truncate(path, (off_t)size) == 0;
 }
 
-bool damage_swap(const char *a, const char *b)
+bool corruption_swap(const char *a, const char *b)
 {
-    char aside[DAMAGE_PATH + 8];
+    char aside[CORRUPTION_PATH_MAX + 8];
     snprintf(aside, sizeof(aside), "%s.aside", a);
     return rename(a, aside) == 0 && rename(b, a) == 0 && rename(aside, b) == 0;
 }
 
-bool damage_write(const char *path, const struct bytes *content)
+bool corruption_write(const char *path, const struct bytes *content)
 {
     FILE *f = fopen(path, "we");
     if (f == NULL) {
@@ -191,10 +193,10 @@ bool damage_write(const char *path, const struct bytes *content)
     return fclose(f) == 0 && ok;
 }
 
-bool damage_copy(const char *from, const char *to)
+bool corruption_copy(const char *from, const char *to)
 {
     struct bytes content;
-    bool ok = damage_read(from, &content) && damage_write(to, &content);
+    bool ok = corruption_read(from, &content) && corruption_write(to, &content);
     bytes_close(&content);
     return ok;
 }

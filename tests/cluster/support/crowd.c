@@ -1,3 +1,4 @@
+/* Implements the misbehaving connections, the latency probe and the process statistics of crowd.h. */
 #include "tests/cluster/support/crowd.h"
 
 #include "client/cli/cli.h"
@@ -38,7 +39,7 @@ void crowd_close(struct crowd *c)
     *c = (struct crowd){.sockets = NULL};
 }
 
-size_t crowd_left(struct crowd *c)
+size_t crowd_count_open(struct crowd *c)
 {
     size_t left = 0;
     char drop[4096];
@@ -82,7 +83,8 @@ bool crowd_hello(struct crowd *c)
     return ok;
 }
 
-/* An acknowledgement that is still owed, by either end, would keep the two talking. */
+/* Drops all incoming packets on the socket. Pending TCP acknowledgements are completed first, because
+ * retransmissions would otherwise keep the connection active. */
 static bool vanish(int fd)
 {
     struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
@@ -104,7 +106,7 @@ bool crowd_vanish(struct crowd *c)
     return ok;
 }
 
-/* ---- the others ---- */
+/* ---- measurements ---- */
 
 static int compare(const void *a, const void *b)
 {
@@ -112,7 +114,7 @@ static int compare(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-void innocent_measure(struct innocent *i, unsigned count)
+void latency_probe_measure(struct latency_probe *i, unsigned count)
 {
     char value[200];
     double *ms = calloc(count, sizeof(*ms));
@@ -129,15 +131,15 @@ void innocent_measure(struct innocent *i, unsigned count)
     qsort(ms, count, sizeof(*ms), compare);
     i->p50_ms = ms[count / 2];
     i->p99_ms = ms[(size_t)count * 99 / 100];
-    i->most_ms = ms[count - 1];
+    i->max_ms = ms[count - 1];
     free(ms);
 }
 
-/* The number behind `label` in one of a process's files in /proc, or 0. */
-static uint64_t process_figure(pid_t pid, const char *file, const char *label)
+/* Returns the number after `label` in /proc/PID/`file`, or 0. */
+static uint64_t read_proc_value(pid_t pid, const char *file, const char *label)
 {
     char path[64], line[256];
-    uint64_t figure = 0;
+    uint64_t value = 0;
     snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, file);
     FILE *f = fopen(path, "re");
     if (f == NULL) {
@@ -145,19 +147,19 @@ static uint64_t process_figure(pid_t pid, const char *file, const char *label)
     }
     while (fgets(line, sizeof(line), f) != NULL) {
         if (strncmp(line, label, strlen(label)) == 0) {
-            figure = strtoull(line + strlen(label), NULL, 10);
+            value = strtoull(line + strlen(label), NULL, 10);
         }
     }
     fclose(f);
-    return figure;
+    return value;
 }
 
 uint64_t process_rss(pid_t pid)
 {
-    return process_figure(pid, "status", "VmRSS:") * 1024;
+    return read_proc_value(pid, "status", "VmRSS:") * 1024;
 }
 
 uint64_t process_reads(pid_t pid)
 {
-    return process_figure(pid, "io", "syscr:");
+    return read_proc_value(pid, "io", "syscr:");
 }

@@ -1,5 +1,5 @@
-/* Many sockets that do to a node what no client of ours would, kept up while a test measures how the node's
- * other clients fare. */
+/* A crowd is a set of raw connections that misbehave toward a node. A latency probe measures how a
+ * well-behaved client is served in the meantime. */
 #ifndef CLUSTER_SUPPORT_CROWD_H
 #define CLUSTER_SUPPORT_CROWD_H
 
@@ -10,39 +10,39 @@
 #include <sys/types.h>
 
 struct crowd {
-    int *sockets; /* -1: closed */
+    int *sockets; /* A closed socket is -1. */
     size_t count;
     uint16_t port;
 };
 
-/* Opens up to `wanted` connections, fewer when no more files may be opened. */
+/* Opens `wanted` connections, or fewer if a connection attempt fails. */
 void crowd_open(struct crowd *c, uint16_t port, size_t wanted);
 void crowd_close(struct crowd *c);
-/* How many the node has not closed. */
-size_t crowd_left(struct crowd *c);
-/* Each sends the same bytes, as far as the socket takes them at once. */
+/* Returns the number of connections that the node has not closed. */
+size_t crowd_count_open(struct crowd *c);
+/* Sends the same bytes on each connection, as many as its socket accepts without blocking. */
 void crowd_send(struct crowd *c, const void *data, size_t size);
-/* HELLO; the answers are read. */
+/* Performs the HELLO handshake on each connection. Returns true if all succeed. */
 bool crowd_hello(struct crowd *c);
-/* As if their host had lost its power: once all they have sent has arrived, they neither get nor answer
- * anything, not even with a reset. */
+/* Simulates a power loss of the clients' host. After all sent data is acknowledged, the sockets drop every
+ * incoming packet and send nothing, not even a reset. Returns true on success. */
 bool crowd_vanish(struct crowd *c);
 
-/* One record after the other to one partition, acks=all, on a connection of its own: what an innocent client
- * sees. Latencies in milliseconds. */
-struct innocent {
-    uint16_t port; /* of the partition's leader */
+/* A well-behaved client that produces one record at a time to one partition, with acks=all on a separate
+ * connection, and measures the latency. */
+struct latency_probe {
+    uint16_t port; /* Client port of the partition's leader. */
     uint8_t topic_id[16];
     uint32_t partition;
     unsigned failed;
-    double p50_ms, p99_ms, most_ms;
+    double p50_ms, p99_ms, max_ms;
 };
-/* Produces `count` records. */
-void innocent_measure(struct innocent *i, unsigned count);
+/* Produces `count` records and stores the failure count and the latencies in `i`. */
+void latency_probe_measure(struct latency_probe *i, unsigned count);
 
-/* Resident memory of a process. */
+/* Returns the resident memory of a process in bytes. */
 uint64_t process_rss(pid_t pid);
-/* How often it has called read(); 0 where the kernel does not count that. */
+/* Returns the number of read calls that the process has made, or 0 if the kernel does not count them. */
 uint64_t process_reads(pid_t pid);
 
 #endif

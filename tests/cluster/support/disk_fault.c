@@ -1,7 +1,10 @@
-/* A disk that fails on command, preloaded below a node: as long as the file $DISK_FAULT_TRIGGER exists, the
- * call that it names first ("fdatasync", "pwritev" or "pread") fails with EIO on every file whose path holds
- * the text that it names second; with "slow", fdatasync takes a fifth of a second there, with "full", pwritev
- * fails with ENOSPC, with "quota", fdatasync with EDQUOT. */
+/* An LD_PRELOAD library that injects disk errors into a node. While the file $DISK_FAULT_TRIGGER exists and
+ * contains "MODE TEXT", the fault applies to every file whose path contains TEXT. The modes are:
+ *
+ * - fdatasync, pwritev, pread: that call fails with EIO.
+ * - slow: fdatasync takes an extra 200 ms.
+ * - full: pwritev fails with ENOSPC.
+ * - quota: fdatasync fails with EDQUOT. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +15,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-static bool path_holds(int fd, const char *text)
+static bool path_contains(int fd, const char *text)
 {
     char link[64], path[4096];
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
@@ -29,7 +32,8 @@ static bool fails(int fd, const char *call)
     if (f == NULL) {
         return false;
     }
-    bool hit = fscanf(f, "%31s %63s", wanted, text) == 2 && strcmp(wanted, call) == 0 && path_holds(fd, text);
+    bool hit =
+        fscanf(f, "%31s %63s", wanted, text) == 2 && strcmp(wanted, call) == 0 && path_contains(fd, text);
     fclose(f);
     if (hit) {
         errno = EIO;

@@ -1,54 +1,57 @@
-/* What can happen to a node's disk and to its files, and scenes in which it matters: small segments, and so
- * little in memory that what is read comes from the files. */
+/* Disk faults for scenarios: full disks, I/O errors and corrupt files. The scenarios use small segments and
+ * small caches, so reads are served from the files. */
 #ifndef CLUSTER_SUPPORT_DISK_FAULTS_H
 #define CLUSTER_SUPPORT_DISK_FAULTS_H
 
 #include "tests/cluster/support/corruption.h"
 #include "tests/cluster/support/harness.h"
 
-/* One partition. */
-struct scene *scene_start_files(const char *topic, uint64_t count, uint64_t rate, bool scrubbed);
-void scene_data_path(struct scene *s, unsigned node, const char *file, char *out); /* DAMAGE_PATH bytes */
-void scene_find_files(struct scene *s, unsigned node, struct damage_files *files);
-/* `flotilla log verify` of a stopped node finds nothing. */
-void scene_verify(struct scene *s, unsigned node);
+/* Starts a scenario with one partition, small segments and small caches. `scrubbed` enables frequent
+ * scrubbing. */
+struct scenario *scenario_start_files(const char *topic, uint64_t count, uint64_t rate, bool scrubbed);
+/* `out` must hold CORRUPTION_PATH_MAX bytes. */
+void scenario_data_path(struct scenario *s, unsigned node, const char *file, char *out);
+void scenario_find_files(struct scenario *s, unsigned node, struct replica_files *files);
+/* Runs `flotilla log verify` on a stopped node and fails the test if it finds a problem. */
+void scenario_verify_files(struct scenario *s, unsigned node);
 
-/* For a node on a small file system of its own. */
-void scene_fill_disk(struct scene *s, unsigned node);
-void scene_make_room(struct scene *s, unsigned node);
+/* These fill and free the node's disk. The node must have a small, dedicated file system. */
+void scenario_fill_disk(struct scenario *s, unsigned node);
+void scenario_free_disk(struct scenario *s, unsigned node);
 
-/* Nodes that start from here on have disk_fault.c below them, which says what `how` may be. One failure at a
- * time, on all files whose path holds `where`. */
-void scene_make_disks_breakable(struct scene *s);
-void scene_break_disk(struct scene *s, const char *how, const char *where);
-void scene_mend_disk(struct scene *s);
+/* Preloads disk_fault.c into all nodes that start afterwards; that file lists the values of `how`. One fault
+ * is active at a time, on all files whose path contains `where`. */
+void scenario_make_disks_breakable(struct scenario *s);
+void scenario_break_disk(struct scenario *s, const char *how, const char *where);
+void scenario_restore_disk(struct scenario *s);
 
-/* To one replica's files; each needs so many segments. */
-enum { HARM_SEGMENTS = 4 };
-bool harm_flip_sealed(struct damage_files *f);
-bool harm_flip_header_of_sealed(struct damage_files *f);
-bool harm_flip_active(struct damage_files *f);
-bool harm_truncate_active(struct damage_files *f);
-bool harm_truncate_sealed(struct damage_files *f);
-bool harm_zero_active(struct damage_files *f);
-bool harm_zero_sealed(struct damage_files *f);
-bool harm_swap_sealed(struct damage_files *f);
-bool harm_copy_over_sealed(struct damage_files *f);
-bool harm_delete_sealed(struct damage_files *f);
-bool harm_delete_active(struct damage_files *f);
-bool harm_delete_all(struct damage_files *f);
-bool harm_delete_indexes(struct damage_files *f);
-bool harm_flip_indexes(struct damage_files *f);
-bool harm_swap_indexes(struct damage_files *f);
+/* The functions below corrupt one replica's files and return true on success. They need at least this many
+ * segments. */
+enum { DISK_FAULT_SEGMENTS = 4 };
+bool corrupt_flip_sealed(struct replica_files *f);
+bool corrupt_flip_header_of_sealed(struct replica_files *f);
+bool corrupt_flip_active(struct replica_files *f);
+bool corrupt_truncate_active(struct replica_files *f);
+bool corrupt_truncate_sealed(struct replica_files *f);
+bool corrupt_zero_active(struct replica_files *f);
+bool corrupt_zero_sealed(struct replica_files *f);
+bool corrupt_swap_sealed(struct replica_files *f);
+bool corrupt_copy_over_sealed(struct replica_files *f);
+bool corrupt_delete_sealed(struct replica_files *f);
+bool corrupt_delete_active(struct replica_files *f);
+bool corrupt_delete_all(struct replica_files *f);
+bool corrupt_delete_indexes(struct replica_files *f);
+bool corrupt_flip_indexes(struct replica_files *f);
+bool corrupt_swap_indexes(struct replica_files *f);
 
-struct harm {
+struct disk_fault {
     const char *name;
-    bool (*apply)(struct damage_files *files);
-    bool planned; /* the node was stopped with SIGTERM; else kill -9 */
-    bool found;   /* a loss: the node must say so */
+    bool (*apply)(struct replica_files *files);
+    bool planned; /* True: stop the node with SIGTERM first. False: use SIGKILL. */
+    bool found;   /* True if the fault loses data, which the node must log. */
 };
 
-enum { HARM_COUNT = 18 };
-extern const struct harm harms[HARM_COUNT];
+enum { DISK_FAULT_COUNT = 18 };
+extern const struct disk_fault disk_faults[DISK_FAULT_COUNT];
 
 #endif

@@ -1,3 +1,4 @@
+/* Starts, controls and verifies the scenarios of harness.h. */
 #include "tests/cluster/support/harness.h"
 
 #include "client/cli/demo/source.h"
@@ -28,7 +29,7 @@ void wait_until(bool (*condition)(void *data), void *data, int64_t timeout_ms, c
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     while (!condition(data)) {
         if (cli_now_ns() > deadline) {
-            fail_msg("not within %" PRId64 " ms: %s", timeout_ms, what);
+            fail_msg("timed out after %" PRId64 " ms waiting for: %s", timeout_ms, what);
         }
         cli_sleep_ms(5);
     }
@@ -36,26 +37,26 @@ void wait_until(bool (*condition)(void *data), void *data, int64_t timeout_ms, c
 
 static uint64_t choose_seed(void)
 {
-    const char *given = getenv("SCENE_SEED");
+    const char *given = getenv("SCENARIO_SEED");
     uint64_t seed = given != NULL ? strtoull(given, NULL, 0) : (uint64_t)cli_wall_ms();
-    print_message("seed %" PRIu64 " (SCENE_SEED replays the test's own choices)\n", seed);
+    print_message("seed %" PRIu64 " (SCENARIO_SEED replays the test's own choices)\n", seed);
     return seed;
 }
 
-unsigned scene_random(struct scene *s, unsigned below)
+unsigned scenario_random(struct scenario *s, unsigned below)
 {
     s->seed = s->seed * 6364136223846793005u + 1442695040888963407u;
     return (unsigned)(s->seed >> 33) % below;
 }
 
-/* ---- what a failed test leaves behind ---- */
+/* ---- cleanup after a failed test ---- */
 
-/* cmocka leaves a failed test by longjmp: only a variable of the program knows what it had started. */
-static struct scene *live;
+/* The running scenario. It is global because cmocka leaves a failed test with longjmp. */
+static struct scenario *live;
 
 static void take_down_leftover(void)
 {
-    struct scene *s = live;
+    struct scenario *s = live;
     if (s == NULL) {
         return;
     }
@@ -65,7 +66,7 @@ static void take_down_leftover(void)
     fprintf(stderr, "the failed test's nodes are stopped, their files are in %s\n", s->cluster.directory);
 }
 
-static void set_live(struct scene *s)
+static void set_live(struct scenario *s)
 {
     static bool registered;
     if (!registered) {
@@ -78,7 +79,7 @@ static void set_live(struct scene *s)
 
 /* ---- start ---- */
 
-static void start_nodes(struct scene *s, const struct scene_options *o)
+static void start_nodes(struct scenario *s, const struct scenario_options *o)
 {
     const char *base = getenv("TMPDIR");
     char directory[1024];
@@ -95,14 +96,14 @@ static void start_nodes(struct scene *s, const struct scene_options *o)
         o->prepare(s);
     }
     for (unsigned node = 1; node <= NODES; node++) {
-        scene_start_node(s, node);
+        scenario_start_node(s, node);
     }
     if (!local_wait_ready(&s->cluster, TIMEOUT_MS)) {
         fail_msg("%s", s->cluster.error);
     }
 }
 
-static void create_topic(struct scene *s, const struct scene_options *o)
+static void create_topic(struct scenario *s, const struct scenario_options *o)
 {
     char error[512] = "";
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
@@ -113,9 +114,9 @@ static void create_topic(struct scene *s, const struct scene_options *o)
     }
 }
 
-struct scene *scene_start_with(const struct scene_options *o)
+struct scenario *scenario_start_with(const struct scenario_options *o)
 {
-    struct scene *s = calloc(1, sizeof(*s));
+    struct scenario *s = calloc(1, sizeof(*s));
     assert_non_null(s);
     s->seed = choose_seed();
     s->topic = o->topic;
@@ -133,23 +134,24 @@ struct scene *scene_start_with(const struct scene_options *o)
     return s;
 }
 
-struct scene *scene_start(const char *topic, uint32_t partitions, uint64_t count, uint64_t rate)
+struct scenario *scenario_start(const char *topic, uint32_t partitions, uint64_t count, uint64_t rate)
 {
-    struct scene_options options = {.topic = topic, .partitions = partitions, .count = count, .rate = rate};
-    return scene_start_with(&options);
+    struct scenario_options options = {
+        .topic = topic, .partitions = partitions, .count = count, .rate = rate};
+    return scenario_start_with(&options);
 }
 
 /* ---- load ---- */
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-void scene_wait_acknowledged(struct scene *s, uint64_t count)
+void scenario_wait_acknowledged(struct scenario *s, uint64_t count)
 {
     uint64_t seen = s->fleet.ledger.acknowledged, since = cli_now_ns();
-    while (s->fleet.ledger.acknowledged < least(count, s->fleet.count)) {
+    while (s->fleet.ledger.acknowledged < min_u64(count, s->fleet.count)) {
         uint64_t now = cli_now_ns(), acknowledged = s->fleet.ledger.acknowledged;
         if (acknowledged != seen) {
             seen = acknowledged;
@@ -163,16 +165,16 @@ void scene_wait_acknowledged(struct scene *s, uint64_t count)
     }
 }
 
-void scene_end_load(struct scene *s)
+void scenario_end_load(struct scenario *s)
 {
-    scene_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
+    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
     fleet_enough(&s->fleet);
 }
 
-/* ---- judgement ---- */
+/* ---- verification ---- */
 
-static void judge(struct scene *s, const struct ledger *ledger, const struct ledger_reader *reader,
-                  const char *error)
+static void verify_reader(struct scenario *s, const struct ledger *ledger, const struct ledger_reader *reader,
+                          const char *error)
 {
     struct ledger_verdict v = ledger_judge(ledger, reader);
     print_message("%s: acknowledged %" PRIu64 " read %" PRIu64 " lost %" PRIu64 " duplicated %" PRIu64
@@ -180,30 +182,30 @@ static void judge(struct scene *s, const struct ledger *ledger, const struct led
                   reader->name, v.acknowledged, v.read, v.lost, v.duplicated, v.out_of_order, v.altered,
                   error);
     if (!ledger_clean(&v)) {
-        fail_msg("a promise was broken; nodes' files are in %s", s->cluster.directory);
+        fail_msg("a guarantee was violated; nodes' files are in %s", s->cluster.directory);
     }
 }
 
-void scene_judge(struct scene *s)
+void scenario_verify(struct scenario *s)
 {
-    scene_wait_acknowledged(s, s->fleet.count);
+    scenario_wait_acknowledged(s, s->fleet.count);
     fleet_join(&s->fleet);
     for (unsigned i = 0; i < READERS; i++) {
-        judge(s, &s->fleet.ledger, &s->fleet.reader[i].ledger, s->fleet.reader[i].error);
+        verify_reader(s, &s->fleet.ledger, &s->fleet.reader[i].ledger, s->fleet.reader[i].error);
     }
     assert_int_equal(s->fleet.ledger.acknowledged, s->fleet.count);
-    s->judged = true;
+    s->verified = true;
 }
 
 struct audit {
-    struct scene *scene;
+    struct scenario *scenario;
     char scratch[1024];
 };
 
 static const void *audit_expected(void *data, uint64_t number, size_t *size)
 {
     struct audit *a = data;
-    const struct fleet_source *source = &a->scene->fleet.source;
+    const struct fleet_source *source = &a->scenario->fleet.source;
     const void *key, *value;
     size_t key_size;
     source->message(source->data, number, &key, &key_size, &value, size, a->scratch, sizeof(a->scratch));
@@ -214,8 +216,8 @@ static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct le
 {
     const struct flotilla_record *record;
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
-        fail_msg("reading again: %s; nodes' files are in %s", flotilla_batch_message(batch),
-                 a->scene->cluster.directory);
+        fail_msg("rereading the topic failed: %s; nodes' files are in %s", flotilla_batch_message(batch),
+                 a->scenario->cluster.directory);
     }
     while ((record = flotilla_batch_next(batch)) != NULL) {
         ledger_read(reader, record, audit_expected, a);
@@ -223,9 +225,9 @@ static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct le
     flotilla_batch_release(batch);
 }
 
-void scene_audit_topic(struct scene *s, const char *topic, const struct ledger *ledger)
+void scenario_audit_topic(struct scenario *s, const char *topic, const struct ledger *ledger)
 {
-    struct audit a = {.scene = s};
+    struct audit a = {.scenario = s};
     struct ledger_reader reader;
     struct flotilla_consumer *consumer = NULL;
     char name[300], error[512] = "";
@@ -244,36 +246,38 @@ void scene_audit_topic(struct scene *s, const char *topic, const struct ledger *
         }
     }
     flotilla_consumer_destroy(consumer);
-    judge(s, ledger, &reader, "");
+    verify_reader(s, ledger, &reader, "");
     ledger_reader_close(&reader);
 }
 
-void scene_audit(struct scene *s)
+void scenario_audit(struct scenario *s)
 {
-    assert_true(s->judged);
-    scene_audit_topic(s, s->topic, &s->fleet.ledger);
+    assert_true(s->verified);
+    scenario_audit_topic(s, s->topic, &s->fleet.ledger);
 }
 
 /* ---- end ---- */
 
-/* What no node may ever say, whatever is done to it. */
-static void check_logs(struct scene *s)
+/* Fails the test if a node has logged a failed assertion or a sanitizer report. */
+static void check_logs(struct scenario *s)
 {
-    static const char *const alarms[] = {"assertion failed", "runtime error:", "ERROR: AddressSanitizer",
-                                         "ERROR: LeakSanitizer", "ERROR: ThreadSanitizer"};
+    static const char *const fatal_messages[] = {"assertion failed",
+                                                 "runtime error:", "ERROR: AddressSanitizer",
+                                                 "ERROR: LeakSanitizer", "ERROR: ThreadSanitizer"};
     for (unsigned node = 1; node <= NODES; node++) {
-        for (size_t i = 0; i < sizeof(alarms) / sizeof(alarms[0]); i++) {
-            if (scene_log_has(s, node, 0, alarms[i])) {
-                fail_msg("node %u: \"%s\" in %s/node-%u/log", node, alarms[i], s->cluster.directory, node);
+        for (size_t i = 0; i < sizeof(fatal_messages) / sizeof(fatal_messages[0]); i++) {
+            if (scenario_log_has(s, node, 0, fatal_messages[i])) {
+                fail_msg("node %u: \"%s\" in %s/node-%u/log", node, fatal_messages[i], s->cluster.directory,
+                         node);
             }
         }
     }
 }
 
-void scene_end(struct scene *s)
+void scenario_end(struct scenario *s)
 {
-    if (!s->judged) {
-        scene_judge(s);
+    if (!s->verified) {
+        scenario_verify(s);
     }
     local_stop(&s->cluster, false, 10000);
     check_logs(s);
@@ -288,7 +292,7 @@ void scene_end(struct scene *s)
 
 /* ---- waiting ---- */
 
-static bool topic_settled(struct scene *s)
+static bool topic_settled(struct scenario *s)
 {
     const struct flotilla_topic_info *info = NULL;
     bool settled = true;
@@ -305,16 +309,16 @@ static bool topic_settled(struct scene *s)
 
 static bool settled(void *data)
 {
-    struct scene *s = data;
+    struct scenario *s = data;
     return local_wait_ready(&s->cluster, 1000) && topic_settled(s);
 }
 
-void scene_wait_settled(struct scene *s)
+void scenario_wait_settled(struct scenario *s)
 {
     wait_until(settled, s, TIMEOUT_MS, "every partition led and in sync on all nodes");
 }
 
-unsigned scene_leader(struct scene *s, uint32_t partition)
+unsigned scenario_leader(struct scenario *s, uint32_t partition)
 {
     const struct flotilla_topic_info *info = NULL;
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
@@ -333,17 +337,17 @@ unsigned scene_leader(struct scene *s, uint32_t partition)
 }
 
 struct wanted_leader {
-    struct scene *scene;
+    struct scenario *scenario;
     unsigned node;
 };
 
 static bool leads(void *data)
 {
     const struct wanted_leader *w = data;
-    return scene_leader(w->scene, 0) == w->node;
+    return scenario_leader(w->scenario, 0) == w->node;
 }
 
-void scene_wait_leader(struct scene *s, unsigned node)
+void scenario_wait_leader(struct scenario *s, unsigned node)
 {
     struct wanted_leader w = {s, node};
     wait_until(leads, &w, TIMEOUT_MS, "leadership comes to the wanted node");
@@ -351,14 +355,14 @@ void scene_wait_leader(struct scene *s, unsigned node)
 
 /* ---- nodes ---- */
 
-void scene_kill(struct scene *s, unsigned node)
+void scenario_kill(struct scenario *s, unsigned node)
 {
     if (!local_signal(&s->cluster, node, SIGKILL) || !local_wait_down(&s->cluster, node, TIMEOUT_MS)) {
         fail_msg("%s", s->cluster.error);
     }
 }
 
-void scene_start_node(struct scene *s, unsigned node)
+void scenario_start_node(struct scenario *s, unsigned node)
 {
     const char *network = s->networks[node - 1];
     char option[64];
@@ -378,23 +382,23 @@ static bool node_is_ready(void *node)
     return status == 200;
 }
 
-void scene_bring_back(struct scene *s, unsigned node)
+void scenario_restart_node(struct scenario *s, unsigned node)
 {
-    scene_start_node(s, node);
+    scenario_start_node(s, node);
     /* A leader updates its in-sync set on its next tick. After a very quick restart the set can still list
      * this node although its log is gone, so the node itself must report that it has caught up. */
     wait_until(node_is_ready, &s->cluster.nodes[node - 1], TIMEOUT_MS, "the restarted node to be ready");
-    scene_wait_settled(s);
+    scenario_wait_settled(s);
 }
 
-void scene_stop_node(struct scene *s, unsigned node)
+void scenario_stop_node(struct scenario *s, unsigned node)
 {
     if (!local_signal(&s->cluster, node, SIGTERM) || !local_wait_down(&s->cluster, node, TIMEOUT_MS)) {
         fail_msg("%s", s->cluster.error);
     }
 }
 
-double scene_metric(struct scene *s, unsigned node, const char *series)
+double scenario_metric(struct scenario *s, unsigned node, const char *series)
 {
     double sum = 0;
     for (unsigned i = 0; i < NODES; i++) {
@@ -406,9 +410,9 @@ double scene_metric(struct scene *s, unsigned node, const char *series)
     return sum;
 }
 
-/* ---- their logs ---- */
+/* ---- node logs ---- */
 
-static char *read_log(struct scene *s, unsigned node, long from, size_t *size)
+static char *read_log(struct scenario *s, unsigned node, long from, size_t *size)
 {
     char path[4300];
     local_node_path(&s->cluster, node, "log", path, sizeof(path));
@@ -427,14 +431,14 @@ static char *read_log(struct scene *s, unsigned node, long from, size_t *size)
     return text;
 }
 
-long scene_log_size(struct scene *s, unsigned node)
+long scenario_log_size(struct scenario *s, unsigned node)
 {
     size_t size;
     free(read_log(s, node, 0, &size));
     return (long)size;
 }
 
-bool scene_log_has(struct scene *s, unsigned node, long from, const char *text)
+bool scenario_log_has(struct scenario *s, unsigned node, long from, const char *text)
 {
     size_t size;
     char *log = read_log(s, node, from, &size);
@@ -444,22 +448,22 @@ bool scene_log_has(struct scene *s, unsigned node, long from, const char *text)
 }
 
 struct wanted_line {
-    struct scene *scene;
+    struct scenario *scenario;
     unsigned node;
     long from;
     const char *text;
 };
 
-static bool line_is_there(void *data)
+static bool log_has_line(void *data)
 {
     const struct wanted_line *w = data;
-    return scene_log_has(w->scene, w->node, w->from, w->text);
+    return scenario_log_has(w->scenario, w->node, w->from, w->text);
 }
 
-void scene_wait_log(struct scene *s, unsigned node, long from, const char *text)
+void scenario_wait_log(struct scenario *s, unsigned node, long from, const char *text)
 {
     struct wanted_line w = {s, node, from, text};
     char what[256];
     snprintf(what, sizeof(what), "node %u logs \"%s\"", node, text);
-    wait_until(line_is_there, &w, TIMEOUT_MS, what);
+    wait_until(log_has_line, &w, TIMEOUT_MS, what);
 }

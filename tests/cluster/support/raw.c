@@ -1,3 +1,4 @@
+/* Implements the blocking native protocol client of raw.h. */
 #include "tests/cluster/support/raw.h"
 
 #include "proto/batch.h"
@@ -16,8 +17,8 @@ int raw_connect_to(const char *host, uint16_t port)
     struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(host)}};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int at_once = 1;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &at_once, sizeof(at_once));
+    int no_delay = 1;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &no_delay, sizeof(no_delay));
     if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
         close(fd);
         fd = -1;
@@ -117,16 +118,16 @@ bool raw_closed(int fd, int timeout_ms)
 bool raw_hello(int fd)
 {
     Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
-    struct raw_frame answer;
+    struct raw_frame reply;
     hello.min_version = FRAME_PROTOCOL_MIN;
     hello.max_version = FRAME_PROTOCOL_MAX;
     hello.client_id = "raw";
     hello.software = "test";
-    if (!raw_request(fd, FRAME_HELLO, &hello.base, NULL, 0) || !raw_receive(fd, &answer, 5000)) {
+    if (!raw_request(fd, FRAME_HELLO, &hello.base, NULL, 0) || !raw_receive(fd, &reply, 5000)) {
         return false;
     }
-    raw_frame_free(&answer);
-    return answer.head.type == FRAME_HELLO;
+    raw_frame_free(&reply);
+    return reply.head.type == FRAME_HELLO;
 }
 
 int raw_produce(int fd, const uint8_t topic_id[16], uint32_t partition, const char *value, int timeout_ms)
@@ -144,16 +145,16 @@ int raw_produce(int fd, const uint8_t topic_id[16], uint32_t partition, const ch
     request.partition = partition;
     request.acks = -1;
     request.timeout_ms = (uint32_t)timeout_ms;
-    struct raw_frame answer = {.header = NULL};
+    struct raw_frame reply = {.header = NULL};
     int status = ERR_TIMED_OUT;
     if (raw_request(fd, FRAME_PRODUCE, &request.base, batch.data, batch.size) &&
-        raw_receive(fd, &answer, timeout_ms)) {
+        raw_receive(fd, &reply, timeout_ms)) {
         Flotilla__ProduceResponse *response =
-            flotilla__produce_response__unpack(NULL, answer.head.header_length, answer.header);
+            flotilla__produce_response__unpack(NULL, reply.head.header_length, reply.header);
         status = response == NULL || response->status == NULL ? 0 : response->status->error;
         flotilla__produce_response__free_unpacked(response, NULL);
     }
-    raw_frame_free(&answer);
+    raw_frame_free(&reply);
     batch_builder_close(&builder);
     bytes_close(&batch);
     return status;
@@ -162,18 +163,18 @@ int raw_produce(int fd, const uint8_t topic_id[16], uint32_t partition, const ch
 int raw_list_end(int fd, const uint8_t topic_id[16], uint32_t partition, int64_t *end, int timeout_ms)
 {
     Flotilla__ListOffsetRequest request = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
-    struct raw_frame answer = {.header = NULL};
+    struct raw_frame reply = {.header = NULL};
     int status = ERR_TIMED_OUT;
     request.topic_id = (ProtobufCBinaryData){16, (uint8_t *)topic_id};
     request.partition = partition;
     request.timestamp_ms = -1;
-    if (raw_request(fd, FRAME_LIST_OFFSET, &request.base, NULL, 0) && raw_receive(fd, &answer, timeout_ms)) {
+    if (raw_request(fd, FRAME_LIST_OFFSET, &request.base, NULL, 0) && raw_receive(fd, &reply, timeout_ms)) {
         Flotilla__ListOffsetResponse *response =
-            flotilla__list_offset_response__unpack(NULL, answer.head.header_length, answer.header);
+            flotilla__list_offset_response__unpack(NULL, reply.head.header_length, reply.header);
         status = response == NULL || response->status == NULL ? 0 : response->status->error;
         *end = response != NULL ? response->offset : -1;
         flotilla__list_offset_response__free_unpacked(response, NULL);
     }
-    raw_frame_free(&answer);
+    raw_frame_free(&reply);
     return status;
 }

@@ -1,3 +1,4 @@
+/* Fetches a node's HTTP endpoints and parses its metrics. */
 #include "tests/cluster/support/scrape.h"
 
 #include "tests/cluster/support/raw.h"
@@ -9,14 +10,15 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { ANSWER_MAX = 64 * 1024 * 1024, TIMEOUT_MS = 10000 };
+enum { RESPONSE_MAX_BYTES = 64 * 1024 * 1024, TIMEOUT_MS = 10000 };
 
-/* Until the node closes its side, which it does after an answer to HTTP/1.0. */
+/* Reads until the node closes the connection, as it does after an HTTP/1.0 response. Returns NULL on an
+ * error. */
 static char *read_all(int fd)
 {
     size_t size = 0, capacity = 64 * 1024;
     char *text = malloc(capacity);
-    while (text != NULL && capacity <= ANSWER_MAX) {
+    while (text != NULL && capacity <= RESPONSE_MAX_BYTES) {
         struct pollfd waiting = {fd, POLLIN, 0};
         ssize_t n = poll(&waiting, 1, TIMEOUT_MS) == 1 ? recv(fd, text + size, capacity - size - 1, 0) : -1;
         if (n == 0) {
@@ -70,8 +72,8 @@ double scrape_metric(const struct local_node *node, const char *series)
     size_t length = strlen(series);
     for (char *line = text != NULL ? strtok_r(text, "\n", &rest) : NULL; line != NULL;
          line = strtok_r(NULL, "\n", &rest)) {
-        bool whole = strchr(series, '{') != NULL || line[length] == ' ' || line[length] == '{';
-        if (strncmp(line, series, length) == 0 && whole && strrchr(line, ' ') != NULL) {
+        bool name_matches = strchr(series, '{') != NULL || line[length] == ' ' || line[length] == '{';
+        if (strncmp(line, series, length) == 0 && name_matches && strrchr(line, ' ') != NULL) {
             sum += strtod(strrchr(line, ' ') + 1, NULL);
             found = true;
         }

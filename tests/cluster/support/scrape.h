@@ -1,14 +1,15 @@
-/* A node's HTTP port, as Prometheus and probes see it. */
+/* An HTTP client for a node's metrics and health endpoints. */
 #ifndef CLUSTER_SUPPORT_SCRAPE_H
 #define CLUSTER_SUPPORT_SCRAPE_H
 
 #include "client/cli/local/local.h"
 
-/* The body of GET `path`, malloc'ed and NUL-terminated; NULL when there is no whole answer. `status` (may be
- * NULL) gets the HTTP status. */
+/* Returns the NUL-terminated body of GET `path`, which the caller frees, or NULL if no complete response
+ * arrives. Stores the HTTP status in `status` unless that is NULL. */
 char *scrape(const struct local_node *node, const char *path, int *status);
-/* The sum over all series that begin with `series`, which may have labels: "flotilla_raft_elections_total",
- * "flotilla_produce_seconds_count{stage=\"replicate\"". -1: there is none, or no answer. */
+/* Returns the sum of all series that match `series`, or -1 if there is none or the node does not respond.
+ * `series` is a metric name, optionally followed by a prefix of its labels:
+ * "flotilla_produce_seconds_count{stage=\"replicate\"". */
 double scrape_metric(const struct local_node *node, const char *series);
 
 #endif

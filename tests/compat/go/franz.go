@@ -1,3 +1,5 @@
+// The adapter for franz-go.
+
 package main
 
 import (
@@ -66,7 +68,7 @@ func fromFranz(r *kgo.Record) message {
 	return m
 }
 
-func (franz) read(topic string, partition int32, from place) ([]message, error) {
+func (franz) read(topic string, partition int32, from position) ([]message, error) {
 	offset := kgo.NewOffset().At(from.offset)
 	if !from.time.IsZero() {
 		offset = kgo.NewOffset().AfterMilli(from.time.UnixMilli())
@@ -85,7 +87,7 @@ func (franz) read(topic string, partition int32, from place) ([]message, error) 
 	for ctx := within(20 * time.Second); end.Offset > 0 && (len(got) == 0 || got[len(got)-1].offset+1 < end.Offset); {
 		fetches := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return got, fmt.Errorf("%d records when the time was over", len(got))
+			return got, fmt.Errorf("%d records before the timeout", len(got))
 		}
 		fetches.EachRecord(func(r *kgo.Record) { got = append(got, fromFranz(r)) })
 	}

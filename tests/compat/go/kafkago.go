@@ -1,3 +1,5 @@
+// The adapter for kafka-go.
+
 package main
 
 import (
@@ -19,18 +21,19 @@ func kafkaGoClient() *kafka.Client {
 func (kafkaGo) create(topic string, partitions int32) error {
 	request := kafka.CreateTopicsRequest{
 		Topics: []kafka.TopicConfig{{Topic: topic, NumPartitions: int(partitions), ReplicationFactor: 3}}}
-	answer, err := kafkaGoClient().CreateTopics(within(20*time.Second), &request)
-	for try := 0; try < 20 && err != nil; try++ { // its connection may have been one to a node that was killed
+	response, err := kafkaGoClient().CreateTopics(within(20*time.Second), &request)
+	for try := 0; try < 20 && err != nil; try++ { // The connection may have been to a killed node.
 		time.Sleep(200 * time.Millisecond)
-		answer, err = kafkaGoClient().CreateTopics(within(20*time.Second), &request)
+		response, err = kafkaGoClient().CreateTopics(within(20*time.Second), &request)
 	}
-	if err != nil || errors.Is(answer.Errors[topic], kafka.TopicAlreadyExists) {
+	if err != nil || errors.Is(response.Errors[topic], kafka.TopicAlreadyExists) {
 		return err
 	}
-	return answer.Errors[topic]
+	return response.Errors[topic]
 }
 
-// It keeps what it knows of leaders for six seconds by default, wrong or not.
+// kafkaGoWriter returns a writer with a short metadata TTL. By default, kafka-go uses stale leaders for six
+// seconds.
 func kafkaGoWriter(topic string) *kafka.Writer {
 	return &kafka.Writer{Addr: kafka.TCP(bootstrap...), Topic: topic, RequiredAcks: kafka.RequireAll, MaxAttempts: 60,
 		BatchTimeout: 5 * time.Millisecond, WriteBackoffMax: 200 * time.Millisecond,
@@ -68,17 +71,17 @@ func fromKafkaGo(r kafka.Message) message {
 }
 
 func kafkaGoEnd(topic string, partition int) (int64, error) {
-	answer, err := kafkaGoClient().ListOffsets(within(20*time.Second), &kafka.ListOffsetsRequest{
+	response, err := kafkaGoClient().ListOffsets(within(20*time.Second), &kafka.ListOffsetsRequest{
 		Topics: map[string][]kafka.OffsetRequest{topic: {kafka.LastOffsetOf(partition)}}})
 	if err != nil {
 		return 0, err
 	}
-	return answer.Topics[topic][0].LastOffset, answer.Topics[topic][0].Error
+	return response.Topics[topic][0].LastOffset, response.Topics[topic][0].Error
 }
 
-func (kafkaGo) read(topic string, partition int32, from place) ([]message, error) {
+func (kafkaGo) read(topic string, partition int32, from position) ([]message, error) {
 	end, err := kafkaGoEnd(topic, int(partition))
-	for try := 0; try < 20 && err != nil; try++ { // it asks one node of its list, which may be dead, and gives up
+	for try := 0; try < 20 && err != nil; try++ { // kafka-go tries only one node, which may be dead.
 		time.Sleep(200 * time.Millisecond)
 		end, err = kafkaGoEnd(topic, int(partition))
 	}

@@ -1,4 +1,4 @@
-// What every Go client has to show; see python/common.py for the meaning of each feature.
+// The compatibility checks for the Go clients. python/common.py defines each feature.
 //
 //	compat franz | sarama | kafkago
 package main
@@ -27,9 +27,9 @@ type options struct {
 	idempotent bool
 }
 
-type place struct {
-	offset int64     // from this one on
-	time   time.Time // or, when not zero, from this time on
+type position struct {
+	offset int64     // First offset to read.
+	time   time.Time // If not zero, reading starts at this time instead.
 }
 
 type member interface {
@@ -42,17 +42,17 @@ type member interface {
 type client interface {
 	create(topic string, partitions int32) error
 	produce(topic string, messages []message, o options) error
-	// All records there are now from the place on.
-	read(topic string, partition int32, from place) ([]message, error)
+	// read returns the records from the given position to the current end of the partition.
+	read(topic string, partition int32, from position) ([]message, error)
 	member(topic, group string) (member, error)
-	// Until stopped; calls acked for each value.
+	// produceForever produces until stopped returns true, and calls acked for each acknowledged value.
 	produceForever(topic string, stopped func() bool, acked func(value string)) error
 }
 
 var (
 	bootstrap = strings.Split(os.Getenv("KAFKA_BOOTSTRAP"), ",")
 	topics    int
-	errNone   = errors.New("the client does not have this")
+	errNone   = errors.New("not supported by this client")
 )
 
 func values(count int, tag string) []message {
@@ -72,7 +72,7 @@ func newTopic(c client, partitions int32) (string, error) {
 func readAll(c client, topic string, partitions int32, count int) ([]message, error) {
 	var all []message
 	for p := int32(0); p < partitions; p++ {
-		got, err := c.read(topic, p, place{})
+		got, err := c.read(topic, p, position{})
 		if err != nil {
 			return nil, err
 		}
@@ -98,7 +98,7 @@ func roundTrip(c client, count int, o options) error {
 		seen[m.value] = true
 	}
 	if err == nil && len(seen) != count {
-		err = errors.New("other values than were sent")
+		err = errors.New("the received values differ from the sent ones")
 	}
 	return err
 }
@@ -141,7 +141,7 @@ func keys(c client) error {
 	return err
 }
 
-func from(c client, start place, want string) error {
+func from(c client, start position, want string) error {
 	topic, err := newTopic(c, 1)
 	if err != nil {
 		return err
@@ -236,13 +236,13 @@ func resume(c client) error {
 	}
 	for i, m := range got {
 		if m.offset != int64(i) {
-			return errors.New("not each record once, in order")
+			return errors.New("records are missing, duplicated or out of order")
 		}
 	}
 	return nil
 }
 
-// Produces count records, and checks that the group's next member begins at the offset first.
+// produceAndTake produces count records and checks that the group's next member starts at offset first.
 func produceAndTake(c client, topic string, count int, first int64) error {
 	if err := c.produce(topic, values(count, "v"), options{}); err != nil {
 		return err
@@ -278,7 +278,8 @@ func outOfRange(c client) error {
 	return produceAndTake(c, topic, 10, 200)
 }
 
-// A member goes on when its coordinator has died, and its next commit counts.
+// coordinator checks that a member continues after its coordinator is killed, and that its next commit is
+// stored.
 func coordinator(c client) error {
 	topic, err := newTopic(c, 1)
 	if err != nil {
@@ -350,9 +351,9 @@ func kill(c client) error {
 		return err
 	}
 	if len(acked) <= before {
-		return errors.New("nothing was acknowledged any more")
+		return errors.New("nothing was acknowledged after the kill")
 	}
-	got, err := c.read(topic, 0, place{})
+	got, err := c.read(topic, 0, position{})
 	if err != nil {
 		return err
 	}
@@ -409,8 +410,8 @@ func main() {
 			return nil
 		})
 	})
-	run("offset", func() error { return from(c, place{offset: 42}, "42") })
-	run("time", func() error { return from(c, place{time: time.UnixMilli(1600000020500)}, "21") })
+	run("offset", func() error { return from(c, position{offset: 42}, "42") })
+	run("time", func() error { return from(c, position{time: time.UnixMilli(1600000020500)}, "21") })
 	run("group", func() error { return group(c) })
 	run("resume", func() error { return resume(c) })
 	run("out-of-range", func() error { return outOfRange(c) })

@@ -1,3 +1,5 @@
+// The adapter for sarama.
+
 package main
 
 import (
@@ -74,7 +76,7 @@ func fromSarama(r *sarama.ConsumerMessage) message {
 	return m
 }
 
-func (saramaClient) read(topic string, partition int32, from place) ([]message, error) {
+func (saramaClient) read(topic string, partition int32, from position) ([]message, error) {
 	cl, err := sarama.NewClient(bootstrap, saramaConfig())
 	if err != nil {
 		return nil, err
@@ -105,7 +107,7 @@ func (saramaClient) read(topic string, partition int32, from place) ([]message, 
 		case r := <-part.Messages():
 			got = append(got, fromSarama(r))
 		case <-over:
-			return got, fmt.Errorf("%d records when the time was over", len(got))
+			return got, fmt.Errorf("%d records before the timeout", len(got))
 		}
 	}
 	return got, nil
@@ -176,9 +178,9 @@ func (m *saramaMember) assigned() int {
 
 func (m *saramaMember) commit() error {
 	if m.now.Context().Err() != nil {
-		return m.now.Context().Err() // between two generations
+		return m.now.Context().Err() // The group is rebalancing.
 	}
-	m.now.Commit() // its errors are lost
+	m.now.Commit() // Commit returns no error, so the offsets are read back below.
 	cl, err := sarama.NewClusterAdmin(bootstrap, saramaConfig())
 	if err != nil {
 		return err

@@ -1,6 +1,6 @@
-// The Java client by its API: what every client has to show; see python/common.py for the meaning of each feature.
+// The compatibility checks for Kafka's Java client. python/common.py defines each feature.
 //
-//   java -cp CLIENT_JARS Client.java
+//     java -cp CLIENT_JARS Client.java
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
@@ -88,7 +88,7 @@ public class Client {
         produce(values(name, 0, count), more);
         Set<String> seen = new HashSet<>();
         read(name, 3, count, 0).forEach(r -> seen.add(r.value()));
-        check(seen.size() == count, "other values than were sent");
+        check(seen.size() == count, "the received values differ from the sent ones");
     }
 
     static void keys() throws Exception {
@@ -97,9 +97,9 @@ public class Client {
         for (int i = 0; i < 300; i++)
             records.add(new ProducerRecord<>(name, "k" + i % 10, "" + i));
         produce(records);
-        Map<String, Integer> place = new HashMap<>();
+        Map<String, Integer> partitionByKey = new HashMap<>();
         for (ConsumerRecord<String, String> r : read(name, 3, 300, 0))
-            check(place.merge(r.key(), r.partition(), (a, b) -> a.equals(b) ? a : -1) >= 0, "one key in two partitions");
+            check(partitionByKey.merge(r.key(), r.partition(), (a, b) -> a.equals(b) ? a : -1) >= 0, "one key in two partitions");
     }
 
     static void headers() throws Exception {
@@ -112,7 +112,7 @@ public class Client {
     static void timestamps() throws Exception {
         String name = topic(1);
         produce(List.of(new ProducerRecord<>(name, null, 1600000000123L, null, "v")));
-        check(read(name, 1, 1, 0).get(0).timestamp() == 1600000000123L, "another timestamp");
+        check(read(name, 1, 1, 0).get(0).timestamp() == 1600000000123L, "wrong timestamp");
     }
 
     static void end() throws Exception {
@@ -123,14 +123,14 @@ public class Client {
             consumer.assign(List.of(p));
             consumer.seekToEnd(List.of(p));
             check(consumer.position(p) == 10, "the end is " + consumer.position(p));
-            check(consumer.endOffsets(List.of(p)).get(p) == 10, "another end offset");
+            check(consumer.endOffsets(List.of(p)).get(p) == 10, "wrong end offset");
         }
     }
 
     static void offset() throws Exception {
         String name = topic(1);
         produce(values(name, 0, 100));
-        check(read(name, 1, 1, 42).get(0).offset() == 42, "another offset");
+        check(read(name, 1, 1, 42).get(0).offset() == 42, "wrong offset");
     }
 
     static void time() throws Exception {
@@ -212,9 +212,9 @@ public class Client {
     static void resume() throws Exception {
         String name = topic(1);
         produce(values(name, 0, 100));
-        check(take(name, 100).get(0).offset() == 0, "not from the start");
+        check(take(name, 100).get(0).offset() == 0, "the member did not start at offset 0");
         produce(values(name, 100, 150));
-        check(take(name, 50).get(0).offset() == 100, "not from the commit on");
+        check(take(name, 50).get(0).offset() == 100, "the member did not resume at the committed offset");
     }
 
     // Runs the program that an environment variable names.
@@ -230,9 +230,9 @@ public class Client {
         take(name, 100);
         produce(values(name, 100, 200));
         execute("COMPAT_DELETE_RECORDS", name, "150");
-        check(take(name, 50).get(0).offset() == 150, "not from the log start offset");
+        check(take(name, 50).get(0).offset() == 150, "the member did not reset to the log start offset");
         produce(values(name, 200, 210));
-        check(take(name, 10).get(0).offset() == 200, "not from the commit on");
+        check(take(name, 10).get(0).offset() == 200, "the member did not resume at the committed offset");
     }
 
     static void coordinator() throws Exception {
@@ -246,7 +246,7 @@ public class Client {
             m.commit();
         }
         produce(values(name, 150, 160));
-        check(take(name, 10).get(0).offset() == 150, "not from the commit on");
+        check(take(name, 10).get(0).offset() == 150, "the member did not resume at the committed offset");
     }
 
     static void killLeader() throws Exception {
@@ -274,7 +274,7 @@ public class Client {
         Thread.sleep(4000);
         stop.set(true);
         thread.join();
-        check(acked.size() > before + 100, "nothing was acknowledged any more");
+        check(acked.size() > before + 100, "nothing was acknowledged after the kill");
         Set<String> seen = new HashSet<>();
         read(name, 1, acked.size(), 0).forEach(r -> seen.add(r.value()));
         check(seen.containsAll(acked), "acknowledged records are lost");

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Builds @confluentinc/kafka-javascript where its prebuilt binary cannot be had: its npm package lacks what librdkafka's
-# own build needs, so that of the Python package confluent-kafka is taken, and its C++ face is built from the sources here.
+# Builds @confluentinc/kafka-javascript when its prebuilt binary cannot be downloaded. The npm package lacks
+# files that librdkafka's build needs, so this script takes librdkafka from the Python package confluent-kafka
+# and compiles only the C++ wrapper.
 #
-#   build_confluent.sh NODE_MODULES DIRECTORY_OF_LIBRDKAFKA
+#     build_confluent.sh NODE_MODULES DIRECTORY_OF_LIBRDKAFKA
 set -euo pipefail
 modules=$1 package=$1/@confluentinc/kafka-javascript prefix=$1/../librdkafka
 mkdir -p "$prefix/include" "$prefix/objects"
@@ -19,7 +20,7 @@ ar rcs "$prefix/librdkafka++.a" "$prefix"/objects/*.o
 nodedir=()
 [ -d /usr/include/node ] && nodedir=(--nodedir=/usr)
 export PATH="$PATH:$(npm root -g)/npm/node_modules/node-gyp/bin" BUILD_LIBRDKAFKA=0
-# Before Debian's older headers, which the package looks for.
+# These headers must take precedence over Debian's older ones, which the package would otherwise find.
 export CXX="g++ -I$prefix/include" LDFLAGS="-L$prefix -Wl,-rpath,$prefix"
 tool=$(cd "$modules/.bin" && pwd)/node-pre-gyp
 cd "$package"

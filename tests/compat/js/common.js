@@ -1,10 +1,15 @@
-/* What every Node.js client has to show; see python/common.py for the meaning of each feature. An adapter has
- *   create(topic, partitions)
- *   produce(topic, [{key, value, headers, timestamp}], {compression, idempotent})   strings; resolves when acknowledged
- *   read(topic, partition, {from: 'start' | {offset} | {time}}, count, timeoutMs) -> [{partition, offset, key, value, headers, timestamp}]
- *   member(topic, group) -> {records: [], assigned(), commit(), close()}
- *   codecs: the ones it has
- */
+/* The compatibility checks for the Node.js clients. python/common.py defines each feature. An adapter
+ * provides:
+ *
+ *    create(topic, partitions)
+ *    produce(topic, [{key, value, headers, timestamp}], {compression, idempotent})   resolves when acknowledged
+ *    read(topic, partition, {from: 'start' | {offset} | {time}}, count, timeoutMs)
+ *        -> [{partition, offset, key, value, headers, timestamp}]
+ *    member(topic, group) -> {records: [], assigned(), commit(), close()}
+ *    produceForever(topic, stopped, acked)
+ *    codecs: the supported compression codecs
+ *
+ * Keys and values are strings. */
 const { execFile } = require('node:child_process');
 const { promisify } = require('node:util');
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
@@ -40,7 +45,7 @@ function features(client) {
     const sent = values(count, 'v');
     await client.produce(name, sent, options);
     const got = new Set((await readAll(name, count)).map((r) => r.value));
-    check(sent.every((m) => got.has(m.value)), 'other values than were sent');
+    check(sent.every((m) => got.has(m.value)), 'the received values differ from the sent ones');
   };
   const take = async (name, group, atLeast) => {
     const member = await client.member(name, group);
@@ -57,15 +62,15 @@ function features(client) {
     async keys() {
       const name = await topic();
       await client.produce(name, Array.from({ length: 300 }, (_, i) => ({ key: `k${i % 10}`, value: `${i}` })), {});
-      const place = new Map();
+      const partitionByKey = new Map();
       for (const r of await readAll(name, 300)) {
-        if (!place.has(r.key)) place.set(r.key, r.partition);
-        check(place.get(r.key) === r.partition, 'one key in two partitions');
+        if (!partitionByKey.has(r.key)) partitionByKey.set(r.key, r.partition);
+        check(partitionByKey.get(r.key) === r.partition, 'one key in two partitions');
       }
-      check(place.size === 10, `${place.size} keys`);
+      check(partitionByKey.size === 10, `${partitionByKey.size} keys`);
     },
     ...Object.fromEntries(['gzip', 'snappy', 'lz4', 'zstd'].map((c) => [c, async () => {
-      if (!client.codecs.includes(c)) return 'not without more packages';
+      if (!client.codecs.includes(c)) return 'requires additional packages';
       await roundTrip({ compression: c });
     }])),
     idempotence: () => roundTrip({ idempotent: true }, 1000),
@@ -110,7 +115,7 @@ function features(client) {
       await client.produce(name, values(50, 's'), {});
       const rest = await take(name, `${name}-group`, 50);
       const offsets = [...first, ...rest].map((r) => r.offset);
-      check(offsets.length === 150 && offsets.every((o, i) => o === i), 'not each record once, in order');
+      check(offsets.length === 150 && offsets.every((o, i) => o === i), 'records are missing, duplicated or out of order');
     },
     async 'out-of-range'() {
       const name = await topic(1), group = `${name}-group`;
@@ -133,8 +138,8 @@ function features(client) {
       await waitFor(() => seen() >= 100, 60000, () => `${seen()} of 100 records`);
       await killNode('--coordinator', group);
       await client.produce(name, values(50, 'd'), {});
-      /* A member that joins anew, which takes kafkajs half a minute, reads again from its commit: what it commits must
-       * be the end once more. */
+      /* A member that rejoins (after half a minute, for kafkajs) rereads from its committed offset. Commit
+       * only when it has reached the end again. */
       const atEnd = () => seen() >= 150 && member.records.at(-1).offset === 149;
       for (const end = Date.now() + 90000; ; await sleep(200)) {
         try {
@@ -160,7 +165,7 @@ function features(client) {
       await sleep(6000);
       stop = true;
       await loop;
-      check(acked.length > before, 'nothing was acknowledged any more');
+      check(acked.length > before, 'nothing was acknowledged after the kill');
       const got = new Set((await client.read(name, 0, { from: 'start' }, null, 15000)).map((r) => r.value));
       const lost = acked.filter((v) => !got.has(v));
       check(lost.length === 0, `${lost.length} of ${acked.length} acknowledged records lost`);

@@ -1,3 +1,4 @@
+// The adapter for @confluentinc/kafka-javascript; common.js defines the interface.
 const { createRequire } = require('node:module');
 const { KafkaJS } = createRequire(`${process.env.COMPAT_MODULES}/`)('@confluentinc/kafka-javascript');
 const { main, bootstrap, sleep } = require('./common.js');
@@ -36,10 +37,10 @@ main({
   read: (topic, partition, { from }, count, timeoutMs) =>
     connected(kafka.admin(), async (a) => {
       const ends = await a.fetchTopicOffsets(topic);
-      const places = from.time ? await a.fetchTopicOffsetsByTimestamp(topic, from.time) : ends;
-      const place = places.find((o) => o.partition === partition);
+      const positions = from.time ? await a.fetchTopicOffsetsByTimestamp(topic, from.time) : ends;
+      const position = positions.find((o) => o.partition === partition);
       const end = Number(ends.find((o) => o.partition === partition).high);
-      const start = from === 'start' ? Number(place.low) : from.time ? Number(place.offset) : from.offset;
+      const start = from === 'start' ? Number(position.low) : from.time ? Number(position.offset) : from.offset;
       if (start >= end) return [];
       const consumer = kafka.consumer({
         kafkaJS: { groupId: `${topic}-reader-${++readers}`, fromBeginning: true, autoCommit: false },

@@ -1,3 +1,4 @@
+// The adapter for kafkajs; common.js defines the interface.
 const { createRequire } = require('node:module');
 const { Kafka, CompressionTypes, logLevel } = createRequire(`${process.env.COMPAT_MODULES}/`)('kafkajs');
 const { main, bootstrap, sleep } = require('./common.js');
@@ -48,11 +49,11 @@ main({
         messages: messages.map((m) => ({ ...m, timestamp: m.timestamp ? String(m.timestamp) : undefined })),
       })),
   async read(topic, partition, { from }, count, timeoutMs) {
-    const place = (await withAdmin((a) => (from.time ? a.fetchTopicOffsetsByTimestamp(topic, from.time) : a.fetchTopicOffsets(topic))))
+    const position = (await withAdmin((a) => (from.time ? a.fetchTopicOffsetsByTimestamp(topic, from.time) : a.fetchTopicOffsets(topic))))
       .find((o) => o.partition === partition);
     const ends = await withAdmin((a) => a.fetchTopicOffsets(topic));
     const end = Number(ends.find((o) => o.partition === partition).high);
-    const start = from === 'start' ? Number(place.low) : from.time ? Number(place.offset) : from.offset;
+    const start = from === 'start' ? Number(position.low) : from.time ? Number(position.offset) : from.offset;
     if (start >= end) return [];
     const consumer = kafka.consumer({ groupId: `${topic}-reader-${++readers}` });
     const records = [];

@@ -1,3 +1,4 @@
+// The adapter for @platformatic/kafka; common.js defines the interface.
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import zlib from 'node:zlib';
@@ -22,13 +23,13 @@ async function withProducer(options, f) {
   try {
     return await f(producer);
   } finally {
-    await Promise.race([producer.close(), sleep(2000)]); // it waits for brokers that are gone
+    await Promise.race([producer.close(), sleep(2000)]); // close() would wait for dead brokers.
   }
 }
 
 // A request whose connection is lost may never settle in this client.
 const within = (ms, promise) =>
-  Promise.race([promise, sleep(ms).then(() => Promise.reject(new Error('no answer')))]);
+  Promise.race([promise, sleep(ms).then(() => Promise.reject(new Error('no response')))]);
 
 const makeConsumer = (groupId) =>
   new Consumer({ ...base, groupId, deserializers: stringDeserializers, sessionTimeout: 10000, heartbeatInterval: 500 });
@@ -96,8 +97,9 @@ main({
     };
   },
   coordinatorNote: 'it never asks for another coordinator',
-  // Its producer counts on only when an answer has come: a record after one whose answer was lost looks like that one's repeat, is
-  // acknowledged as such, and is nowhere. So each failure is a producer's last.
+  // This producer advances its sequence number only after a response. If a response is lost, the next record
+  // reuses the number and is acknowledged as a duplicate without being stored. The producer is therefore
+  // replaced after each failure.
   async produceForever(topic, stopped, acked) {
     for (let n = 0; !stopped();) {
       await withProducer({ idempotent: true }, async (p) => {

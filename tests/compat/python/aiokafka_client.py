@@ -1,4 +1,4 @@
-"""aiokafka, the newest."""
+"""The adapter for the latest aiokafka; common.py defines the interface."""
 import asyncio
 import threading
 import time
@@ -59,30 +59,30 @@ class Aiokafka:
             await producer.start()
             sent = [await producer.send(topic, value, key=key, headers=headers, timestamp_ms=timestamp)
                     for key, value, headers, timestamp in records]
-            places = [(m.partition, m.offset) for m in await asyncio.gather(*sent)]
+            positions = [(m.partition, m.offset) for m in await asyncio.gather(*sent)]
             await producer.stop()
-            return places
+            return positions
         return wait(run())
 
     def read(self, topic, partition, where, count, timeout_s):
         async def run():
             consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP)
             await consumer.start()
-            place = TopicPartition(topic, partition)
-            consumer.assign([place])
+            tp = TopicPartition(topic, partition)
+            consumer.assign([tp])
             if where == "start":
-                await consumer.seek_to_beginning(place)
+                await consumer.seek_to_beginning(tp)
             elif where == "end":
-                await consumer.seek_to_end(place)
+                await consumer.seek_to_end(tp)
             elif where[0] == "offset":
-                consumer.seek(place, where[1])
+                consumer.seek(tp, where[1])
             else:
-                found = await consumer.offsets_for_times({place: where[1]})
-                consumer.seek(place, found[place].offset)
-            stop_at = (await consumer.end_offsets([place]))[place] if count is None else None
+                found = await consumer.offsets_for_times({tp: where[1]})
+                consumer.seek(tp, found[tp].offset)
+            stop_at = (await consumer.end_offsets([tp]))[tp] if count is None else None
             records, end = [], time.time() + timeout_s
             while time.time() < end and (count is None or len(records) < count):
-                if stop_at is not None and await consumer.position(place) >= stop_at:
+                if stop_at is not None and await consumer.position(tp) >= stop_at:
                     break
                 batches = await consumer.getmany(timeout_ms=200)
                 records += [record(m) for ms in batches.values() for m in ms]

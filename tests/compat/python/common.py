@@ -1,16 +1,15 @@
-"""What every Python client has to show. A client is a class with these methods:
+"""The compatibility checks for the Python clients. An adapter is a class with these methods:
 
     create(topic, partitions)
     produce(topic, records, compression=None, idempotent=False) -> [(partition, offset)]
-        records: [(key, value, headers, timestamp_ms)], each of the last three may be None
+        records: [(key, value, headers, timestamp_ms)]; key, headers and timestamp_ms may be None
     read(topic, partition, where, count, timeout_s) -> [Record]
-        where: "start", "end", ("offset", n) or ("time", ms); fewer than count when the time is over
+        where: "start", "end", ("offset", n) or ("time", ms); returns fewer than count on a timeout
     member(topic, group) -> object with poll() -> [Record], assigned() -> count, commit(), close()
-    produce_forever(topic, stop) -> values that were acknowledged
-    assignors: where it has them, {name: "eager" or "cooperative"}; member() then takes assignor=name
+    produce_forever(topic, stop) -> the acknowledged values
+    assignors (optional): {name: "eager" or "cooperative"}; member() then accepts assignor=name
 
-Prints "pass FEATURE" or "fail FEATURE REASON" for each.
-"""
+Prints "pass FEATURE" or "fail FEATURE REASON" for each feature."""
 import collections
 import os
 import subprocess
@@ -50,7 +49,7 @@ class Suite:
         return name
 
     def read_all(self, topic, count, partitions=PARTITIONS, timeout_s=15):
-        """Reads until `count` records are there, or no more come."""
+        """Reads every partition to its end, checks that there are `count` records, and returns them."""
         records = []
         for partition in range(partitions):
             records += self.client.read(topic, partition, "start", None, timeout_s)
@@ -68,24 +67,24 @@ class Suite:
         sent = values(1000, b"plain")
         self.client.produce(topic, sent)
         got = self.read_all(topic, 1000)
-        check({r.value for r in got} == {v[1] for v in sent}, "other values than were sent")
+        check({r.value for r in got} == {v[1] for v in sent}, "the received values differ from the sent ones")
 
     def keys(self):
         topic = self.topic()
         sent = [(b"key-%d" % (i % 10), b"%d" % i, None, None) for i in range(500)]
         self.client.produce(topic, sent)
-        place, last = {}, {}
+        partitions_by_key, last = {}, {}
         for r in self.read_all(topic, 500):
-            check(place.setdefault(r.key, r.partition) == r.partition, "one key in two partitions")
+            check(partitions_by_key.setdefault(r.key, r.partition) == r.partition, "one key in two partitions")
             check(last.get(r.key, -1) < int(r.value), "a key's records are out of order")
             last[r.key] = int(r.value)
-        check(len(place) == 10, "%d keys instead of 10" % len(place))
+        check(len(partitions_by_key) == 10, "%d keys instead of 10" % len(partitions_by_key))
 
     def codec(self, name):
         topic = self.topic()
         sent = [(None, b"%s-%d-" % (name.encode(), i) + b"abc" * 50, None, None) for i in range(300)]
         self.client.produce(topic, sent, compression=name)
-        check({r.value for r in self.read_all(topic, 300)} == {v[1] for v in sent}, "other values than were sent")
+        check({r.value for r in self.read_all(topic, 300)} == {v[1] for v in sent}, "the received values differ from the sent ones")
 
     def idempotence(self):
         topic = self.topic()
@@ -155,10 +154,11 @@ class Suite:
         first = self.take(topic, group, 1)
         self.client.produce(topic, values(50, b"s"))
         rest = self.take(topic, group, 150 - len(first))
-        check([r.offset for r in first + rest] == list(range(150)), "not each record once, in order")
+        check([r.offset for r in first + rest] == list(range(150)), "records are missing, duplicated or out of order")
 
     def out_of_range(self):
-        """A member whose committed offset has been deleted resets to the log start offset, reads on and commits."""
+        """A member whose committed offset is below the log start offset must reset to it, continue and
+        commit."""
         topic = self.topic(1)
         group = topic + "-group"
         self.client.produce(topic, values(100, b"a"))
@@ -182,7 +182,7 @@ class Suite:
         return got
 
     def coordinator(self):
-        """A member goes on when its coordinator has died, and its next commit counts."""
+        """A member must continue after its coordinator is killed, and its next commit must be stored."""
         topic = self.topic(1)
         group = topic + "-group"
         self.client.produce(topic, values(100, b"c"))

@@ -1,4 +1,4 @@
-"""confluent-kafka: librdkafka, the newest."""
+"""The adapter for the latest confluent-kafka (librdkafka); common.py defines the interface."""
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -39,18 +39,18 @@ class Confluent:
     assignors = {"range": "eager", "cooperative-sticky": "cooperative"}
 
     def create(self, topic, partitions):
-        admin = AdminClient({"bootstrap.servers": BOOTSTRAP})  # must outlive its futures
+        admin = AdminClient({"bootstrap.servers": BOOTSTRAP})  # The client must outlive its futures.
         for f in admin.create_topics([NewTopic(topic, num_partitions=partitions, replication_factor=3)]).values():
             f.result()
 
     def produce(self, topic, records, compression=None, idempotent=False):
-        places, errors = [], []
+        positions, errors = [], []
 
         def on_delivery(error, m):
             if error:
                 errors.append(error)
             else:
-                places.append((m.partition(), m.offset()))
+                positions.append((m.partition(), m.offset()))
 
         settings = {"bootstrap.servers": BOOTSTRAP, "acks": "all", "enable.idempotence": idempotent}
         if compression:
@@ -60,24 +60,24 @@ class Confluent:
             extra = {"timestamp": timestamp} if timestamp else {}
             producer.produce(topic, value, key, headers=headers, on_delivery=on_delivery, **extra)
         producer.flush(30)
-        if errors or len(places) != len(records):
+        if errors or len(positions) != len(records):
             raise KafkaException(errors[0] if errors else KafkaError(KafkaError._TIMED_OUT))
-        return places
+        return positions
 
     def read(self, topic, partition, where, count, timeout_s):
         consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": "reader", "enable.auto.commit": False,
                              "enable.partition.eof": True, "auto.offset.reset": "earliest"})
-        place = TopicPartition(topic, partition)
+        tp = TopicPartition(topic, partition)
         if where == "start":
-            place.offset = -2
+            tp.offset = -2
         elif where == "end":
-            place.offset = -1
+            tp.offset = -1
         elif where[0] == "offset":
-            place.offset = where[1]
+            tp.offset = where[1]
         else:
-            place.offset = where[1]
-            place = consumer.offsets_for_times([place], timeout=10)[0]
-        consumer.assign([place])
+            tp.offset = where[1]
+            tp = consumer.offsets_for_times([tp], timeout=10)[0]
+        consumer.assign([tp])
         records, end = [], time.time() + timeout_s
         while time.time() < end and (count is None or len(records) < count):
             m = consumer.poll(0.2)

@@ -1,4 +1,4 @@
-"""kafka-python: the newest, and 2.0.2."""
+"""The adapter for kafka-python, both the latest version and 2.0.2; common.py defines the interface."""
 import time
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -52,26 +52,26 @@ class KafkaPython:
         sent = [producer.send(topic, value, key=key, headers=headers, timestamp_ms=timestamp)
                 for key, value, headers, timestamp in records]
         producer.flush(30)
-        places = [(m.partition, m.offset) for m in (f.get(30) for f in sent)]
+        positions = [(m.partition, m.offset) for m in (f.get(30) for f in sent)]
         producer.close()
-        return places
+        return positions
 
     def read(self, topic, partition, where, count, timeout_s):
         consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP)
-        place = TopicPartition(topic, partition)
-        consumer.assign([place])
+        tp = TopicPartition(topic, partition)
+        consumer.assign([tp])
         if where == "start":
-            consumer.seek_to_beginning(place)
+            consumer.seek_to_beginning(tp)
         elif where == "end":
-            consumer.seek_to_end(place)
+            consumer.seek_to_end(tp)
         elif where[0] == "offset":
-            consumer.seek(place, where[1])
+            consumer.seek(tp, where[1])
         else:
-            consumer.seek(place, consumer.offsets_for_times({place: where[1]})[place].offset)
-        stop_at = consumer.end_offsets([place])[place] if count is None else None
+            consumer.seek(tp, consumer.offsets_for_times({tp: where[1]})[tp].offset)
+        stop_at = consumer.end_offsets([tp])[tp] if count is None else None
         records, end = [], time.time() + timeout_s
         while time.time() < end and (count is None or len(records) < count):
-            if stop_at is not None and consumer.position(place) >= stop_at:
+            if stop_at is not None and consumer.position(tp) >= stop_at:
                 break
             records += [record(m) for ms in consumer.poll(timeout_ms=200).values() for m in ms]
         consumer.close()

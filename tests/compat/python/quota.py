@@ -1,7 +1,6 @@
-"""librdkafka and kafka-python as they meet a node's quotas: both learn of them, neither loses a record.
+"""Checks that librdkafka and kafka-python are throttled by a node's quotas and lose no record.
 
-  quota.py    starts a node of its own with quotas
-"""
+The script starts a separate node with quotas."""
 import os
 import shutil
 import subprocess
@@ -14,7 +13,7 @@ from kafka import KafkaConsumer
 
 QUOTA = 1 << 20
 RECORDS, VALUE = 400, os.urandom(10000)
-SECONDS = RECORDS * len(VALUE) / QUOTA - 1  # the first second's worth is free
+SECONDS = RECORDS * len(VALUE) / QUOTA - 1  # The quota allows a burst of one second.
 TOPIC = "metered"
 
 
@@ -31,42 +30,42 @@ def start(directory):
 
 
 def produce(bootstrap):
-    """What the client was told to wait, in seconds."""
-    told, errors = [], []
-    producer = Producer({"bootstrap.servers": bootstrap, "throttle_cb": lambda event: told.append(event.throttle_time),
+    """Produces the records and returns the longest throttle time that the client received, in seconds."""
+    throttled, errors = [], []
+    producer = Producer({"bootstrap.servers": bootstrap, "throttle_cb": lambda event: throttled.append(event.throttle_time),
                          "enable.idempotence": True, "linger.ms": 5})
     for _ in range(RECORDS):
         producer.produce(TOPIC, VALUE, partition=0, on_delivery=lambda error, _: errors.append(error) if error else None)
         producer.poll(0)
     missing = producer.flush(60)
     assert not missing and not errors, "%d records missing, %s" % (missing, errors[:1])
-    return max(told, default=0)
+    return max(throttled, default=0)
 
 
 def consume(bootstrap):
     consumer = KafkaConsumer(TOPIC, bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=20000)
     values = [next(consumer).value for _ in range(RECORDS)]
     assert values == [VALUE] * RECORDS
-    told = consumer.metrics()["consumer-metrics"]["throttle-time-max"]
+    throttled = consumer.metrics()["consumer-metrics"]["throttle-time-max"]
     consumer.close()
-    return told
+    return throttled
 
 
-def tell(feature, run, bootstrap):
+def report(feature, run, bootstrap):
     begin = time.monotonic()
-    told = run(bootstrap)
+    throttled = run(bootstrap)
     elapsed = time.monotonic() - begin
-    if told > 0 and elapsed > 0.8 * SECONDS:
+    if throttled > 0 and elapsed > 0.8 * SECONDS:
         print("pass %s" % feature, flush=True)
         return True
-    print("fail %s told to wait %s s, took %.1f s" % (feature, told, elapsed), flush=True)
+    print("fail %s throttled for %s s, took %.1f s" % (feature, throttled, elapsed), flush=True)
     return False
 
 
 directory = tempfile.mkdtemp(prefix="flotilla-quota-")
 try:
     bootstrap = start(os.path.join(directory, "c"))
-    results = [tell("produce", produce, bootstrap), tell("fetch", consume, bootstrap)]
+    results = [report("produce", produce, bootstrap), report("fetch", consume, bootstrap)]
 finally:
     local("destroy", os.path.join(directory, "c"))
     shutil.rmtree(directory)

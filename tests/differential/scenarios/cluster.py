@@ -1,4 +1,5 @@
-"""ApiVersions, Metadata, DescribeCluster, DescribeTopicPartitions, DescribeLogDirs, ElectLeaders."""
+"""Scenarios for ApiVersions, Metadata, DescribeCluster, DescribeTopicPartitions, DescribeLogDirs and
+ElectLeaders."""
 from scenarios.common import (INVALID_TOPIC_NAMES, UNKNOWN_TOPIC_ID, create_topic, describe_topics, produce_values,
                               scenario)
 from session import wait_until

@@ -1,4 +1,4 @@
-"""DescribeConfigs, AlterConfigs, IncrementalAlterConfigs."""
+"""Scenarios for DescribeConfigs, AlterConfigs and IncrementalAlterConfigs."""
 from scenarios.common import INT32_MAX, INT64_MAX, config_list, create_topic, scenario, topic_configs
 from session import BROKER_RESOURCE, TOPIC_RESOURCE
 

@@ -1,4 +1,4 @@
-"""Fetch, ListOffsets, OffsetForLeaderEpoch."""
+"""Scenarios for Fetch, ListOffsets and OffsetForLeaderEpoch."""
 from records import TIMESTAMP_MS, Record, batch
 from scenarios.common import (INT32_MAX, INT64_MAX, LATEST, TIMEOUT_MS, Topic, create_topic, fetch_partition,
                               fetch_request, leader_epoch, list_offsets_request, produce, produce_values, scenario)

@@ -1,4 +1,4 @@
-"""FindCoordinator, JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, ListGroups, DeleteGroups."""
+"""Scenarios for FindCoordinator, JoinGroup, SyncGroup, Heartbeat, LeaveGroup and the group admin APIs."""
 from scenarios.common import INT32_MAX, commit, committed_offsets, create_topic, scenario
 from scenarios.members import (UNUSUAL_GROUP_IDS, Member, begin_rebalance, describe_group, stable_member,
                                subscription)
@@ -97,7 +97,8 @@ def static_membership(s):
 
 
 def check_wrong_identities(s, request):
-    """`request` builds a SyncGroup or Heartbeat request for a static member from fields to override."""
+    """Checks invalid member identities. `request(**overrides)` builds a static member's SyncGroup or
+    Heartbeat."""
     s.check("wrong generation", request(generation_id=9))
     s.check("generation -1", request(generation_id=-1))
     s.check("wrong member id", request(member_id="other"))

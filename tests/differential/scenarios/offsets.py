@@ -1,4 +1,4 @@
-"""OffsetCommit, OffsetFetch, OffsetDelete."""
+"""Scenarios for OffsetCommit, OffsetFetch and OffsetDelete."""
 from scenarios.common import (INT64_MAX, INT64_MIN, Topic, commit, commit_request, committed_offsets, create_topic,
                               scenario)
 from scenarios.members import UNUSUAL_GROUP_IDS, Member, begin_rebalance, stable_member, subscription

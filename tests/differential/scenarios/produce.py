@@ -1,4 +1,4 @@
-"""Produce, InitProducerId."""
+"""Scenarios for Produce and InitProducerId."""
 import time
 
 from records import (CODECS, CONTROL, LOG_APPEND_TIME, TIMESTAMP_MS, TRANSACTIONAL, Record, batch, compress,
@@ -126,7 +126,7 @@ def topic_settings(s):
 @scenario("Produce", since=3, oldest_and_newest=True)
 def idempotence(s):
     def check(label, epoch, sequence, count=1):
-        # A new connection each time: a rejection may affect later batches on the same connection.
+        # Produces on a new connection, because a rejection may affect later batches on the same connection.
         data = batch([Record()] * count, producer=(producer_id, epoch, sequence))
         s.check(f"idempotent, {label}", produce_request(topic, data), connection=s.connect())
 

@@ -1,4 +1,4 @@
-"""CreateTopics, DeleteTopics, CreatePartitions, DeleteRecords."""
+"""Scenarios for CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords."""
 from scenarios.common import (EARLIEST, INT32_MAX, INT64_MAX, INVALID_TOPIC_NAMES, TIMEOUT_MS, UNKNOWN_TOPIC_ID, Topic,
                               commit, committed_offsets, config_list, create_topic, describe_topics, fetch,
                               list_offset, own_configs, produce_values, scenario, topic_configs)

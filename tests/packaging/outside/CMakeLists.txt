@@ -4,7 +4,7 @@ set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_CXX_EXTENSIONS OFF)
 add_compile_options(-Wall -Wextra -Wpedantic -Werror)
 find_package(flotilla 0.1 REQUIRED)
-# EXAMPLES: the directory of the source's examples
+# The caller sets EXAMPLES to the path of client/examples.
 add_executable(hello ${EXAMPLES}/hello.c)
 target_link_libraries(hello PRIVATE flotilla::flotilla)
 add_executable(hello_static ${EXAMPLES}/hello.c)

@@ -1,4 +1,4 @@
-// The header in C++17, with all warnings as errors.
+// Checks that flotilla.h compiles as C++17 with all warnings as errors.
 #include <flotilla.h>
 #include <memory>
 #include <string>

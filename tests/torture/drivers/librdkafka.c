@@ -1,5 +1,5 @@
-/* The torture's driver for librdkafka. tests/torture/kafka_ledger.h defines its arguments, input and output.
- * Each event is one call of printf, so that lines from different threads do not mix. */
+/* The torture's driver for librdkafka. tests/torture/kafka_verifier.h defines its arguments, input and
+ * output. Each event is one call of printf, so that lines from different threads do not mix. */
 #include <endian.h>
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
@@ -215,5 +215,5 @@ int main(int argc, char **argv)
     while (fgets(line, sizeof(line), stdin) != NULL) {
         produce(producer, argv[2], line);
     }
-    _exit(0); /* the other threads still use the clients */
+    _exit(0); /* Skip the cleanup, because the other threads still use the clients. */
 }

@@ -1,3 +1,4 @@
+/* Tests the torture test's measurement of client pauses. */
 #include "tests/torture/pause.h"
 
 #include <setjmp.h>

@@ -1,9 +1,9 @@
-// A Spring Boot service as people write them, with spring-kafka and its defaults: only the address of the brokers is ours.
+// A typical Spring Boot service that uses spring-kafka with its default settings. It checks these features:
 //
-//   registration: a user registers, and an e-mail goes out
-//   fan-out:      each order reaches four groups of listeners, whole and in its customer's order
-//   retries:      a payment that fails twice is tried again until it works
-//   dead-letter:  one that never works ends in the topic where Spring's own recoverer puts it, with the reason in its headers
+//     registration  a user registers, and an e-mail is sent
+//     fan-out       four listener groups each receive every order, in sequence per customer
+//     retries       a payment that fails twice is retried until it succeeds
+//     dead-letter   a payment that always fails reaches Spring's dead-letter topic, with the reason in its headers
 package shop;
 
 import java.time.Duration;
@@ -85,7 +85,7 @@ public class Shop {
     @KafkaListener(topics = "payments", groupId = "payments")
     void pay(Payment payment) {
         if (attempts.merge(payment.order(), 1, Integer::sum) <= payment.failures())
-            throw new IllegalStateException("the bank does not answer");
+            throw new IllegalStateException("the bank does not respond");
         paid.add(payment.order());
     }
 
@@ -94,7 +94,7 @@ public class Shop {
         dead.add(record);
     }
 
-    // ---- the proof ----
+    // ---- checks ----
 
     static boolean failed;
 

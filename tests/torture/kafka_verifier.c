@@ -1,4 +1,5 @@
-#include "tests/torture/kafka_ledger.h"
+/* Parses a driver's event lines and records them for verification. */
+#include "tests/torture/kafka_verifier.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,20 +13,20 @@ struct event {
     uint64_t number;
 };
 
-void kafka_ledger_init(struct kafka_ledger *ledger, struct fleet_source source, uint64_t count)
+void kafka_verifier_init(struct kafka_verifier *ledger, struct fleet_source source, uint64_t count)
 {
-    *ledger = (struct kafka_ledger){.source = source};
+    *ledger = (struct kafka_verifier){.source = source};
     ledger_init(&ledger->produced, count);
     ledger_reader_init(&ledger->consumed, "consumer", count);
 }
 
-void kafka_ledger_close(struct kafka_ledger *ledger)
+void kafka_verifier_close(struct kafka_verifier *ledger)
 {
     ledger_reader_close(&ledger->consumed);
     ledger_close(&ledger->produced);
 }
 
-static void enter_error(struct kafka_ledger *ledger, const char *line)
+static void enter_error(struct kafka_verifier *ledger, const char *line)
 {
     if (ledger->errors == 0) {
         snprintf(ledger->first_error, sizeof(ledger->first_error), "%s", line);
@@ -38,7 +39,7 @@ struct expectation {
     char text[RECORD_TEXT_SIZE];
 };
 
-/* Returns "KEY VALUE", so that the ledger compares both. */
+/* Returns "KEY VALUE", so the verifier compares both the key and the value. */
 static const void *expected_text(void *data, uint64_t number, size_t *size)
 {
     struct expectation *expectation = data;
@@ -53,14 +54,14 @@ static const void *expected_text(void *data, uint64_t number, size_t *size)
     return expectation->text;
 }
 
-static bool is_redelivery(const struct kafka_ledger *ledger, const struct event *event)
+static bool is_redelivery(const struct kafka_verifier *ledger, const struct event *event)
 {
     const struct ledger_reader *consumed = &ledger->consumed;
     return event->number < consumed->count && consumed->seen[event->number] > 0 &&
            consumed->offset[event->number] == event->offset;
 }
 
-static void enter_redelivery(struct kafka_ledger *ledger, const struct event *event, const char *text)
+static void enter_redelivery(struct kafka_verifier *ledger, const struct event *event, const char *text)
 {
     struct expectation expectation = {.source = &ledger->source};
     size_t size;
@@ -72,7 +73,7 @@ static void enter_redelivery(struct kafka_ledger *ledger, const struct event *ev
     }
 }
 
-static void enter_first_delivery(struct kafka_ledger *ledger, const struct event *event, const char *text)
+static void enter_first_delivery(struct kafka_verifier *ledger, const struct event *event, const char *text)
 {
     struct expectation expectation = {.source = &ledger->source};
     unsigned char number[LEDGER_HEADER_SIZE];
@@ -89,7 +90,7 @@ static void enter_first_delivery(struct kafka_ledger *ledger, const struct event
 
 /* Each of the next three returns false if the line is not a well-formed event of its kind. */
 
-static bool enter_ack(struct kafka_ledger *ledger, const char *line)
+static bool enter_ack(struct kafka_verifier *ledger, const char *line)
 {
     struct event e;
     if (sscanf(line, "ack %" SCNu32 " %" SCNd64 " %" SCNu64, &e.partition, &e.offset, &e.number) != 3 ||
@@ -103,7 +104,7 @@ static bool enter_ack(struct kafka_ledger *ledger, const char *line)
     return true;
 }
 
-static bool enter_record(struct kafka_ledger *ledger, const char *line)
+static bool enter_record(struct kafka_verifier *ledger, const char *line)
 {
     struct event e;
     int text_start = 0;
@@ -120,7 +121,7 @@ static bool enter_record(struct kafka_ledger *ledger, const char *line)
     return true;
 }
 
-static bool enter_commit(struct kafka_ledger *ledger, const char *line)
+static bool enter_commit(struct kafka_verifier *ledger, const char *line)
 {
     struct event e;
     if (sscanf(line, "commit %" SCNu32 " %" SCNd64, &e.partition, &e.offset) != 2 ||
@@ -131,7 +132,7 @@ static bool enter_commit(struct kafka_ledger *ledger, const char *line)
     return true;
 }
 
-void kafka_ledger_enter(struct kafka_ledger *ledger, const char *line)
+void kafka_verifier_enter(struct kafka_verifier *ledger, const char *line)
 {
     if (!enter_ack(ledger, line) && !enter_record(ledger, line) && !enter_commit(ledger, line)) {
         enter_error(ledger, line);

@@ -1,4 +1,5 @@
-#include "tests/torture/kafka_ledger.h"
+/* Tests that the torture test's verifier detects each kind of violation in a driver's events. */
+#include "tests/torture/kafka_verifier.h"
 
 #include <inttypes.h>
 #include <setjmp.h>
@@ -21,31 +22,31 @@ static void message(void *data, uint64_t number, const void **key, size_t *key_s
     *value_size = (size_t)snprintf(scratch, scratch_size, "v%" PRIu64, number);
 }
 
-static void enter_lines(struct kafka_ledger *ledger, const char *const *lines)
+static void enter_lines(struct kafka_verifier *ledger, const char *const *lines)
 {
     for (; *lines != NULL; lines++) {
-        kafka_ledger_enter(ledger, *lines);
+        kafka_verifier_enter(ledger, *lines);
     }
 }
 
 /* Records 0 and 1 are acknowledged in partition 3, at offsets 0 and 1. */
 static int set_up(void **state)
 {
-    struct kafka_ledger *ledger = *state = malloc(sizeof(*ledger));
+    struct kafka_verifier *ledger = *state = malloc(sizeof(*ledger));
     assert_non_null(ledger);
-    kafka_ledger_init(ledger, (struct fleet_source){message, NULL}, 10);
+    kafka_verifier_init(ledger, (struct fleet_source){message, NULL}, 10);
     ENTER(ledger, "ack 3 0 0", "ack 3 1 1");
     return 0;
 }
 
 static int tear_down(void **state)
 {
-    kafka_ledger_close(*state);
+    kafka_verifier_close(*state);
     free(*state);
     return 0;
 }
 
-static struct ledger_verdict verdict(const struct kafka_ledger *ledger)
+static struct ledger_verdict verdict(const struct kafka_verifier *ledger)
 {
     return ledger_judge(&ledger->produced, &ledger->consumed);
 }
@@ -58,7 +59,7 @@ static void query(struct commits *commits, uint64_t offset)
 
 static void test_redelivery_after_last_commit_is_clean(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 1 1 k v1", "record 3 1 1 k v1", "commit 3 2");
     query(&ledger->commits, 2);
     struct ledger_verdict v = verdict(ledger);
@@ -115,14 +116,14 @@ static void test_redelivery_with_wrong_value_is_altered(void **state)
 
 static void test_redelivery_of_committed_record_is_regression(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 0 0 k v0");
     assert_int_equal(ledger->commits.regressions, 1);
 }
 
 static void test_query_below_confirmed_commit_is_regression(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     ENTER(ledger, "commit 3 2");
     query(&ledger->commits, 1);
     assert_int_equal(ledger->commits.regressions, 1);
@@ -130,7 +131,7 @@ static void test_query_below_confirmed_commit_is_regression(void **state)
 
 static void test_query_below_earlier_query_is_regression(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     query(&ledger->commits, 2);
     query(&ledger->commits, 0);
     assert_int_equal(ledger->commits.regressions, 1);
@@ -138,7 +139,7 @@ static void test_query_below_earlier_query_is_regression(void **state)
 
 static void test_query_concurrent_with_commit_may_return_older_offset(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     ENTER(ledger, "commit 3 1");
     commits_query_begin(&ledger->commits);
     ENTER(ledger, "commit 3 2");
@@ -148,7 +149,7 @@ static void test_query_concurrent_with_commit_may_return_older_offset(void **sta
 
 static void test_error_or_malformed_event_counts_as_error(void **state)
 {
-    struct kafka_ledger *ledger = *state;
+    struct kafka_verifier *ledger = *state;
     ENTER(ledger, "error fenced", "ack 3 2", "ack 3 2 10", "commit 64 1", "record -1 0 0 k v0", "");
     assert_int_equal(ledger->errors, 6);
     assert_string_equal(ledger->first_error, "error fenced");

@@ -1,0 +1,40 @@
+/* Verifies the events that a driver reports. A driver (drivers/) is a program that runs one idempotent
+ * producer and one consumer group member with a Kafka client library, and checks nothing itself:
+ *
+ *     DRIVER BOOTSTRAP TOPIC GROUP
+ *
+ * It produces a record for each line "NUMBER KEY VALUE" on standard input, with the number in the record
+ * header "n", and exits at the end of input. It writes one line per event to standard output:
+ *
+ *     ack PARTITION OFFSET NUMBER                a record was acknowledged (OFFSET < 0: unknown)
+ *     record PARTITION OFFSET NUMBER KEY VALUE   a record was received (NUMBER -1: no header)
+ *     commit PARTITION OFFSET                    a commit succeeded
+ *     error TEXT                                 a delivery failed, or a fatal error occurred
+ *
+ * After a rebalance, a consumer legitimately receives the records after its last commit again. Such a
+ * redelivery repeats an offset; a duplicate is the same record at a second offset. */
+#ifndef TORTURE_KAFKA_VERIFIER_H
+#define TORTURE_KAFKA_VERIFIER_H
+
+#include "client/cli/workload/workload.h"
+#include "tests/torture/commits.h"
+
+/* One thread enters events. Other threads may read the atomic fields, and `first_error` once `errors` is not
+ * zero. */
+struct kafka_verifier {
+    struct fleet_source source;
+    struct ledger produced;
+    struct ledger_reader consumed;
+    struct commits commits;
+    _Atomic uint64_t errors;
+    char first_error[FLEET_ERROR_SIZE];
+};
+
+/* Prepares for the records of `source` that have numbers below `count`. */
+void kafka_verifier_init(struct kafka_verifier *ledger, struct fleet_source source, uint64_t count);
+void kafka_verifier_close(struct kafka_verifier *ledger);
+
+/* Enters one line, without its newline. A malformed line counts as an error. */
+void kafka_verifier_enter(struct kafka_verifier *ledger, const char *line);
+
+#endif
