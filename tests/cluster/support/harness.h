@@ -63,8 +63,8 @@ void scenario_verify(struct scenario *s);
 void scenario_end(struct scenario *s);
 /* Rereads the topic from the beginning and verifies the records. Call scenario_verify first. */
 void scenario_audit(struct scenario *s);
-/* Rereads another topic and verifies it against `ledger`. Its records must come from the scenario's record
- * source. */
+/* Rereads another topic and verifies it against the verifier. Its records must come from the scenario's
+ * record source. */
 void scenario_audit_topic(struct scenario *s, const char *topic, const struct ledger *ledger);
 /* Waits until every node is up and every partition has its leader and all replicas in sync. */
 void scenario_wait_settled(struct scenario *s);
