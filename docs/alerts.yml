@@ -1,5 +1,5 @@
-# Prometheus rules for a Flotilla cluster whose nodes are scraped (port 9392, /metrics) by a job called flotilla. What to do for
-# each: docs/how-to/monitor.md, "Runbook". tests/cluster/test_alerts.py makes each of them true on a real cluster.
+# Prometheus rules for a Flotilla cluster whose nodes are scraped (port 9392, /metrics) by a job named flotilla.
+# The runbook is in docs/how-to/monitor.md. tests/cluster/test_alerts.py triggers each rule on a real cluster.
 groups:
   - name: flotilla
     rules:
@@ -7,27 +7,27 @@ groups:
         expr: up{job="flotilla"} == 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} does not answer; one more failure may stop partitions"}
+        annotations: {summary: "{{ $labels.instance }} does not respond; another failure may stop partitions"}
       - alert: FlotillaClusterDown
         expr: absent(flotilla_uptime_seconds)
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "no node is scraped: all are down, or Prometheus does not find them"}
+        annotations: {summary: "no node is scraped: all are down, or Prometheus cannot reach them"}
       - alert: FlotillaNodesMissing
         expr: flotilla_nodes_alive < flotilla_nodes
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} does not reach every node"}
+        annotations: {summary: "{{ $labels.instance }} cannot reach every node"}
       - alert: FlotillaNoController
         expr: flotilla_controller_id == 0
         for: 10s
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} knows no controller: a majority of the nodes is unreachable"}
+        annotations: {summary: "{{ $labels.instance }} has no controller: it cannot reach a majority of the nodes"}
       - alert: FlotillaPartitionsLeaderless
         expr: flotilla_partitions_leaderless > 0
         for: 10s
         labels: {severity: critical}
-        annotations: {summary: "{{ $value }} partitions take no records"}
+        annotations: {summary: "{{ $value }} partitions have no leader and accept no records"}
       - alert: FlotillaUnderReplicated
         expr: sum(flotilla_partition_under_replicated) > 0
         for: 5m
@@ -40,12 +40,12 @@ groups:
       - alert: FlotillaDiskFull
         expr: flotilla_replicas_disk_full > 0
         labels: {severity: critical}
-        annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} can't write: its disk is full"}
+        annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} cannot write: its disk is full"}
       - alert: FlotillaClockSkewed
         expr: flotilla_clock_skewed > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "the clock of {{ $labels.instance }} disagrees with other nodes, or has stepped: it deletes nothing by age"}
+        annotations: {summary: "the clock of {{ $labels.instance }} disagrees with other nodes, or has stepped: retention by age is suspended"}
       - alert: FlotillaReplicaCapacity
         expr: flotilla_replica_capacity_used_ratio > 0.9
         for: 5m
@@ -88,16 +88,16 @@ groups:
       - alert: FlotillaConnectionsRefused
         expr: increase(flotilla_connections_refused_total[5m]) > 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has max-connections clients and refuses more"}
+        annotations: {summary: "{{ $labels.instance }} has reached max-connections and rejects new clients"}
       - alert: FlotillaProtocolErrors
         expr: increase(flotilla_protocol_errors_total[5m]) > 10
         labels: {severity: warning}
-        annotations: {summary: "something that is no Flotilla client speaks to {{ $labels.instance }}"}
+        annotations: {summary: "{{ $labels.instance }} receives invalid data on a client port"}
       - alert: FlotillaCorruptMessages
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}
-        annotations: {summary: "bytes were changed on their way to {{ $labels.instance }}"}
+        annotations: {summary: "{{ $labels.instance }} received corrupt or invalid messages from a peer"}
       - alert: FlotillaRestarted
         expr: flotilla_uptime_seconds < 120
         labels: {severity: info}
-        annotations: {summary: "{{ $labels.instance }} was started a moment ago"}
+        annotations: {summary: "{{ $labels.instance }} started within the last two minutes"}

@@ -8,7 +8,7 @@
  *   binaries, and each node can return to its previous binary until the level is raised.
  * - The cluster's level is never above the maximum of any of its nodes (cluster/upgrade.c).
  *
- * To put something new behind a level, see "Feature levels" in docs/architecture.md. */
+ * To put something new behind a level, see docs/internals/feature-levels.md. */
 #ifndef BASE_FEATURE_LEVEL_H
 #define BASE_FEATURE_LEVEL_H
 

@@ -241,8 +241,8 @@ def provoke_lag(before):
 
 
 def write_metrics_page(text):
-    page = ["# Metrics", "", "What `/metrics` exports, from the node's own help texts (`tests/cluster/test_alerts.py BUILD_DIR --write` prints this",
-            "page anew). What to watch and what to do: [operations.md](../how-to/monitor.md); rules: [alerts.yml](../alerts.yml).", "",
+    page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
+            "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
             "| Metric | Type | Meaning |", "|---|---|---|"]
     kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M))
     meanings = dict(re.findall(r"^# HELP (\S+) (.*)$", text, re.M))

@@ -1,24 +1,43 @@
 #!/usr/bin/env bash
-# Runs the commands of the README and the first commands of docs/reference/kafka.md exactly as written.
+# test_readme.sh BUILD_DIR: runs the commands of the README's first cluster and first failover, of docs/tutorial.md, and
+# of the introduction of docs/reference/kafka.md.
 set -euo pipefail
 export PATH=$1:$PATH
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 directory=$(mktemp -d)
-trap 'for d in fleet .flotilla; do flotilla local destroy --dir "$directory/$d" >/dev/null 2>&1 || true; done
+trap 'for d in demo tutorial .flotilla; do flotilla local destroy --dir "$directory/$d" >/dev/null 2>&1 || true; done
       rm -rf "$directory"' EXIT
+cd "$directory"
 
-# Extract the indented commands of the README, except the build, and redirect them to a temporary directory.
-awk '/^## /{ on = /^## First (cluster|failover)$/ } on && /^    / && !/\.\/run/' "$root/README.md" |
-    sed "s|/tmp/fleet|$directory/fleet|g" >"$directory/commands"
-[ "$(wc -l <"$directory/commands")" -ge 10 ] || { echo "FAILED: the README's commands were not found" >&2; exit 1; }
-bash -euo pipefail "$directory/commands" >"$directory/out" 2>&1 || { cat "$directory/out" >&2; exit 1; }
-# The commands must read back all 1000 lines and remove the cluster.
-grep -qx 1000 "$directory/out" || { cat "$directory/out" >&2; exit 1; }
-[ ! -e "$directory/fleet" ]
+fail() { cat out >&2; echo "FAILED: $1" >&2; exit 1; }
+
+# Runs the indented lines of the Markdown on standard input, except for the build, and writes their output to the file
+# `out`. Paths under /tmp are redirected to this test's directory.
+run_commands() {
+    awk '/^    / && !/\.\/run/' | sed "s|/tmp/|$directory/|g" >commands
+    bash -euo pipefail commands >out 2>&1 </dev/null || fail "a command of $1 failed"
+}
+
+awk '/^## /{ on = /^## First (cluster|failover)$/ } on' "$root/README.md" >readme
+# Before the cluster is destroyed, print the partition of every record that has a key.
+sed "/flotilla local destroy/i\\    flotilla consume order.created --exit-at-end --format 'partition %p %k\\\\n'" readme |
+    run_commands "the README"
+grep -qx 1000 out || fail "the README's consumer did not read 1000 records"
+[ "$(awk '/^partition . customer/ { print $2 }' out | sort -u | wc -l)" -eq 6 ] ||
+    fail "the README's records are not spread over all six partitions"
+[ ! -e demo ] || fail "the README did not destroy its cluster"
 
 if command -v kcat >/dev/null; then
-    cd "$directory"
-    awk '/^## /{ exit } /^    /' "$root/docs/reference/kafka.md" >commands
-    bash -euo pipefail commands >out 2>&1 && grep -q '3 brokers' out || { cat out >&2; exit 1; }
+    run_commands "the tutorial" <"$root/docs/tutorial.md"
+else
+    grep -v '^    kcat' "$root/docs/tutorial.md" | run_commands "the tutorial"
 fi
-echo "the README's commands work"
+[ "$(grep -cxE 'book|lamp|chair|pen|desk' out)" -eq 5 ] || fail "the tutorial's group did not read each record once"
+grep -qx 6 out || fail "the tutorial did not read six records after the failover"
+[ ! -e tutorial ] || fail "the tutorial did not destroy its cluster"
+
+if command -v kcat >/dev/null; then
+    awk '/^## /{ exit } 1' "$root/docs/reference/kafka.md" | run_commands "the Kafka page"
+    grep -q '3 brokers' out || fail "kcat did not list three brokers"
+fi
+echo "the documented commands work"

@@ -2,7 +2,7 @@
 """Everything that nodes exchange or replicate, and that level 1 does not have, must state its feature level.
 
 The line that defines it needs the comment "level N", or "any level" if older binaries may safely ignore it. The comment
-enforces nothing by itself: it makes the author decide. See "Feature levels" in docs/architecture.md."""
+enforces nothing by itself: it makes the author decide. See docs/internals/feature-levels.md."""
 import pathlib
 import re
 import sys
