@@ -258,6 +258,7 @@ set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_S
 # Rules that the compiler cannot check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
 add_test(NAME style/feature_levels COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_feature_levels.py)
+add_test(NAME style/links COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_links.py)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)
 add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
 

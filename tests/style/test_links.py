@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""Checks that the references to documents and source files resolve.
+
+In Markdown files, every relative link must name an existing file and heading, and every source path in backticks must exist.
+A path may omit leading directories. In all other files, every path of a document under docs/ must exist."""
+import os
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SOURCE_DIRECTORIES = ("client", "docker", "docs", "node", "packaging", "proto", "tests")
+
+LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$", re.M)
+SOURCE_PATH = re.compile(r"`((?:%s)/[a-z0-9_./-]*|[a-z0-9_][a-z0-9_./-]*\.(?:c|h|def|proto|py|sh|cmake))`"
+                         % "|".join(SOURCE_DIRECTORIES))
+DOCUMENT_PATH = re.compile(r"(?<![\w/])docs/[\w/-]+\.md")
+
+
+def project_files():
+    """Returns the paths of the project's files, relative to its root."""
+    paths = [path for path in ROOT.iterdir() if not path.name.startswith(".")]
+    for directory in SOURCE_DIRECTORIES:
+        paths += (ROOT / directory).rglob("*")
+    return sorted(path.relative_to(ROOT) for path in paths if path.is_file() and "corpus" not in path.parts)
+
+
+def prose(path):
+    """Returns the text of a Markdown file without its fenced code blocks."""
+    return re.sub(r"^ *```.*?^ *```", "", path.read_text(), flags=re.M | re.S)
+
+
+def anchors(path):
+    """Returns the anchors that GitHub generates for the headings of a Markdown file."""
+    headings = re.findall(r"^#+ (.*)$", prose(path), re.M)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def is_historical(path):
+    """Returns true for the changelog and for superseded decisions, which may name files that no longer exist."""
+    return path.name == "CHANGELOG.md" or (path.parent.name == "decisions" and "**Superseded by" in path.read_text())
+
+
+def broken_links(path):
+    for match in LINK.finditer(prose(path)):
+        link = match[1] or match[2]
+        if "://" in link:
+            continue
+        name, _, anchor = link.partition("#")
+        target = path.parent / name if name else path
+        if not target.exists():
+            yield f"the link {link} names a missing file"
+        elif anchor and target.suffix == ".md" and anchor not in anchors(target):
+            yield f"the link {link} names a missing heading"
+
+
+def missing_sources(path, suffixes):
+    for name in SOURCE_PATH.findall(prose(path)):
+        is_test_name = name.startswith("packaging/") and not os.path.splitext(name)[1]
+        if not is_test_name and name.rstrip("/") not in suffixes and not (ROOT / name).exists():
+            yield f"the source path {name} does not exist"
+
+
+def missing_documents(path):
+    for name in DOCUMENT_PATH.findall(path.read_text(errors="replace")):
+        if not (ROOT / name).exists():
+            yield f"the document {name} does not exist"
+
+
+def main():
+    files = project_files()
+    suffixes = {"/".join(file.parts[i:]) for file in files for i in range(len(file.parts))}
+    problems = []
+    for file in files:
+        path = ROOT / file
+        found = list(broken_links(path)) if file.suffix == ".md" else []
+        if not is_historical(path):
+            found += missing_documents(path)
+            if file.suffix == ".md":
+                found += missing_sources(path, suffixes)
+        problems += [f"{file}: {problem}" for problem in found]
+    print("\n".join(problems) or f"all references in {len(files)} files resolve")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
