@@ -36,7 +36,7 @@ static void read_retained_records(struct scenario *s, uint64_t at_least)
     struct flotilla_consumer *consumer = NULL;
     char error[512] = "";
     uint64_t records = 0, began = cli_now_ns();
-    int64_t next = -1, end = (int64_t)s->fleet.count;
+    int64_t next = -1, end = (int64_t)s->workload.count;
     assert_int_equal(flotilla_consumer_create(&consumer, s->client, NULL, error, sizeof(error)), 0);
     assert_int_equal(
         flotilla_consumer_subscribe(consumer, s->topic, 0, FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),

@@ -149,7 +149,7 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
     long from = scenario_log_size(s, follower);
     scenario_fill_disk(s, follower);
     scenario_wait_log(s, follower, from, "disk full");
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
     assert_running(s, follower);
     from = scenario_log_size(s, follower);
     scenario_free_disk(s, follower);
@@ -160,7 +160,7 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
     struct other_leader other = {s, leader};
     scenario_fill_disk(s, leader);
     wait_until(another_leads, &other, 20000, "another replica takes over");
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
     assert_running(s, leader);
     scenario_free_disk(s, leader);
     scenario_wait_leader(s, leader);
@@ -171,7 +171,7 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
         scenario_fill_disk(s, node);
     }
     wait_until(is_read_only, s, 20000, "the leader rejects writes as read-only");
-    uint64_t stuck = s->fleet.ledger.acknowledged;
+    uint64_t stuck = s->workload.verifier.acknowledged;
     assert_int_equal(produce_probe(s), ERR_READ_ONLY);
 
     /* A node that starts on a full disk keeps running and recovers when space is freed. */
@@ -189,7 +189,7 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
     scenario_wait_settled(s);
     scenario_end_load(s);
     scenario_verify(s);
-    assert_int_equal(s->fleet.ledger.failed, 0);
+    assert_int_equal(s->workload.verifier.failed, 0);
     local_stop(&s->cluster, false, 10000);
     unmount_disks(s);
     mounted = NULL;
@@ -230,7 +230,7 @@ static void test_write_error_on_leader_moves_leadership(void **state)
         scenario_restore_disk(s); /* The replica must stay stopped even if later syncs succeed. */
         struct other_leader other = {s, node};
         wait_until(another_leads, &other, 10000, "another replica takes over");
-        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+        scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
         assert_running(s, node);
         assert_true(scenario_leader(s, 0) != node);
         assert_true(scenario_log_has(s, node, from, "repair its disk and restart the node"));
@@ -257,7 +257,7 @@ static void test_quota_error_at_sync_recovers_without_restart(void **state)
     scenario_wait_log(s, node, from, "disk full during a sync of the replica's log");
     struct other_leader other = {s, node};
     wait_until(another_leads, &other, 10000, "another replica takes over");
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
     assert_running(s, node);
     scenario_restore_disk(s);
     scenario_wait_settled(s);
@@ -311,7 +311,7 @@ static void test_journal_sync_error_stops_node(void **state)
     assert_true(scenario_log_has(s, node, from, "can't be written"));
     assert_true(scenario_log_has(s, node, from, "check the disk, then start the node again"));
     scenario_restore_disk(s);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
     scenario_restart_node(s, node);
     scenario_end_load(s);
     scenario_verify(s);
@@ -334,7 +334,7 @@ static void test_metadata_sync_error_stops_replica(void **state)
     scenario_wait_log(s, node, from, "metadata/0");
     scenario_wait_log(s, node, from, "log failed: this replica stops");
     scenario_restore_disk(s);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 4000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 4000);
     if (local_node_state(&s->cluster, node, NULL) != LOCAL_DOWN) {
         scenario_stop_node(s, node);
     }

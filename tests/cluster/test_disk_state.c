@@ -212,7 +212,7 @@ static void test_journal_with_one_corrupt_copy_is_restored(void **state)
     char path[CORRUPTION_PATH_MAX];
     for (unsigned i = 0; i < JOURNALS * COPIES; i++) {
         unsigned node = i % 3 + 1;
-        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 500);
+        scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 500);
         scenario_kill(s, node);
         long from = scenario_log_size(s, node);
         scenario_data_path(s, node, i / JOURNALS == 0 ? "journal" : "journal.copy", path);
@@ -266,7 +266,7 @@ static void test_outdated_journal_is_detected_and_repaired(void **state)
     scenario_restart_node(s, node);
     unsigned leader = scenario_leader(s, 0); /* Killing the leader advances the term. */
     scenario_kill(s, leader);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
     scenario_restart_node(s, leader);
     scenario_kill(s, node);
     long from = scenario_log_size(s, node);

@@ -32,7 +32,7 @@ static void test_frozen_leader_after_resume_loses_nothing(void **state)
     scenario_wait_acknowledged(s, 5000);
     unsigned old = scenario_leader(s, 0);
     assert_true(local_signal(&s->cluster, old, SIGSTOP));
-    uint64_t before = s->fleet.ledger.acknowledged;
+    uint64_t before = s->workload.verifier.acknowledged;
     scenario_wait_acknowledged(s, before + 3000);
     assert_true(local_signal(&s->cluster, old, SIGCONT));
     scenario_wait_settled(s);
@@ -96,7 +96,7 @@ static void test_isolated_leader_serves_nothing(void **state)
     assert_serves_nothing(s, cut);
     struct leader_elsewhere elsewhere = {s, cut};
     wait_until(led_by_another, &elsewhere, 20000, "the majority elects another leader");
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
     assert_serves_nothing(s, cut);
     block(s, cut, others, 0);
     scenario_wait_settled(s);
@@ -151,7 +151,7 @@ static void test_rolling_restart_keeps_other_nodes_ready(void **state)
     struct probe probe = {.scenario = s};
     assert_int_equal(pthread_create(&probe.thread, NULL, probe_run, &probe), 0);
     for (unsigned node = 1; node <= 3; node++) {
-        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
+        scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 2000);
         probe.restarting = node;
         assert_true(local_signal(&s->cluster, node, SIGTERM));
         if (!local_wait_down(&s->cluster, node, 30000)) {
@@ -165,7 +165,7 @@ static void test_rolling_restart_keeps_other_nodes_ready(void **state)
     pthread_join(probe.thread, NULL);
     print_message("%u readiness polls of ready nodes, %u failed %s\n", probe.polls, probe.flips,
                   probe.response);
-    assert_int_equal(s->fleet.ledger.failed, 0);
+    assert_int_equal(s->workload.verifier.failed, 0);
     assert_int_equal(probe.flips, 0);
     scenario_end_load(s);
     scenario_end(s);

@@ -18,7 +18,7 @@ struct fixture {
     struct local_cluster cluster;
     struct flotilla_client *client;
     char bootstrap[256];
-    struct crew crew; /* Consumer workload of the current test. */
+    struct consumer_workload workload; /* Consumer workload of the current test. */
     bool has_workload;
 };
 
@@ -49,41 +49,42 @@ static int stop_workload(void **state)
 {
     struct fixture *s = *state;
     if (s->has_workload) {
-        crew_close(&s->crew);
+        consumer_workload_close(&s->workload);
     }
     s->has_workload = false;
     return 0;
 }
 
-static struct crew *start_workload(struct fixture *s, const char *topic, const char *const *options)
+static struct consumer_workload *start_workload(struct fixture *s, const char *topic,
+                                                const char *const *options)
 {
     char error[512] = "";
     if (flotilla_topic_create(s->client, topic, PARTITIONS, 3, NULL, 0, TIMEOUT_MS, error, sizeof(error)) !=
         0) {
         fail_msg("%s", error);
     }
-    s->crew = (struct crew){.bootstrap = s->bootstrap,
-                            .topic = topic,
-                            .group = topic,
-                            .partitions = PARTITIONS,
-                            .rate = RATE,
-                            .options = options};
+    s->workload = (struct consumer_workload){.bootstrap = s->bootstrap,
+                                             .topic = topic,
+                                             .group = topic,
+                                             .partitions = PARTITIONS,
+                                             .rate = RATE,
+                                             .options = options};
     s->has_workload = true;
-    assert_true(crew_start(&s->crew));
-    return &s->crew;
+    assert_true(consumer_workload_start(&s->workload));
+    return &s->workload;
 }
 
-static void wait_stable(struct crew *c)
+static void wait_stable(struct consumer_workload *c)
 {
-    if (crew_wait_stable(c, crew_size(c), cli_now_ns(), TIMEOUT_MS) < 0) {
-        fail_msg("%u members are not stable; %s", crew_size(c), c->error);
+    if (consumer_workload_wait_stable(c, consumer_workload_size(c), cli_now_ns(), TIMEOUT_MS) < 0) {
+        fail_msg("%u members are not stable; %s", consumer_workload_size(c), c->error);
     }
 }
 
-static int join(struct crew *c, bool as_process)
+static int join(struct consumer_workload *c, bool as_process)
 {
-    int member = crew_join(c, as_process);
-    if (member == CREW_NOBODY) {
+    int member = consumer_workload_join(c, as_process);
+    if (member == CONSUMER_WORKLOAD_NO_MEMBER) {
         fail_msg("%s", c->error);
     }
     return member;
@@ -91,13 +92,13 @@ static int join(struct crew *c, bool as_process)
 
 static bool has_processed(void *data)
 {
-    const struct crew *c = data;
+    const struct consumer_workload *c = data;
     return c->processed >= c->acknowledged / 2 && c->acknowledged >= RATE / 2;
 }
 
-static void finish(struct crew *c)
+static void finish(struct consumer_workload *c)
 {
-    uint64_t lost = crew_finish(c, TIMEOUT_MS);
+    uint64_t lost = consumer_workload_finish(c, TIMEOUT_MS);
     print_message("acknowledged %llu, processed %llu, duplicated %llu, lost %llu\n",
                   (unsigned long long)c->acknowledged, (unsigned long long)c->processed,
                   (unsigned long long)c->duplicates, (unsigned long long)lost);
@@ -108,7 +109,7 @@ static void finish(struct crew *c)
 
 static void test_clean_joins_and_leaves_process_exactly_once(void **state)
 {
-    struct crew *c = start_workload(*state, "in-order", NULL);
+    struct consumer_workload *c = start_workload(*state, "in-order", NULL);
     static const unsigned sizes[] = {1, 3, 6, 14, 4, 2};
     int members[16];
     unsigned size = 0;
@@ -117,7 +118,7 @@ static void test_clean_joins_and_leaves_process_exactly_once(void **state)
             members[size++] = join(c, false);
         }
         while (size > sizes[i]) {
-            assert_true(crew_leave(c, members[--size]));
+            assert_true(consumer_workload_leave(c, members[--size]));
         }
         wait_stable(c); /* With 14 members and 12 partitions, two members are idle. */
     }
@@ -128,15 +129,15 @@ static void test_clean_joins_and_leaves_process_exactly_once(void **state)
 
 static void test_killed_member_is_replaced(void **state)
 {
-    struct crew *c = start_workload(*state, "killed", NULL);
+    struct consumer_workload *c = start_workload(*state, "killed", NULL);
     join(c, false);
     join(c, false);
     int victim = join(c, true);
     wait_stable(c);
     wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
-    crew_watch(c);
-    assert_true(crew_signal(c, victim, SIGKILL));
-    double ms = crew_wait_taken_over(c, victim, TIMEOUT_MS);
+    consumer_workload_watch(c);
+    assert_true(consumer_workload_signal(c, victim, SIGKILL));
+    double ms = consumer_workload_wait_taken_over(c, victim, TIMEOUT_MS);
     print_message("taken over after %.0f ms\n", ms);
     assert_true(ms >= 0);
     wait_stable(c);
@@ -147,17 +148,17 @@ static void test_killed_member_is_replaced(void **state)
 static void test_frozen_member_is_replaced_and_rejoins(void **state)
 {
     static const char *const options[] = {"session.timeout.ms", "1500", NULL};
-    struct crew *c = start_workload(*state, "frozen", options);
+    struct consumer_workload *c = start_workload(*state, "frozen", options);
     join(c, false);
     int victim = join(c, true);
     wait_stable(c);
     wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
-    crew_watch(c);
-    assert_true(crew_signal(c, victim, SIGSTOP));
-    double ms = crew_wait_taken_over(c, victim, TIMEOUT_MS);
+    consumer_workload_watch(c);
+    assert_true(consumer_workload_signal(c, victim, SIGSTOP));
+    double ms = consumer_workload_wait_taken_over(c, victim, TIMEOUT_MS);
     print_message("taken over after %.0f ms\n", ms);
     assert_true(ms >= 0);
-    assert_true(crew_signal(c, victim, SIGCONT));
+    assert_true(consumer_workload_signal(c, victim, SIGCONT));
     wait_stable(c);
     finish(c);
 }
@@ -175,22 +176,22 @@ static unsigned coordinator(struct fixture *s, const char *group)
 static void test_coordinator_kill_causes_no_rebalance(void **state)
 {
     struct fixture *s = *state;
-    struct crew *c = start_workload(s, "coordinator", NULL);
+    struct consumer_workload *c = start_workload(s, "coordinator", NULL);
     for (int i = 0; i < 3; i++) {
         join(c, false);
     }
     wait_stable(c);
     wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
-    unsigned rebalances = crew_rebalances(c), node = coordinator(s, c->group);
+    unsigned rebalances = consumer_workload_rebalances(c), node = coordinator(s, c->group);
     assert_true(local_signal(&s->cluster, node, SIGKILL));
-    assert_true(crew_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
+    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
     wait_stable(c);
     assert_true(local_wait_down(&s->cluster, node, 10000));
     assert_true(local_start_node(&s->cluster, node));
     assert_true(local_wait_ready(&s->cluster, 30000));
-    assert_true(crew_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
+    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
     wait_stable(c);
-    assert_int_equal(crew_rebalances(c), rebalances);
+    assert_int_equal(consumer_workload_rebalances(c), rebalances);
     finish(c);
     assert_int_equal(c->duplicates, 0);
 }

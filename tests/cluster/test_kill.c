@@ -86,7 +86,7 @@ static void test_repeated_single_kills_lose_nothing(void **state)
         scenario_wait_acknowledged(s, round * 4000);
         unsigned victim = scenario_random(s, 2) == 0 ? scenario_leader(s, 0) : scenario_random(s, 3) + 1;
         scenario_kill(s, victim);
-        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 1000);
+        scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 1000);
         scenario_restart_node(s, victim);
     }
     scenario_end_load(s);
@@ -99,7 +99,7 @@ static void test_kills_of_random_node_sets_lose_nothing(void **state)
     (void)state;
     struct scenario *s = scenario_start("kill-sets", 3, SCENARIO_ENDLESS, 5000);
     for (unsigned round = 1; round <= 10; round++) {
-        scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 1000);
+        scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 1000);
         unsigned set = 1 + scenario_random(s, 7);
         print_message("round %u: nodes%s%s%s\n", round, set & 1 ? " 1" : "", set & 2 ? " 2" : "",
                       set & 4 ? " 3" : "");

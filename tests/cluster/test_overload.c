@@ -540,23 +540,23 @@ enum { PRODUCERS = 3, FLOOD = 150000 };
 
 static const char *const no_readers[] = {"unused"};
 
-static void flood_start(struct fixture *s, struct fleet *f, uint64_t count)
+static void flood_start(struct fixture *s, struct workload *f, uint64_t count)
 {
-    *f = (struct fleet){.bootstrap = s->bootstrap,
-                        .topic = "flood",
-                        .count = count,
-                        .source = demo_orders,
-                        .readers = no_readers,
-                        .patience_ms = 20000};
-    assert_true(fleet_start(f));
+    *f = (struct workload){.bootstrap = s->bootstrap,
+                           .topic = "flood",
+                           .count = count,
+                           .source = demo_orders,
+                           .readers = no_readers,
+                           .idle_timeout_ms = 20000};
+    assert_true(workload_start(f));
 }
 
-static double flood_rate(struct fleet *f, unsigned n, uint64_t began_ns)
+static double flood_rate(struct workload *f, unsigned n, uint64_t began_ns)
 {
     uint64_t acknowledged = 0;
     for (unsigned i = 0; i < n; i++) {
-        fleet_join(&f[i]);
-        acknowledged += f[i].ledger.acknowledged;
+        workload_join(&f[i]);
+        acknowledged += f[i].verifier.acknowledged;
     }
     return (double)acknowledged / ((double)(cli_now_ns() - began_ns) / 1e9);
 }
@@ -566,7 +566,7 @@ static void test_producers_beyond_capacity_all_succeed(void **state)
 {
     (void)state;
     struct fixture *s = current;
-    struct fleet alone, together[PRODUCERS];
+    struct workload alone, together[PRODUCERS];
     assert_int_equal(flotilla_topic_create(s->client, "flood", 6, 3, NULL, 0, 20000, NULL, 0), 0);
     uint64_t began = cli_now_ns();
     flood_start(s, &alone, FLOOD);
@@ -577,7 +577,8 @@ static void test_producers_beyond_capacity_all_succeed(void **state)
         flood_start(s, &together[i], FLOOD);
     }
     uint64_t max_growth = 0;
-    while (!fleet_finished(&together[0]) || !fleet_finished(&together[1]) || !fleet_finished(&together[2])) {
+    while (!workload_finished(&together[0]) || !workload_finished(&together[1]) ||
+           !workload_finished(&together[2])) {
         uint64_t now = rss_growth(s);
         max_growth = now > max_growth ? now : max_growth;
         cli_sleep_ms(5);
@@ -587,11 +588,11 @@ static void test_producers_beyond_capacity_all_succeed(void **state)
         "one producer as fast as it can: %.0f records/s; %d of them: %.0f; RSS grew by at most %.1f MiB\n",
         capacity, PRODUCERS, rate, (double)max_growth / MIB);
     for (unsigned i = 0; i < PRODUCERS; i++) {
-        assert_int_equal(together[i].ledger.failed, 0);
-        assert_int_equal(together[i].ledger.acknowledged, FLOOD);
-        fleet_close(&together[i]);
+        assert_int_equal(together[i].verifier.failed, 0);
+        assert_int_equal(together[i].verifier.acknowledged, FLOOD);
+        workload_close(&together[i]);
     }
-    fleet_close(&alone);
+    workload_close(&alone);
     assert_true(max_growth < 256 * (uint64_t)MIB);
 }
 

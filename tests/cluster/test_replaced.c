@@ -37,17 +37,17 @@ static void test_wiped_and_lagging_replicas_elect_no_leader(void **state)
     scenario_wait_acknowledged(s, 2000);
     unsigned complete = scenario_leader(s, 0), wiped = complete % 3 + 1, lagging = (complete + 1) % 3 + 1;
     scenario_kill(s, lagging);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 5000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 5000);
     scenario_kill(s, complete);
     scenario_kill(s, wiped);
-    uint64_t before = s->fleet.ledger.acknowledged;
+    uint64_t before = s->workload.verifier.acknowledged;
     wipe_disk(s, wiped);
     scenario_start_node(s, wiped);
     scenario_start_node(s, lagging);
     /* Wait for several election timeouts. Neither the wiped nor the lagging replica may become leader. */
     for (uint64_t end = cli_now_ns() + 5000000000u; cli_now_ns() < end;) {
         assert_false(has_leader(s) && scenario_leader(s, 0) != complete);
-        assert_int_equal(s->fleet.ledger.acknowledged, before);
+        assert_int_equal(s->workload.verifier.acknowledged, before);
     }
     scenario_start_node(s, complete);
     scenario_wait_acknowledged(s, before + 1000);
@@ -66,7 +66,7 @@ static void test_wiped_node_catches_up(void **state)
     wipe_disk(s, 2);
     scenario_restart_node(s, 2);
     scenario_kill(s, 1);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
     scenario_restart_node(s, 1);
     scenario_end_load(s);
     scenario_end(s);
@@ -88,7 +88,7 @@ static void test_wiped_node_killed_during_catchup_recovers(void **state)
     scenario_start_node(s, 2);
     scenario_wait_settled(s);
     scenario_kill(s, 1);
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 3000);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
     scenario_start_node(s, 1);
     scenario_wait_settled(s);
     scenario_end_load(s);

@@ -8,16 +8,16 @@ enum { DRAIN_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
 
 void clients_start(struct torture *t, const struct scenario_options *options)
 {
-    struct fleet *fleet = &t->scenario->fleet;
+    struct workload *workload = &t->scenario->workload;
     struct monitor *monitor = &t->monitor;
     for (unsigned i = 0; i < NATIVE_GROUPS; i++) {
         monitor->clients[monitor->count++] = (struct monitored_client){
             .library = "libflotilla",
-            .topic = fleet->topic,
-            .group = fleet->readers[i],
+            .topic = workload->topic,
+            .group = workload->readers[i],
             .partitions = PARTITIONS,
-            .produced = &fleet->ledger,
-            .consumed = &fleet->reader[i].ledger,
+            .produced = &workload->verifier,
+            .consumed = &workload->reader[i].verifier,
             .commits = &t->native_commits[i],
         };
     }
@@ -29,10 +29,10 @@ void clients_start(struct torture *t, const struct scenario_options *options)
             .topic = client->name,
             .group = client->name,
             .partitions = KAFKA_PARTITIONS,
-            .produced = &client->ledger.produced,
-            .consumed = &client->ledger.consumed,
-            .commits = &client->ledger.commits,
-            .kafka = &client->ledger,
+            .produced = &client->verifier.produced,
+            .consumed = &client->verifier.consumed,
+            .commits = &client->verifier.commits,
+            .kafka = &client->verifier,
         };
     }
     monitor_start(monitor, t->scenario->bootstrap);
@@ -56,7 +56,7 @@ static bool is_drained(const struct torture *t)
     bool drained = true;
     for (unsigned i = 0; i < t->kafka_count; i++) {
         const struct kafka_client *client = &t->kafka[i];
-        drained = drained && !client->is_feeding && client->ledger.produced.acknowledged == client->sent;
+        drained = drained && !client->is_feeding && client->verifier.produced.acknowledged == client->sent;
     }
     for (unsigned i = 0; i < t->monitor.count; i++) {
         const struct monitored_client *client = &t->monitor.clients[i];
@@ -74,7 +74,7 @@ static void end_load(struct torture *t)
     for (unsigned i = 0; i < t->kafka_count; i++) {
         kafka_client_end_load(&t->kafka[i]);
     }
-    fleet_enough(&t->scenario->fleet);
+    workload_stop_producing(&t->scenario->workload);
     scenario_verify(t->scenario);
     /* If this wait times out, the verification reports the missing records. */
     uint64_t deadline_ns = cli_now_ns() + (uint64_t)DRAIN_TIMEOUT_MS * 1000000;
@@ -90,7 +90,7 @@ static void end_load(struct torture *t)
 /* ---- verification ---- */
 
 static void add_row(struct cli_table *table, const struct monitored_client *client,
-                    const struct ledger_verdict *verdict)
+                    const struct verifier_result *verdict)
 {
     const uint64_t counts[] = {verdict->acknowledged,
                                committed_records(client),
@@ -133,9 +133,9 @@ static bool check_groups(const struct torture *t)
     bool ok = true;
     for (unsigned i = 0; i < t->monitor.count; i++) {
         const struct monitored_client *client = &t->monitor.clients[i];
-        struct ledger_verdict verdict = ledger_judge(client->produced, client->consumed);
+        struct verifier_result verdict = verifier_check(client->produced, client->consumed);
         add_row(table, client, &verdict);
-        ok &= ledger_clean(&verdict) && client->commits->regressions == 0 &&
+        ok &= verifier_is_clean(&verdict) && client->commits->regressions == 0 &&
               committed_records(client) == verdict.acknowledged;
         ok &= check_pause(t, client, "acknowledgements", &client->ack_pause);
         ok &= check_pause(t, client, "commits", &client->commit_pause);
@@ -149,14 +149,14 @@ static bool check_groups(const struct torture *t)
 /* Returns true if the client reported no error and every record that it was given was acknowledged. */
 static bool check_kafka_client(const struct kafka_client *client)
 {
-    uint64_t unacknowledged = client->sent - client->ledger.produced.acknowledged;
-    if (client->ledger.errors > 0) {
-        print_message("%s: %s\n", client->name, client->ledger.first_error);
+    uint64_t unacknowledged = client->sent - client->verifier.produced.acknowledged;
+    if (client->verifier.errors > 0) {
+        print_message("%s: %s\n", client->name, client->verifier.first_error);
     }
     if (unacknowledged > 0) {
         print_message("%s: %" PRIu64 " records were never acknowledged\n", client->name, unacknowledged);
     }
-    return client->ledger.errors == 0 && unacknowledged == 0;
+    return client->verifier.errors == 0 && unacknowledged == 0;
 }
 
 void clients_verify(struct torture *t)
@@ -174,7 +174,7 @@ void clients_verify(struct torture *t)
     /* A record can also be lost after its consumer has received it. */
     scenario_audit(s);
     for (unsigned i = 0; i < t->kafka_count; i++) {
-        scenario_audit_topic(s, t->kafka[i].name, &t->kafka[i].ledger.produced);
+        scenario_audit_topic(s, t->kafka[i].name, &t->kafka[i].verifier.produced);
         kafka_client_close(&t->kafka[i]);
     }
 }

@@ -13,14 +13,14 @@ void commits_confirm(struct commits *commits, unsigned partition, uint64_t offse
 
 void commits_query_begin(struct commits *commits)
 {
-    for (unsigned p = 0; p < LEDGER_PARTITIONS_MAX; p++) {
+    for (unsigned p = 0; p < VERIFIER_PARTITIONS_MAX; p++) {
         commits->minimum[p] = greater(commits->confirmed[p], commits->stored[p]);
     }
 }
 
-void commits_query_end(struct commits *commits, const uint64_t offsets[LEDGER_PARTITIONS_MAX])
+void commits_query_end(struct commits *commits, const uint64_t offsets[VERIFIER_PARTITIONS_MAX])
 {
-    for (unsigned p = 0; p < LEDGER_PARTITIONS_MAX; p++) {
+    for (unsigned p = 0; p < VERIFIER_PARTITIONS_MAX; p++) {
         if (offsets[p] < commits->minimum[p]) {
             commits->regressions++;
         }

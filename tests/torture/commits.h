@@ -10,17 +10,17 @@
 /* Must be zero-initialized. Offset 0 also means that nothing is committed. */
 struct commits {
     /* Highest offset that was confirmed to the consumer. */
-    _Atomic uint64_t confirmed[LEDGER_PARTITIONS_MAX];
-    _Atomic uint64_t stored[LEDGER_PARTITIONS_MAX]; /* Highest offset that a query returned. */
+    _Atomic uint64_t confirmed[VERIFIER_PARTITIONS_MAX];
+    _Atomic uint64_t stored[VERIFIER_PARTITIONS_MAX]; /* Highest offset that a query returned. */
     _Atomic uint64_t regressions;
     /* Private: lowest offset that the pending query may return. */
-    uint64_t minimum[LEDGER_PARTITIONS_MAX];
+    uint64_t minimum[VERIFIER_PARTITIONS_MAX];
 };
 
 void commits_confirm(struct commits *commits, unsigned partition, uint64_t offset);
 
 /* Call before the query is sent. A query that fails needs no commits_query_end. */
 void commits_query_begin(struct commits *commits);
-void commits_query_end(struct commits *commits, const uint64_t offsets[LEDGER_PARTITIONS_MAX]);
+void commits_query_end(struct commits *commits, const uint64_t offsets[VERIFIER_PARTITIONS_MAX]);
 
 #endif

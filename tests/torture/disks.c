@@ -25,7 +25,7 @@ static void stop_corrupted_node(struct torture *t, bool planned)
     struct scenario *s = t->scenario;
     scenario_wait_settled(s);
     (planned ? scenario_stop_node : scenario_kill)(s, t->corrupted_node);
-    scenario_wait_acknowledged(s, s->fleet.sent + EXTRA_RECORDS);
+    scenario_wait_acknowledged(s, s->workload.sent + EXTRA_RECORDS);
     monitor_wait_progress(&t->monitor); /* Every client must fail over while the node is down. */
 }
 

@@ -18,7 +18,7 @@ enum { CREATE_TIMEOUT_MS = 60000, FEED_INTERVAL_MS = 5, LINE_SIZE = 1024 };
 /* Returns false when the driver has exited. */
 static bool feed_record(struct kafka_client *client, uint64_t number)
 {
-    const struct fleet_source *source = &client->ledger.source;
+    const struct workload_source *source = &client->verifier.source;
     char scratch[LINE_SIZE], line[LINE_SIZE];
     const void *key, *value;
     size_t key_size, value_size;
@@ -32,7 +32,7 @@ static void *feeder_main(void *argument)
 {
     struct kafka_client *client = argument;
     uint64_t start_ns = cli_now_ns();
-    while (!client->load_ends && client->sent < client->ledger.produced.count) {
+    while (!client->load_ends && client->sent < client->verifier.produced.count) {
         uint64_t due = (cli_now_ns() - start_ns) / 1000000 * KAFKA_RATE / 1000;
         if (client->sent >= due) {
             cli_sleep_ms(FEED_INTERVAL_MS);
@@ -59,10 +59,10 @@ static void *listener_main(void *argument)
     /* Killing the driver may cut its last line short. */
     while ((size = getline(&line, &capacity, events)) > 0 && line[size - 1] == '\n') {
         line[size - 1] = '\0';
-        kafka_verifier_enter(&client->ledger, line);
+        kafka_verifier_enter(&client->verifier, line);
     }
     if (!client->is_stopping) {
-        kafka_verifier_enter(&client->ledger, "error the driver exited");
+        kafka_verifier_enter(&client->verifier, "error the driver exited");
     }
     free(line);
     fclose(events);
@@ -118,7 +118,7 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
                               options->config_count, CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", client->name, error);
     }
-    kafka_verifier_init(&client->ledger, demo_orders, options->count);
+    kafka_verifier_init(&client->verifier, demo_orders, options->count);
     snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scenario->cluster.directory,
              client->name);
     spawn_driver(client, &scenario->cluster);
@@ -145,6 +145,6 @@ void kafka_client_stop(struct kafka_client *client)
 
 void kafka_client_close(struct kafka_client *client)
 {
-    kafka_verifier_close(&client->ledger);
+    kafka_verifier_close(&client->verifier);
     unlink(client->log_path);
 }

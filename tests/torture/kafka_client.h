@@ -14,7 +14,7 @@ struct kafka_client {
     const char
         *command[KAFKA_COMMAND_MAX]; /* NULL-terminated driver command, without BOOTSTRAP TOPIC GROUP. */
     /* Read-only. */
-    struct kafka_verifier ledger;
+    struct kafka_verifier verifier;
     _Atomic uint64_t sent;
     _Atomic bool is_feeding;
     /* Private. */

@@ -13,29 +13,29 @@ struct event {
     uint64_t number;
 };
 
-void kafka_verifier_init(struct kafka_verifier *ledger, struct fleet_source source, uint64_t count)
+void kafka_verifier_init(struct kafka_verifier *verifier, struct workload_source source, uint64_t count)
 {
-    *ledger = (struct kafka_verifier){.source = source};
-    ledger_init(&ledger->produced, count);
-    ledger_reader_init(&ledger->consumed, "consumer", count);
+    *verifier = (struct kafka_verifier){.source = source};
+    verifier_init(&verifier->produced, count);
+    verifier_reader_init(&verifier->consumed, "consumer", count);
 }
 
-void kafka_verifier_close(struct kafka_verifier *ledger)
+void kafka_verifier_close(struct kafka_verifier *verifier)
 {
-    ledger_reader_close(&ledger->consumed);
-    ledger_close(&ledger->produced);
+    verifier_reader_close(&verifier->consumed);
+    verifier_close(&verifier->produced);
 }
 
-static void enter_error(struct kafka_verifier *ledger, const char *line)
+static void enter_error(struct kafka_verifier *verifier, const char *line)
 {
-    if (ledger->errors == 0) {
-        snprintf(ledger->first_error, sizeof(ledger->first_error), "%s", line);
+    if (verifier->errors == 0) {
+        snprintf(verifier->first_error, sizeof(verifier->first_error), "%s", line);
     }
-    ledger->errors++;
+    verifier->errors++;
 }
 
 struct expectation {
-    const struct fleet_source *source;
+    const struct workload_source *source;
     char text[RECORD_TEXT_SIZE];
 };
 
@@ -54,87 +54,87 @@ static const void *expected_text(void *data, uint64_t number, size_t *size)
     return expectation->text;
 }
 
-static bool is_redelivery(const struct kafka_verifier *ledger, const struct event *event)
+static bool is_redelivery(const struct kafka_verifier *verifier, const struct event *event)
 {
-    const struct ledger_reader *consumed = &ledger->consumed;
+    const struct verifier_reader *consumed = &verifier->consumed;
     return event->number < consumed->count && consumed->seen[event->number] > 0 &&
            consumed->offset[event->number] == event->offset;
 }
 
-static void enter_redelivery(struct kafka_verifier *ledger, const struct event *event, const char *text)
+static void enter_redelivery(struct kafka_verifier *verifier, const struct event *event, const char *text)
 {
-    struct expectation expectation = {.source = &ledger->source};
+    struct expectation expectation = {.source = &verifier->source};
     size_t size;
     if (strcmp(text, expected_text(&expectation, event->number, &size)) != 0) {
-        ledger->consumed.altered++;
+        verifier->consumed.altered++;
     }
-    if ((uint64_t)event->offset < ledger->commits.confirmed[event->partition]) {
-        ledger->commits.regressions++;
+    if ((uint64_t)event->offset < verifier->commits.confirmed[event->partition]) {
+        verifier->commits.regressions++;
     }
 }
 
-static void enter_first_delivery(struct kafka_verifier *ledger, const struct event *event, const char *text)
+static void enter_first_delivery(struct kafka_verifier *verifier, const struct event *event, const char *text)
 {
-    struct expectation expectation = {.source = &ledger->source};
-    unsigned char number[LEDGER_HEADER_SIZE];
+    struct expectation expectation = {.source = &verifier->source};
+    unsigned char number[VERIFIER_HEADER_SIZE];
     struct flotilla_header header;
-    ledger_header(number, event->number, &header);
+    verifier_header(number, event->number, &header);
     struct flotilla_record record = {.partition = (int32_t)event->partition,
                                      .offset = event->offset,
                                      .value = text,
                                      .value_size = strlen(text),
                                      .headers = &header,
                                      .header_count = 1};
-    ledger_read(&ledger->consumed, &record, expected_text, &expectation);
+    verifier_read(&verifier->consumed, &record, expected_text, &expectation);
 }
 
 /* Each of the next three returns false if the line is not a well-formed event of its kind. */
 
-static bool enter_ack(struct kafka_verifier *ledger, const char *line)
+static bool enter_ack(struct kafka_verifier *verifier, const char *line)
 {
     struct event e;
     if (sscanf(line, "ack %" SCNu32 " %" SCNd64 " %" SCNu64, &e.partition, &e.offset, &e.number) != 3 ||
-        e.partition >= LEDGER_PARTITIONS_MAX || e.number >= ledger->produced.count) {
+        e.partition >= VERIFIER_PARTITIONS_MAX || e.number >= verifier->produced.count) {
         return false;
     }
     /* librdkafka has no offset for a batch whose success it infers from the success of a later batch. */
     struct flotilla_delivery delivery = {.partition = (int32_t)e.partition,
-                                         .offset = e.offset >= 0 ? e.offset : LEDGER_ANY_OFFSET};
-    ledger_acknowledge(&ledger->produced, e.number, &delivery);
+                                         .offset = e.offset >= 0 ? e.offset : VERIFIER_ANY_OFFSET};
+    verifier_acknowledge(&verifier->produced, e.number, &delivery);
     return true;
 }
 
-static bool enter_record(struct kafka_verifier *ledger, const char *line)
+static bool enter_record(struct kafka_verifier *verifier, const char *line)
 {
     struct event e;
     int text_start = 0;
     if (sscanf(line, "record %" SCNu32 " %" SCNd64 " %" SCNu64 " %n", &e.partition, &e.offset, &e.number,
                &text_start) != 3 ||
-        e.partition >= LEDGER_PARTITIONS_MAX || e.offset < 0) {
+        e.partition >= VERIFIER_PARTITIONS_MAX || e.offset < 0) {
         return false;
     }
-    if (is_redelivery(ledger, &e)) {
-        enter_redelivery(ledger, &e, line + text_start);
+    if (is_redelivery(verifier, &e)) {
+        enter_redelivery(verifier, &e, line + text_start);
     } else {
-        enter_first_delivery(ledger, &e, line + text_start);
+        enter_first_delivery(verifier, &e, line + text_start);
     }
     return true;
 }
 
-static bool enter_commit(struct kafka_verifier *ledger, const char *line)
+static bool enter_commit(struct kafka_verifier *verifier, const char *line)
 {
     struct event e;
     if (sscanf(line, "commit %" SCNu32 " %" SCNd64, &e.partition, &e.offset) != 2 ||
-        e.partition >= LEDGER_PARTITIONS_MAX || e.offset < 0) {
+        e.partition >= VERIFIER_PARTITIONS_MAX || e.offset < 0) {
         return false;
     }
-    commits_confirm(&ledger->commits, e.partition, (uint64_t)e.offset);
+    commits_confirm(&verifier->commits, e.partition, (uint64_t)e.offset);
     return true;
 }
 
-void kafka_verifier_enter(struct kafka_verifier *ledger, const char *line)
+void kafka_verifier_enter(struct kafka_verifier *verifier, const char *line)
 {
-    if (!enter_ack(ledger, line) && !enter_record(ledger, line) && !enter_commit(ledger, line)) {
-        enter_error(ledger, line);
+    if (!enter_ack(verifier, line) && !enter_record(verifier, line) && !enter_commit(verifier, line)) {
+        enter_error(verifier, line);
     }
 }

@@ -22,19 +22,19 @@
 /* One thread enters events. Other threads may read the atomic fields, and `first_error` once `errors` is not
  * zero. */
 struct kafka_verifier {
-    struct fleet_source source;
-    struct ledger produced;
-    struct ledger_reader consumed;
+    struct workload_source source;
+    struct verifier produced;
+    struct verifier_reader consumed;
     struct commits commits;
     _Atomic uint64_t errors;
-    char first_error[FLEET_ERROR_SIZE];
+    char first_error[WORKLOAD_ERROR_SIZE];
 };
 
 /* Prepares for the records of `source` that have numbers below `count`. */
-void kafka_verifier_init(struct kafka_verifier *ledger, struct fleet_source source, uint64_t count);
-void kafka_verifier_close(struct kafka_verifier *ledger);
+void kafka_verifier_init(struct kafka_verifier *verifier, struct workload_source source, uint64_t count);
+void kafka_verifier_close(struct kafka_verifier *verifier);
 
 /* Enters one line, without its newline. A malformed line counts as an error. */
-void kafka_verifier_enter(struct kafka_verifier *ledger, const char *line);
+void kafka_verifier_enter(struct kafka_verifier *verifier, const char *line);
 
 #endif

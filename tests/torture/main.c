@@ -48,7 +48,7 @@ void log_event(struct torture *t, const char *format, ...)
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     print_message("[%7.1f s] %" PRIu64 " acknowledged; %s\n", (double)(cli_now_ns() - t->began_ns) / 1e9,
-                  (uint64_t)t->scenario->fleet.ledger.acknowledged, text);
+                  (uint64_t)t->scenario->workload.verifier.acknowledged, text);
     fflush(stdout);
 }
 

@@ -8,7 +8,7 @@ enum { SAMPLE_INTERVAL_MS = 100, QUERY_TIMEOUT_MS = 2000, PROGRESS_TIMEOUT_MS = 
 static void query_commits(struct monitor *monitor, struct monitored_client *client)
 {
     const struct flotilla_offsets *list = NULL;
-    uint64_t offsets[LEDGER_PARTITIONS_MAX] = {0};
+    uint64_t offsets[VERIFIER_PARTITIONS_MAX] = {0};
     commits_query_begin(client->commits);
     if (flotilla_group_offsets(monitor->connection, client->group, client->topic, QUERY_TIMEOUT_MS, &list,
                                NULL, 0) != 0) {
@@ -33,7 +33,7 @@ static const _Atomic uint64_t *committed(const struct monitored_client *client)
 
 static void sample(struct monitor *monitor, struct pause_meter *meter, const _Atomic uint64_t *counters)
 {
-    uint64_t values[LEDGER_PARTITIONS_MAX];
+    uint64_t values[VERIFIER_PARTITIONS_MAX];
     for (unsigned p = 0; p < meter->partitions; p++) {
         values[p] = counters[p];
     }
@@ -106,10 +106,10 @@ static void wait_for_partition(const struct monitored_client *client, unsigned p
 
 void monitor_wait_progress(struct monitor *monitor)
 {
-    uint64_t acknowledged[MONITOR_CLIENTS_MAX][LEDGER_PARTITIONS_MAX];
+    uint64_t acknowledged[MONITOR_CLIENTS_MAX][VERIFIER_PARTITIONS_MAX];
     uint64_t deadline_ns = cli_now_ns() + (uint64_t)PROGRESS_TIMEOUT_MS * 1000000;
     for (unsigned i = 0; i < monitor->count; i++) {
-        for (unsigned p = 0; p < LEDGER_PARTITIONS_MAX; p++) {
+        for (unsigned p = 0; p < VERIFIER_PARTITIONS_MAX; p++) {
             acknowledged[i][p] = monitor->clients[i].produced->acknowledged_in[p];
         }
     }

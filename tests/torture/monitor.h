@@ -16,8 +16,8 @@ struct monitored_client {
     const char *topic;
     const char *group;
     unsigned partitions;
-    const struct ledger *produced;
-    const struct ledger_reader *consumed;
+    const struct verifier *produced;
+    const struct verifier_reader *consumed;
     struct commits *commits;
     const struct kafka_verifier *kafka; /* NULL for libflotilla */
     /* Results; read them after monitor_stop. */

@@ -15,8 +15,8 @@ enum { PAUSE_LIMIT_MS = 15000 };
 /* Zero-initialize it and set `partitions`. All times are from one monotonic clock. */
 struct pause_meter {
     unsigned partitions;
-    uint64_t counter[LEDGER_PARTITIONS_MAX];
-    uint64_t advanced_ns[LEDGER_PARTITIONS_MAX];
+    uint64_t counter[VERIFIER_PARTITIONS_MAX];
+    uint64_t advanced_ns[VERIFIER_PARTITIONS_MAX];
     /* The result so far. */
     uint64_t longest_ns;
     uint64_t longest_end_ns;

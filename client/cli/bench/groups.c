@@ -19,7 +19,7 @@ enum {
 struct churn {
     struct bench_cluster *b;
     struct bench_report *r;
-    struct crew crew;
+    struct consumer_workload workload;
     char topic[64];
     struct samples stable; /* Time from each join or leave until the assignment is stable. */
     struct samples moved;  /* Longest delivery gaps of the partitions that changed owner. */
@@ -28,7 +28,8 @@ struct churn {
 
 static bool failed(struct churn *c, const char *label)
 {
-    cli_error(c->b->command, "groups: %s%s%s", label, c->crew.error[0] != 0 ? ": " : "", c->crew.error);
+    cli_error(c->b->command, "groups: %s%s%s", label, c->workload.error[0] != 0 ? ": " : "",
+              c->workload.error);
     return false;
 }
 
@@ -39,10 +40,10 @@ static void add_ms(struct samples *s, double ms)
 
 /* ---- graceful joins and leaves ---- */
 
-static bool last_member(const struct crew *crew, int *member)
+static bool last_member(const struct consumer_workload *workload, int *member)
 {
-    for (int i = CREW_MEMBERS_MAX - 1; i >= 0; i--) {
-        if (crew->member[i].is_used) {
+    for (int i = CONSUMER_WORKLOAD_MEMBERS_MAX - 1; i >= 0; i--) {
+        if (workload->member[i].is_used) {
             *member = i;
             return true;
         }
@@ -55,20 +56,21 @@ static bool last_member(const struct crew *crew, int *member)
 static bool join_or_leave(struct churn *c, bool join)
 {
     int member = 0;
-    crew_watch(&c->crew);
+    consumer_workload_watch(&c->workload);
     uint64_t since = cli_now_ns();
-    if (join ? crew_join(&c->crew, false) == CREW_NOBODY
-             : !last_member(&c->crew, &member) || !crew_leave(&c->crew, member)) {
+    if (join ? consumer_workload_join(&c->workload, false) == CONSUMER_WORKLOAD_NO_MEMBER
+             : !last_member(&c->workload, &member) || !consumer_workload_leave(&c->workload, member)) {
         return failed(c, join ? "a member could not be started" : "a member did not leave gracefully");
     }
-    double ms = crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS);
+    double ms = consumer_workload_wait_stable(&c->workload, consumer_workload_size(&c->workload), since,
+                                              STABLE_TIMEOUT_MS);
     if (ms < 0) {
         return failed(c, "the assignment did not become stable");
     }
     add_ms(&c->stable, ms);
     cli_sleep_ms(STEADY_MS / 4);
-    struct crew_silence s;
-    crew_silences(&c->crew, &s);
+    struct consumer_workload_gaps s;
+    consumer_workload_get_gaps(&c->workload, &s);
     for (unsigned i = 0; i < s.moved; i++) {
         add_ms(&c->moved, s.moved_ms[i]);
     }
@@ -80,8 +82,8 @@ static bool join_or_leave(struct churn *c, bool join)
 
 static bool resize_group(struct churn *c, unsigned members)
 {
-    while (crew_size(&c->crew) != members) {
-        if (!join_or_leave(c, crew_size(&c->crew) < members)) {
+    while (consumer_workload_size(&c->workload) != members) {
+        if (!join_or_leave(c, consumer_workload_size(&c->workload) < members)) {
             return false;
         }
     }
@@ -115,7 +117,7 @@ static bool measure_graceful(struct churn *c, unsigned rounds)
     bench_add(r, samples_ms(&c->stayed, 0.5), "ms",
               "delivery gap of other partitions (one record per %.1f ms), p50", 1000.0 * PARTITIONS / RATE);
     bench_add(r, samples_ms(&c->stayed, 0.99), "ms", "delivery gap of other partitions, p99");
-    bench_target_at_most(bench_add(r, (double)c->crew.duplicates, "records",
+    bench_target_at_most(bench_add(r, (double)c->workload.duplicates, "records",
                                    "processed twice during graceful joins and leaves"),
                          0);
     return true;
@@ -128,15 +130,16 @@ static bool measure_graceful(struct churn *c, unsigned rounds)
 static bool signal_member(struct churn *c, int signal, const char *name, double target_ms)
 {
     uint64_t since = cli_now_ns();
-    int member = crew_join(&c->crew, true);
-    if (member == CREW_NOBODY ||
-        crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS) < 0) {
+    int member = consumer_workload_join(&c->workload, true);
+    if (member == CONSUMER_WORKLOAD_NO_MEMBER ||
+        consumer_workload_wait_stable(&c->workload, consumer_workload_size(&c->workload), since,
+                                      STABLE_TIMEOUT_MS) < 0) {
         return failed(c, "a process could not join");
     }
     cli_sleep_ms(2 * STEADY_MS);
-    crew_watch(&c->crew);
-    crew_signal(&c->crew, member, signal);
-    double ms = crew_wait_taken_over(&c->crew, member, TAKEOVER_TIMEOUT_MS);
+    consumer_workload_watch(&c->workload);
+    consumer_workload_signal(&c->workload, member, signal);
+    double ms = consumer_workload_wait_taken_over(&c->workload, member, TAKEOVER_TIMEOUT_MS);
     if (ms < 0) {
         return failed(c, "the partitions of the failed member were not taken over");
     }
@@ -146,8 +149,9 @@ static bool signal_member(struct churn *c, int signal, const char *name, double 
         bench_target_at_most(f, target_ms);
     }
     if (signal == SIGSTOP) {
-        crew_signal(&c->crew, member, SIGCONT); /* The process rejoins as a new member. */
-        return crew_wait_stable(&c->crew, crew_size(&c->crew), since, STABLE_TIMEOUT_MS) >= 0 ||
+        consumer_workload_signal(&c->workload, member, SIGCONT); /* The process rejoins as a new member. */
+        return consumer_workload_wait_stable(&c->workload, consumer_workload_size(&c->workload), since,
+                                             STABLE_TIMEOUT_MS) >= 0 ||
                failed(c, "the frozen member did not rejoin");
     }
     return true;
@@ -158,7 +162,7 @@ static unsigned coordinator_of(struct churn *c)
     const struct flotilla_topic_info *info = NULL;
     unsigned leader = 0;
     if (flotilla_topic_describe(c->b->client, "__consumer_offsets", 5000, &info, NULL, 0) == 0) {
-        leader = info->partitions[flotilla_group_partition(c->crew.group, (int32_t)info->partition_count)]
+        leader = info->partitions[flotilla_group_partition(c->workload.group, (int32_t)info->partition_count)]
                      ->leader_id;
     }
     flotilla_result_free(info);
@@ -167,18 +171,18 @@ static unsigned coordinator_of(struct churn *c)
 
 static bool kill_coordinator(struct churn *c)
 {
-    unsigned node = coordinator_of(c), before = crew_rebalances(&c->crew);
+    unsigned node = coordinator_of(c), before = consumer_workload_rebalances(&c->workload);
     if (node == 0 || !local_signal(&c->b->local, node, SIGKILL)) {
         return failed(c, "the coordinator's node could not be killed");
     }
     uint64_t killed = cli_now_ns();
-    double first_ms = crew_wait_commit(&c->crew, killed, STABLE_TIMEOUT_MS);
+    double first_ms = consumer_workload_wait_commit(&c->workload, killed, STABLE_TIMEOUT_MS);
     if (first_ms < 0) {
         return failed(c, "no commit succeeded after the coordinator was killed");
     }
     cli_sleep_ms(5 * STEADY_MS);
-    bench_target_at_most(bench_add(c->r, (double)(crew_rebalances(&c->crew) - before), "rebalances",
-                                   "kill -9 of the coordinator's node: seen by members"),
+    bench_target_at_most(bench_add(c->r, (double)(consumer_workload_rebalances(&c->workload) - before),
+                                   "rebalances", "kill -9 of the coordinator's node: seen by members"),
                          0);
     bench_target_at_most(bench_add(c->r, first_ms, "ms", "kill -9 of the coordinator's node: next commit"),
                          1000);
@@ -201,19 +205,19 @@ bool bench_groups_churn(struct bench_cluster *b, struct bench_report *r, unsigne
     if (!bench_create_unique_topic(b, "groups", PARTITIONS, c.topic, sizeof(c.topic))) {
         return false;
     }
-    c.crew.bootstrap = b->target.bootstrap != NULL ? b->target.bootstrap : cli_bootstrap(&b->target);
-    c.crew.topic = c.crew.group = c.topic;
-    c.crew.partitions = PARTITIONS;
-    c.crew.rate = RATE;
+    c.workload.bootstrap = b->target.bootstrap != NULL ? b->target.bootstrap : cli_bootstrap(&b->target);
+    c.workload.topic = c.workload.group = c.topic;
+    c.workload.partitions = PARTITIONS;
+    c.workload.rate = RATE;
     fprintf(stderr, "groups: %d partitions, %d records/s, members joining and leaving\n", PARTITIONS, RATE);
-    bool ok = crew_start(&c.crew) && measure_graceful(&c, rounds) && measure_faults(&c);
-    uint64_t lost = crew_finish(&c.crew, FINISH_TIMEOUT_MS);
+    bool ok = consumer_workload_start(&c.workload) && measure_graceful(&c, rounds) && measure_faults(&c);
+    uint64_t lost = consumer_workload_finish(&c.workload, FINISH_TIMEOUT_MS);
     if (ok) {
-        bench_add(r, (double)c.crew.acknowledged, "records", "acknowledged in total");
+        bench_add(r, (double)c.workload.acknowledged, "records", "acknowledged in total");
         bench_target_at_most(bench_add(r, (double)lost, "records", "acknowledged and never processed"), 0);
-        bench_add(r, (double)c.crew.duplicates, "records", "processed twice, faults included");
+        bench_add(r, (double)c.workload.duplicates, "records", "processed twice, faults included");
     }
-    crew_close(&c.crew);
+    consumer_workload_close(&c.workload);
     samples_close(&c.stable);
     samples_close(&c.moved);
     samples_close(&c.stayed);

@@ -29,7 +29,7 @@ enum { GROUPS = sizeof(groups) / sizeof(groups[0]) };
 struct demo {
     const struct cli_command *command;
     struct local_cluster cluster;
-    struct fleet fleet;
+    struct workload workload;
     struct demo_file file;
     struct flotilla_client *client;
     char bootstrap[256];
@@ -75,7 +75,7 @@ static void show(struct demo *d, bool last)
         d->nodes[id - 1].down = local_node_state(&d->cluster, id, NULL) == LOCAL_DOWN;
         d->nodes[id - 1].leads = d->leads[id];
     }
-    demo_view_show(&d->view, &d->fleet, d->nodes, NODES, last);
+    demo_view_show(&d->view, &d->workload, d->nodes, NODES, last);
 }
 
 /* ---- fault injection ---- */
@@ -83,7 +83,7 @@ static void show(struct demo *d, bool last)
 static bool kill_busiest(struct demo *d)
 {
     const struct flotilla_topic_info *info = NULL;
-    bool affected[LEDGER_PARTITIONS_MAX] = {false};
+    bool affected[VERIFIER_PARTITIONS_MAX] = {false};
     char error[256] = "";
     if (flotilla_topic_describe(d->client, topic_name, 5000, &info, error, sizeof(error)) != 0) {
         cli_error(d->command, "cannot find the partition leaders: %s", error);
@@ -103,7 +103,7 @@ static bool kill_busiest(struct demo *d)
         cli_error(d->command, "%s", d->cluster.error);
         return false;
     }
-    fleet_mark_fault(&d->fleet, affected);
+    workload_mark_fault(&d->workload, affected);
     d->killed_ns = cli_now_ns();
     demo_view_event(&d->view, "kill -9 of node %u, which led %" PRIu32 " of %d partitions", d->victim,
                     d->leads[d->victim], PARTITIONS);
@@ -123,7 +123,7 @@ static bool restart_victim(struct demo *d)
 
 static void report_recovery(struct demo *d)
 {
-    double recovery_ms = fleet_first_recovery_ms(&d->fleet);
+    double recovery_ms = workload_first_recovery_ms(&d->workload);
     if (!d->recovery_reported && recovery_ms >= 0) {
         d->recovery_reported = true;
         demo_view_event(&d->view, "its partitions accept records again, %.1f ms after the kill", recovery_ms);
@@ -138,9 +138,9 @@ static bool restart_is_due(const struct demo *d)
 static bool run_scenario(struct demo *d)
 {
     bool ok = true;
-    while (ok && !fleet_finished(&d->fleet)) {
+    while (ok && !workload_finished(&d->workload)) {
         cli_sleep_ms(TICK_MS);
-        if (d->killed_ns == 0 && d->fleet.ledger.acknowledged >= d->fleet.count / 2) {
+        if (d->killed_ns == 0 && d->workload.verifier.acknowledged >= d->workload.count / 2) {
             ok = kill_busiest(d);
         } else if (restart_is_due(d)) {
             ok = restart_victim(d);
@@ -155,7 +155,7 @@ static bool run_scenario(struct demo *d)
 /* ---- results ---- */
 
 struct result {
-    struct ledger_verdict total; /* Counts summed over all groups. */
+    struct verifier_result total; /* Counts summed over all groups. */
     uint64_t read[GROUPS];
     bool clean;    /* No acknowledged record was lost, duplicated, reordered or altered. */
     bool complete; /* Every record was acknowledged. */
@@ -164,17 +164,17 @@ struct result {
 static struct result verify(const struct demo *d)
 {
     struct result r = {.clean = true};
-    r.total.acknowledged = d->fleet.ledger.acknowledged;
+    r.total.acknowledged = d->workload.verifier.acknowledged;
     for (unsigned i = 0; i < GROUPS; i++) {
-        struct ledger_verdict v = ledger_judge(&d->fleet.ledger, &d->fleet.reader[i].ledger);
+        struct verifier_result v = verifier_check(&d->workload.verifier, &d->workload.reader[i].verifier);
         r.read[i] = v.read;
         r.total.lost += v.lost;
         r.total.duplicated += v.duplicated;
         r.total.out_of_order += v.out_of_order;
         r.total.altered += v.altered;
-        r.clean = r.clean && ledger_clean(&v);
+        r.clean = r.clean && verifier_is_clean(&v);
     }
-    r.complete = r.total.acknowledged == d->fleet.count;
+    r.complete = r.total.acknowledged == d->workload.count;
     return r;
 }
 
@@ -195,8 +195,8 @@ static void print_json(const struct demo *d, const struct result *r)
         "{s:I, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:I}", "acked", (json_int_t)r->total.acknowledged, "read",
         read, "lost", (json_int_t)r->total.lost, "duplicated", (json_int_t)r->total.duplicated,
         "out_of_order", (json_int_t)r->total.out_of_order, "altered", (json_int_t)r->total.altered,
-        "failover_ms", milliseconds_json(fleet_first_recovery_ms(&d->fleet)), "failover_last_ms",
-        milliseconds_json(fleet_last_recovery_ms(&d->fleet)), "killed_node", (json_int_t)d->victim);
+        "failover_ms", milliseconds_json(workload_first_recovery_ms(&d->workload)), "failover_last_ms",
+        milliseconds_json(workload_last_recovery_ms(&d->workload)), "killed_node", (json_int_t)d->victim);
     json_dumpf(root, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
     putchar('\n');
     json_decref(root);
@@ -247,13 +247,14 @@ static void print_table(const struct demo *d, const struct result *r)
     count_row(t, "altered", r->total.altered);
     if (d->victim != 0) {
         snprintf(name, sizeof(name), "kill -9 of node %u to the next acknowledgement", d->victim);
-        milliseconds_row(t, name, fleet_first_recovery_ms(&d->fleet));
-        milliseconds_row(t, "kill -9 until all its partitions recovered", fleet_last_recovery_ms(&d->fleet));
+        milliseconds_row(t, name, workload_first_recovery_ms(&d->workload));
+        milliseconds_row(t, "kill -9 until all its partitions recovered",
+                         workload_last_recovery_ms(&d->workload));
     }
     putchar('\n');
     cli_table_print(t, stdout);
     cli_table_destroy(t);
-    print_conclusion(r, d->fleet.count);
+    print_conclusion(r, d->workload.count);
 }
 
 /* ---- the command ---- */
@@ -277,7 +278,7 @@ static bool prepare(struct demo *d)
         return false;
     }
     demo_view_event(&d->view, "%s: %d partitions, %d replicas; %s messages to %d groups", topic_name,
-                    PARTITIONS, NODES, cli_count(count, sizeof(count), d->fleet.count), GROUPS);
+                    PARTITIONS, NODES, cli_count(count, sizeof(count), d->workload.count), GROUPS);
     return true;
 }
 
@@ -285,9 +286,9 @@ static int report(struct demo *d, bool ok)
 {
     struct result r = verify(d);
     d->json ? print_json(d, &r) : print_table(d, &r);
-    const char *error = d->fleet.error;
+    const char *error = d->workload.error;
     for (unsigned i = 0; error[0] == 0 && i < GROUPS; i++) {
-        error = d->fleet.reader[i].error;
+        error = d->workload.reader[i].error;
     }
     if (error[0] != 0) {
         cli_error(d->command, "%s", error);
@@ -300,39 +301,39 @@ static int run_demo(struct demo *d)
     if (!prepare(d)) {
         return CLI_FAILED;
     }
-    d->fleet.bootstrap = d->bootstrap;
-    d->fleet.topic = topic_name;
-    d->fleet.readers = groups;
-    d->fleet.reader_count = GROUPS;
-    d->fleet.patience_ms = 15000;
-    if (!fleet_start(&d->fleet)) {
+    d->workload.bootstrap = d->bootstrap;
+    d->workload.topic = topic_name;
+    d->workload.readers = groups;
+    d->workload.reader_count = GROUPS;
+    d->workload.idle_timeout_ms = 15000;
+    if (!workload_start(&d->workload)) {
         cli_error(d->command, "cannot start threads");
         return CLI_FAILED;
     }
     bool ok = run_scenario(d);
-    d->fleet.stop = d->fleet.stop || !ok;
-    fleet_join(&d->fleet);
+    d->workload.stop = d->workload.stop || !ok;
+    workload_join(&d->workload);
     show(d, true);
     demo_view_close(&d->view);
     int status = report(d, ok);
-    fleet_close(&d->fleet);
+    workload_close(&d->workload);
     return status;
 }
 
 static bool choose_source(struct demo *d, const char *path, uint64_t rate)
 {
     char reason[512];
-    d->fleet.source = demo_orders;
+    d->workload.source = demo_orders;
     if (path != NULL) {
         if (!demo_file_load(&d->file, path, reason, sizeof(reason))) {
             cli_error(d->command, "%s", reason);
             return false;
         }
-        d->fleet.source = demo_file_source(&d->file);
-        d->fleet.count = d->file.lines;
+        d->workload.source = demo_file_source(&d->file);
+        d->workload.count = d->file.lines;
     }
-    uint64_t max_rate = 1 + d->fleet.count / SECONDS_MIN;
-    d->fleet.rate = rate < max_rate ? rate : max_rate;
+    uint64_t max_rate = 1 + d->workload.count / SECONDS_MIN;
+    d->workload.rate = rate < max_rate ? rate : max_rate;
     return true;
 }
 
@@ -387,7 +388,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
     if (status < 0) {
         d->command = self;
-        d->fleet.count = (uint64_t)messages;
+        d->workload.count = (uint64_t)messages;
         status = choose_source(d, path, (uint64_t)rate) ? run_guarded(d) : CLI_FAILED;
         demo_file_close(&d->file);
     }

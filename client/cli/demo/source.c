@@ -28,7 +28,7 @@ static void order(void *data, uint64_t number, const void **key, size_t *key_siz
                                    199 + (mixed >> 30) % 20000);
 }
 
-const struct fleet_source demo_orders = {order, NULL};
+const struct workload_source demo_orders = {order, NULL};
 
 /* Returns line `number` of the file. The key is the line number, which spreads the lines over the
  * partitions. */
@@ -45,9 +45,9 @@ static void line(void *data, uint64_t number, const void **key, size_t *key_size
     }
 }
 
-struct fleet_source demo_file_source(struct demo_file *file)
+struct workload_source demo_file_source(struct demo_file *file)
 {
-    return (struct fleet_source){line, file};
+    return (struct workload_source){line, file};
 }
 
 static bool read_file(struct demo_file *file, const char *path)

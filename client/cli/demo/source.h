@@ -11,11 +11,11 @@ struct demo_file {
     const char **starts; /* Start of each line, followed by the end of the last line. */
 };
 
-extern const struct fleet_source demo_orders;
+extern const struct workload_source demo_orders;
 /* Loads a file and splits it into lines. Returns false and sets `reason` if the file is unreadable, is empty,
  * or has a line that is too long for a record. The caller calls demo_file_close in either case. */
 bool demo_file_load(struct demo_file *file, const char *path, char *reason, size_t reason_size);
 void demo_file_close(struct demo_file *file);
-struct fleet_source demo_file_source(struct demo_file *file);
+struct workload_source demo_file_source(struct demo_file *file);
 
 #endif

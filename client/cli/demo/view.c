@@ -65,12 +65,12 @@ static void put_events(struct demo_view *v, FILE *out)
     open_events(v);
 }
 
-static void measure(struct demo_view *v, const struct fleet *f)
+static void measure(struct demo_view *v, const struct workload *f)
 {
     uint64_t now = cli_now_ns();
     double elapsed = (double)(now - v->last_ns) / 1e9;
     for (unsigned i = 0; i <= f->reader_count; i++) {
-        uint64_t count = i == 0 ? f->ledger.acknowledged : f->reader[i - 1].ledger.distinct;
+        uint64_t count = i == 0 ? f->verifier.acknowledged : f->reader[i - 1].verifier.distinct;
         v->rate[i] = elapsed > 0 ? (double)(count - v->last_count[i]) / elapsed : 0;
         v->last_count[i] = count;
     }
@@ -89,8 +89,8 @@ static void put_node(FILE *out, unsigned id, const struct demo_node_view *n)
 
 /* ---- plain lines ---- */
 
-static void print_plain(const struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
-                        unsigned node_count)
+static void print_plain(const struct demo_view *v, const struct workload *f,
+                        const struct demo_node_view *nodes, unsigned node_count)
 {
     char count[32];
     printf("%5.1f s  acknowledged %s (%.0f/s), read", seconds(v),
@@ -134,7 +134,7 @@ static void put_bar(const struct demo_view *v, FILE *out, uint64_t done, uint64_
     fputs(cli_colour(stdout, CLI_PLAIN), out);
 }
 
-static void put_row(struct demo_view *v, FILE *out, const struct fleet *f, unsigned row)
+static void put_row(struct demo_view *v, FILE *out, const struct workload *f, unsigned row)
 {
     char count[32];
     fprintf(out, "  %-14s ", row == 0 ? "acknowledged" : f->readers[row - 1]);
@@ -144,7 +144,7 @@ static void put_row(struct demo_view *v, FILE *out, const struct fleet *f, unsig
     v->drawn_lines++;
 }
 
-static void draw(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
+static void draw(struct demo_view *v, const struct workload *f, const struct demo_node_view *nodes,
                  unsigned node_count)
 {
     char *frame = NULL;
@@ -175,7 +175,7 @@ static void draw(struct demo_view *v, const struct fleet *f, const struct demo_n
     free(frame);
 }
 
-void demo_view_show(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
+void demo_view_show(struct demo_view *v, const struct workload *f, const struct demo_node_view *nodes,
                     unsigned node_count, bool last)
 {
     if (v->quiet) {

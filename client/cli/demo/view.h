@@ -11,7 +11,7 @@ struct demo_node_view {
     uint32_t leads; /* Number of the demo topic's partitions that the node leads. */
 };
 
-enum { DEMO_ROWS_MAX = FLEET_READERS_MAX + 1 };
+enum { DEMO_ROWS_MAX = WORKLOAD_READERS_MAX + 1 };
 
 struct demo_view {
     bool quiet;
@@ -34,7 +34,7 @@ void demo_view_init(struct demo_view *v, bool quiet);
 void demo_view_event(struct demo_view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Updates the display; call it on every tick. If stdout is not a terminal, it prints only on some ticks and
  * when `last` is true. */
-void demo_view_show(struct demo_view *v, const struct fleet *f, const struct demo_node_view *nodes,
+void demo_view_show(struct demo_view *v, const struct workload *f, const struct demo_node_view *nodes,
                     unsigned node_count, bool last);
 void demo_view_close(struct demo_view *v);
 /* Restores the terminal's cursor and line wrapping after an interrupt. */

@@ -14,7 +14,7 @@ enum { STABLE_EVERY_MS = 2, DESCRIBE_TIMEOUT_MS = 1000, FLUSH_TIMEOUT_MS = 30000
 
 /* ---- bookkeeping ---- */
 
-static void grow(struct crew_partition *p, uint64_t offset)
+static void grow(struct consumer_workload_partition *p, uint64_t offset)
 {
     size_t capacity = p->capacity != 0 ? p->capacity : 4096;
     while (capacity <= offset) {
@@ -33,7 +33,7 @@ static void grow(struct crew_partition *p, uint64_t offset)
     p->capacity = capacity;
 }
 
-static void update_gap(struct crew_partition *p, int member, uint64_t now)
+static void update_gap(struct consumer_workload_partition *p, int member, uint64_t now)
 {
     uint64_t since = p->last_ns > p->watched_ns ? p->last_ns : p->watched_ns;
     if (since != 0 && now - since > p->longest_ns) {
@@ -46,13 +46,13 @@ static void update_gap(struct crew_partition *p, int member, uint64_t now)
     p->reader = member;
 }
 
-void crew_note(struct crew *c, int member, int32_t partition, int64_t offset)
+void consumer_workload_record(struct consumer_workload *c, int member, int32_t partition, int64_t offset)
 {
     if (partition < 0 || partition >= (int32_t)c->partitions || offset < 0) {
         return;
     }
     pthread_mutex_lock(&c->lock);
-    struct crew_partition *p = &c->partition[partition];
+    struct consumer_workload_partition *p = &c->partition[partition];
     grow(p, (uint64_t)offset);
     if (p->processed[offset] == 0) {
         c->processed++;
@@ -70,20 +70,20 @@ void crew_note(struct crew *c, int member, int32_t partition, int64_t offset)
 
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
-    struct crew *c = data;
+    struct consumer_workload *c = data;
     if (d->status != 0) {
         snprintf(c->error, sizeof(c->error), "%s", d->message);
         return;
     }
     pthread_mutex_lock(&c->lock);
-    struct crew_partition *p = &c->partition[d->partition];
+    struct consumer_workload_partition *p = &c->partition[d->partition];
     grow(p, (uint64_t)d->offset);
     p->acknowledged[d->offset] = 1;
     c->acknowledged++;
     pthread_mutex_unlock(&c->lock);
 }
 
-static void produce_steadily(struct crew *c, struct flotilla_producer *producer)
+static void produce_steadily(struct consumer_workload *c, struct flotilla_producer *producer)
 {
     uint64_t started = cli_now_ns();
     for (uint64_t number = 0; !c->stop; number++) {
@@ -101,7 +101,7 @@ static void produce_steadily(struct crew *c, struct flotilla_producer *producer)
 
 static void *producer_main(void *argument)
 {
-    struct crew *c = argument;
+    struct consumer_workload *c = argument;
     struct flotilla_client *client = NULL;
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = flotilla_options_create();
@@ -117,11 +117,11 @@ static void *producer_main(void *argument)
     return NULL;
 }
 
-bool crew_start(struct crew *c)
+bool consumer_workload_start(struct consumer_workload *c)
 {
     pthread_mutex_init(&c->lock, NULL);
     for (uint32_t i = 0; i < c->partitions; i++) {
-        c->partition[i].reader = c->partition[i].watched_reader = CREW_NOBODY;
+        c->partition[i].reader = c->partition[i].watched_reader = CONSUMER_WORKLOAD_NO_MEMBER;
     }
     if (flotilla_client_create(&c->client, c->bootstrap, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
@@ -131,26 +131,26 @@ bool crew_start(struct crew *c)
 
 /* ---- membership ---- */
 
-int crew_join(struct crew *c, bool as_process)
+int consumer_workload_join(struct consumer_workload *c, bool as_process)
 {
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
-        struct crew_member *m = &c->member[i];
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
+        struct consumer_workload_member *m = &c->member[i];
         if (m->is_used) {
             continue;
         }
         memset(m, 0, sizeof(*m));
-        m->crew = c;
-        m->is_used = as_process ? crew_member_spawn(m) : crew_member_run(m);
+        m->workload = c;
+        m->is_used = as_process ? consumer_workload_member_spawn(m) : consumer_workload_member_run(m);
         if (!m->is_used) {
             snprintf(c->error, sizeof(c->error), "%s", m->error);
         }
-        return m->is_used ? i : CREW_NOBODY;
+        return m->is_used ? i : CONSUMER_WORKLOAD_NO_MEMBER;
     }
     snprintf(c->error, sizeof(c->error), "too many members");
-    return CREW_NOBODY;
+    return CONSUMER_WORKLOAD_NO_MEMBER;
 }
 
-static bool stop_member(struct crew_member *m)
+static bool stop_member(struct consumer_workload_member *m)
 {
     bool ok = true;
     m->stop = true;
@@ -169,9 +169,9 @@ static bool stop_member(struct crew_member *m)
     return ok;
 }
 
-bool crew_leave(struct crew *c, int member)
+bool consumer_workload_leave(struct consumer_workload *c, int member)
 {
-    struct crew_member *m = &c->member[member];
+    struct consumer_workload_member *m = &c->member[member];
     bool ok = stop_member(m);
     if (!ok) {
         snprintf(c->error, sizeof(c->error), "member %d: %.480s", member, m->error);
@@ -179,9 +179,9 @@ bool crew_leave(struct crew *c, int member)
     return ok;
 }
 
-bool crew_signal(struct crew *c, int member, int signal)
+bool consumer_workload_signal(struct consumer_workload *c, int member, int signal)
 {
-    struct crew_member *m = &c->member[member];
+    struct consumer_workload_member *m = &c->member[member];
     if (m->pid == 0 || kill(m->pid, signal) != 0) {
         return false;
     }
@@ -193,25 +193,25 @@ bool crew_signal(struct crew *c, int member, int signal)
     return true;
 }
 
-unsigned crew_size(const struct crew *c)
+unsigned consumer_workload_size(const struct consumer_workload *c)
 {
     unsigned size = 0;
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
         size += c->member[i].is_used;
     }
     return size;
 }
 
-unsigned crew_rebalances(const struct crew *c)
+unsigned consumer_workload_rebalances(const struct consumer_workload *c)
 {
     unsigned total = 0;
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
         total += c->member[i].rebalances;
     }
     return total;
 }
 
-static bool is_stable(struct crew *c, unsigned members)
+static bool is_stable(struct consumer_workload *c, unsigned members)
 {
     const struct flotilla_group_description *d = NULL;
     size_t assigned = 0;
@@ -227,7 +227,8 @@ static bool is_stable(struct crew *c, unsigned members)
     return stable;
 }
 
-double crew_wait_stable(struct crew *c, unsigned members, uint64_t since_ns, int64_t timeout_ms)
+double consumer_workload_wait_stable(struct consumer_workload *c, unsigned members, uint64_t since_ns,
+                                     int64_t timeout_ms)
 {
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     while (!is_stable(c, members)) {
@@ -241,11 +242,11 @@ double crew_wait_stable(struct crew *c, unsigned members, uint64_t since_ns, int
 
 /* ---- delivery gaps ---- */
 
-void crew_watch(struct crew *c)
+void consumer_workload_watch(struct consumer_workload *c)
 {
     pthread_mutex_lock(&c->lock);
     for (uint32_t i = 0; i < c->partitions; i++) {
-        struct crew_partition *p = &c->partition[i];
+        struct consumer_workload_partition *p = &c->partition[i];
         p->watched_reader = p->reader;
         p->watched_ns = cli_now_ns();
         p->longest_ns = p->taken_over_ns = 0;
@@ -253,12 +254,12 @@ void crew_watch(struct crew *c)
     pthread_mutex_unlock(&c->lock);
 }
 
-void crew_silences(struct crew *c, struct crew_silence *s)
+void consumer_workload_get_gaps(struct consumer_workload *c, struct consumer_workload_gaps *s)
 {
     memset(s, 0, sizeof(*s));
     pthread_mutex_lock(&c->lock);
     for (uint32_t i = 0; i < c->partitions; i++) {
-        const struct crew_partition *p = &c->partition[i];
+        const struct consumer_workload_partition *p = &c->partition[i];
         double gap_ms = (double)p->longest_ns / 1e6;
         if (p->taken_over_ns != 0) {
             s->moved_ms[s->moved++] = gap_ms;
@@ -269,7 +270,7 @@ void crew_silences(struct crew *c, struct crew_silence *s)
     pthread_mutex_unlock(&c->lock);
 }
 
-double crew_wait_taken_over(struct crew *c, int member, int64_t timeout_ms)
+double consumer_workload_wait_taken_over(struct consumer_workload *c, int member, int64_t timeout_ms)
 {
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     for (;;) {
@@ -277,7 +278,7 @@ double crew_wait_taken_over(struct crew *c, int member, int64_t timeout_ms)
         double last_ms = 0;
         pthread_mutex_lock(&c->lock);
         for (uint32_t i = 0; i < c->partitions; i++) {
-            const struct crew_partition *p = &c->partition[i];
+            const struct consumer_workload_partition *p = &c->partition[i];
             double ms = p->taken_over_ns != 0 ? (double)(p->taken_over_ns - p->watched_ns) / 1e6 : 0;
             complete &= p->watched_reader != member || p->taken_over_ns != 0;
             last_ms = p->watched_reader == member && ms > last_ms ? ms : last_ms;
@@ -290,9 +291,9 @@ double crew_wait_taken_over(struct crew *c, int member, int64_t timeout_ms)
     }
 }
 
-static bool has_committed(const struct crew *c, uint64_t since_ns)
+static bool has_committed(const struct consumer_workload *c, uint64_t since_ns)
 {
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
         if (c->member[i].is_used && c->member[i].commit_ns > since_ns) {
             return true;
         }
@@ -300,7 +301,7 @@ static bool has_committed(const struct crew *c, uint64_t since_ns)
     return false;
 }
 
-double crew_wait_commit(struct crew *c, uint64_t since_ns, int64_t timeout_ms)
+double consumer_workload_wait_commit(struct consumer_workload *c, uint64_t since_ns, int64_t timeout_ms)
 {
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     while (!has_committed(c, since_ns)) {
@@ -314,12 +315,12 @@ double crew_wait_commit(struct crew *c, uint64_t since_ns, int64_t timeout_ms)
 
 /* ---- shutdown ---- */
 
-static uint64_t unprocessed(struct crew *c)
+static uint64_t unprocessed(struct consumer_workload *c)
 {
     uint64_t count = 0;
     pthread_mutex_lock(&c->lock);
     for (uint32_t i = 0; i < c->partitions; i++) {
-        const struct crew_partition *p = &c->partition[i];
+        const struct consumer_workload_partition *p = &c->partition[i];
         for (size_t k = 0; k < p->capacity; k++) {
             count += p->acknowledged[k] != 0 && p->processed[k] == 0;
         }
@@ -328,7 +329,7 @@ static uint64_t unprocessed(struct crew *c)
     return count;
 }
 
-static void stop_producer(struct crew *c)
+static void stop_producer(struct consumer_workload *c)
 {
     if (!c->stop) {
         c->stop = true;
@@ -336,14 +337,14 @@ static void stop_producer(struct crew *c)
     }
 }
 
-uint64_t crew_finish(struct crew *c, int64_t timeout_ms)
+uint64_t consumer_workload_finish(struct consumer_workload *c, int64_t timeout_ms)
 {
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     stop_producer(c);
     while (unprocessed(c) > 0 && cli_now_ns() < deadline) {
         cli_sleep_ms(10);
     }
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
         if (c->member[i].is_used && !stop_member(&c->member[i]) && c->error[0] == 0) {
             snprintf(c->error, sizeof(c->error), "member %d: %.480s", i, c->member[i].error);
         }
@@ -351,10 +352,10 @@ uint64_t crew_finish(struct crew *c, int64_t timeout_ms)
     return unprocessed(c);
 }
 
-void crew_close(struct crew *c)
+void consumer_workload_close(struct consumer_workload *c)
 {
     stop_producer(c);
-    for (int i = 0; i < CREW_MEMBERS_MAX; i++) {
+    for (int i = 0; i < CONSUMER_WORKLOAD_MEMBERS_MAX; i++) {
         if (c->member[i].is_used) {
             stop_member(&c->member[i]);
         }

@@ -13,13 +13,18 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { CREW_MEMBERS_MAX = 32, CREW_PARTITIONS_MAX = 64, CREW_ERROR_SIZE = 512, CREW_NOBODY = -1 };
+enum {
+    CONSUMER_WORKLOAD_MEMBERS_MAX = 32,
+    CONSUMER_WORKLOAD_PARTITIONS_MAX = 64,
+    CONSUMER_WORKLOAD_ERROR_SIZE = 512,
+    CONSUMER_WORKLOAD_NO_MEMBER = -1
+};
 
-struct crew;
+struct consumer_workload;
 
 /* A group member: either a thread with its own client, or a `flotilla consume` process that can be killed. */
-struct crew_member {
-    struct crew *crew;
+struct consumer_workload_member {
+    struct consumer_workload *workload;
     bool is_used;
     pthread_t thread; /* Consumes records or, for a process member, reads the process's stdout. */
     pid_t pid;        /* The member's process id, or 0 for a thread member. */
@@ -28,11 +33,11 @@ struct crew_member {
     _Atomic unsigned rebalances; /* Number of rebalance events. Only thread members count them. */
     /* Start time of the last successful commit. Only thread members set it. */
     _Atomic uint64_t commit_ns;
-    char error[CREW_ERROR_SIZE];
+    char error[CONSUMER_WORKLOAD_ERROR_SIZE];
 };
 
-struct crew_partition { /* All fields are protected by the workload's lock. */
-    uint8_t *processed; /* How often each offset was processed, saturating at 255. */
+struct consumer_workload_partition { /* All fields are protected by the workload's lock. */
+    uint8_t *processed;              /* How often each offset was processed, saturating at 255. */
     uint8_t *acknowledged;
     size_t capacity;
     int reader;         /* The member that processed the last record, or CONSUMER_WORKLOAD_NO_MEMBER. */
@@ -44,7 +49,7 @@ struct crew_partition { /* All fields are protected by the workload's lock. */
     uint64_t taken_over_ns;
 };
 
-struct crew {
+struct consumer_workload {
     /* The caller sets the fields from here to `options` before consumer_workload_start. */
     const char *bootstrap;
     const char *topic; /* An existing topic that no other producer writes to. */
@@ -55,55 +60,56 @@ struct crew {
     const char *const *options;
 
     pthread_mutex_t lock;
-    struct crew_partition partition[CREW_PARTITIONS_MAX];
-    struct crew_member member[CREW_MEMBERS_MAX];
+    struct consumer_workload_partition partition[CONSUMER_WORKLOAD_PARTITIONS_MAX];
+    struct consumer_workload_member member[CONSUMER_WORKLOAD_MEMBERS_MAX];
     pthread_t producer;
     struct flotilla_client *client; /* Used to describe the group. */
     _Atomic bool stop;
     _Atomic uint64_t acknowledged;
     _Atomic uint64_t processed;  /* Number of distinct records processed. */
     _Atomic uint64_t duplicates; /* Number of times that a record was processed again. */
-    char error[CREW_ERROR_SIZE];
+    char error[CONSUMER_WORKLOAD_ERROR_SIZE];
 };
 
 /* Starts the producer. The group has no members yet. Returns false on an error. */
-bool crew_start(struct crew *c);
+bool consumer_workload_start(struct consumer_workload *c);
 /* Starts a member without waiting for it to join. Returns its index, or CONSUMER_WORKLOAD_NO_MEMBER after
  * setting c->error. */
-int crew_join(struct crew *c, bool as_process);
+int consumer_workload_join(struct consumer_workload *c, bool as_process);
 /* Makes a member leave gracefully and waits for it. Returns false if the member reported an error. */
-bool crew_leave(struct crew *c, int member);
+bool consumer_workload_leave(struct consumer_workload *c, int member);
 /* Sends SIGKILL, SIGSTOP or SIGCONT to a process member, and removes the member after SIGKILL. Returns false
  * if the signal cannot be sent. */
-bool crew_signal(struct crew *c, int member, int signal);
-unsigned crew_size(const struct crew *c);
+bool consumer_workload_signal(struct consumer_workload *c, int member, int signal);
+unsigned consumer_workload_size(const struct consumer_workload *c);
 /* Waits until the group is stable with `members` members and all partitions are assigned. Returns the
  * milliseconds since `since_ns`, or -1 on a timeout. */
-double crew_wait_stable(struct crew *c, unsigned members, uint64_t since_ns, int64_t timeout_ms);
+double consumer_workload_wait_stable(struct consumer_workload *c, unsigned members, uint64_t since_ns,
+                                     int64_t timeout_ms);
 
 /* Starts a watch: delivery gaps and takeovers are measured from this moment. */
-void crew_watch(struct crew *c);
-struct crew_silence {
+void consumer_workload_watch(struct consumer_workload *c);
+struct consumer_workload_gaps {
     /* Longest delivery gap of each partition that changed owner. */
-    double moved_ms[CREW_PARTITIONS_MAX];
+    double moved_ms[CONSUMER_WORKLOAD_PARTITIONS_MAX];
     unsigned moved;
-    double stayed_ms[CREW_PARTITIONS_MAX];
+    double stayed_ms[CONSUMER_WORKLOAD_PARTITIONS_MAX];
     unsigned stayed;
 };
-void crew_silences(struct crew *c, struct crew_silence *s);
+void consumer_workload_get_gaps(struct consumer_workload *c, struct consumer_workload_gaps *s);
 /* Waits until other members read all partitions that `member` read when the watch began. Returns the
  * milliseconds from the start of the watch to the last takeover, or -1 on a timeout. */
-double crew_wait_taken_over(struct crew *c, int member, int64_t timeout_ms);
+double consumer_workload_wait_taken_over(struct consumer_workload *c, int member, int64_t timeout_ms);
 /* Waits for a successful commit that began after `since_ns`. Returns the milliseconds since `since_ns`, or -1
  * on a timeout. */
-double crew_wait_commit(struct crew *c, uint64_t since_ns, int64_t timeout_ms);
+double consumer_workload_wait_commit(struct consumer_workload *c, uint64_t since_ns, int64_t timeout_ms);
 /* Returns the total number of rebalance events that the members have seen. */
-unsigned crew_rebalances(const struct crew *c);
+unsigned consumer_workload_rebalances(const struct consumer_workload *c);
 
 /* Stops the producer, waits up to `timeout_ms` for all acknowledged records to be processed, and stops the
  * members. Returns the number of acknowledged records that were never processed. */
-uint64_t crew_finish(struct crew *c, int64_t timeout_ms);
+uint64_t consumer_workload_finish(struct consumer_workload *c, int64_t timeout_ms);
 /* Stops the producer and members if they still run, and frees the workload's memory. */
-void crew_close(struct crew *c);
+void consumer_workload_close(struct consumer_workload *c);
 
 #endif

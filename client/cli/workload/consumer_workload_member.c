@@ -15,9 +15,9 @@
 
 enum { POLL_MS = 50, COMMIT_EVERY_MS = 20, ARGUMENTS_MAX = 64 };
 
-static int member_index(const struct crew_member *m)
+static int member_index(const struct consumer_workload_member *m)
 {
-    return (int)(m - m->crew->member);
+    return (int)(m - m->workload->member);
 }
 
 /* ---- thread members ---- */
@@ -25,19 +25,19 @@ static int member_index(const struct crew_member *m)
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
 {
-    struct crew_member *m = data;
+    struct consumer_workload_member *m = data;
     (void)consumer, (void)event, (void)partitions, (void)count;
     m->rebalances++;
 }
 
-static void handle_batch(struct crew_member *m, struct flotilla_batch *batch)
+static void handle_batch(struct consumer_workload_member *m, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
         snprintf(m->error, sizeof(m->error), "%s", flotilla_batch_message(batch));
     }
     while ((record = flotilla_batch_next(batch)) != NULL) {
-        crew_note(m->crew, member_index(m), record->partition, record->offset);
+        consumer_workload_record(m->workload, member_index(m), record->partition, record->offset);
     }
     flotilla_batch_release(batch);
 }
@@ -45,7 +45,7 @@ static void handle_batch(struct crew_member *m, struct flotilla_batch *batch)
 /* An explicit commit, sent in addition to auto-commits, that detects when commits succeed again after a
  * fault. */
 struct probe {
-    struct crew_member *member;
+    struct consumer_workload_member *member;
     _Atomic bool in_flight;
     uint64_t began_ns;
 };
@@ -72,14 +72,14 @@ static void commit_periodically(struct probe *p, struct flotilla_consumer *consu
     }
 }
 
-static void consume(struct crew_member *m, struct flotilla_client *client,
+static void consume(struct consumer_workload_member *m, struct flotilla_client *client,
                     const struct flotilla_options *options)
 {
     struct flotilla_consumer *consumer = NULL;
     struct probe probe = {.member = m};
     int rc = flotilla_consumer_create(&consumer, client, options, m->error, sizeof(m->error));
     if (rc == 0) {
-        rc = flotilla_consumer_join(consumer, &m->crew->topic, 1, NULL, on_rebalance, m, m->error,
+        rc = flotilla_consumer_join(consumer, &m->workload->topic, 1, NULL, on_rebalance, m, m->error,
                                     sizeof(m->error));
     }
     while (rc == 0 && !m->stop && m->error[0] == 0) {
@@ -94,14 +94,14 @@ static void consume(struct crew_member *m, struct flotilla_client *client,
 
 static void *thread_main(void *argument)
 {
-    struct crew_member *m = argument;
+    struct consumer_workload_member *m = argument;
     struct flotilla_client *client = NULL;
     struct flotilla_options *options = flotilla_options_create();
-    flotilla_options_set(options, "group", m->crew->group, NULL, 0);
-    for (const char *const *o = m->crew->options; o != NULL && *o != NULL; o += 2) {
+    flotilla_options_set(options, "group", m->workload->group, NULL, 0);
+    for (const char *const *o = m->workload->options; o != NULL && *o != NULL; o += 2) {
         flotilla_options_set(options, o[0], o[1], m->error, sizeof(m->error));
     }
-    if (flotilla_client_create(&client, m->crew->bootstrap, options, m->error, sizeof(m->error)) == 0) {
+    if (flotilla_client_create(&client, m->workload->bootstrap, options, m->error, sizeof(m->error)) == 0) {
         consume(m, client, options);
     }
     flotilla_client_destroy(client);
@@ -109,7 +109,7 @@ static void *thread_main(void *argument)
     return NULL;
 }
 
-bool crew_member_run(struct crew_member *m)
+bool consumer_workload_member_run(struct consumer_workload_member *m)
 {
     if (pthread_create(&m->thread, NULL, thread_main, m) != 0) {
         snprintf(m->error, sizeof(m->error), "cannot start a thread");
@@ -122,14 +122,14 @@ bool crew_member_run(struct crew_member *m)
 
 static void *output_main(void *argument)
 {
-    struct crew_member *m = argument;
+    struct consumer_workload_member *m = argument;
     FILE *lines = fdopen(m->output, "r");
     char line[128];
     while (lines != NULL && fgets(line, sizeof(line), lines) != NULL) {
         int32_t partition;
         int64_t offset;
         if (sscanf(line, "%" SCNd32 " %" SCNd64, &partition, &offset) == 2) {
-            crew_note(m->crew, member_index(m), partition, offset);
+            consumer_workload_record(m->workload, member_index(m), partition, offset);
         }
     }
     if (lines != NULL) {
@@ -138,9 +138,9 @@ static void *output_main(void *argument)
     return NULL;
 }
 
-static size_t fill_arguments(const struct crew_member *m, char **arguments, char settings[][128])
+static size_t fill_arguments(const struct consumer_workload_member *m, char **arguments, char settings[][128])
 {
-    const struct crew *c = m->crew;
+    const struct consumer_workload *c = m->workload;
     const char *const fixed[] = {"flotilla",    "consume",    c->topic,   "--group", c->group,
                                  "--bootstrap", c->bootstrap, "--format", "%p %o\\n"};
     size_t count = 0, used = 0;
@@ -156,7 +156,7 @@ static size_t fill_arguments(const struct crew_member *m, char **arguments, char
     return count;
 }
 
-static bool spawn_with(struct crew_member *m, int write_end)
+static bool spawn_with(struct consumer_workload_member *m, int write_end)
 {
     char program[4096], settings[ARGUMENTS_MAX][128];
     char *arguments[ARGUMENTS_MAX];
@@ -181,7 +181,7 @@ static bool spawn_with(struct crew_member *m, int write_end)
     return rc == 0;
 }
 
-bool crew_member_spawn(struct crew_member *m)
+bool consumer_workload_member_spawn(struct consumer_workload_member *m)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {

@@ -15,12 +15,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { LEDGER_PARTITIONS_MAX = 64, LEDGER_HEADER_SIZE = 8 };
+enum { VERIFIER_PARTITIONS_MAX = 64, VERIFIER_HEADER_SIZE = 8 };
 
 /* The offset of an acknowledgement that did not name one: the record must be read, at any offset. */
-#define LEDGER_ANY_OFFSET INT64_MAX
+#define VERIFIER_ANY_OFFSET INT64_MAX
 
-struct ledger {
+struct verifier {
     uint64_t count;
     /* These arrays are indexed by message number. The delivery thread writes them, and other threads may read
      * them only after it has stopped. */
@@ -28,38 +28,39 @@ struct ledger {
     int16_t *partition;
     _Atomic uint64_t acknowledged;
     /* Number of acknowledgements per partition. */
-    _Atomic uint64_t acknowledged_in[LEDGER_PARTITIONS_MAX];
+    _Atomic uint64_t acknowledged_in[VERIFIER_PARTITIONS_MAX];
     _Atomic uint64_t failed;
 };
 
-void ledger_init(struct ledger *l, uint64_t count);
-void ledger_close(struct ledger *l);
-void ledger_header(unsigned char bytes[LEDGER_HEADER_SIZE], uint64_t number, struct flotilla_header *header);
-void ledger_acknowledge(struct ledger *l, uint64_t number, const struct flotilla_delivery *delivery);
+void verifier_init(struct verifier *l, uint64_t count);
+void verifier_close(struct verifier *l);
+void verifier_header(unsigned char bytes[VERIFIER_HEADER_SIZE], uint64_t number,
+                     struct flotilla_header *header);
+void verifier_acknowledge(struct verifier *l, uint64_t number, const struct flotilla_delivery *delivery);
 
 /* The records that one reader has received. Only the reader's thread writes; other threads may read the
  * atomic totals. */
-struct ledger_reader {
+struct verifier_reader {
     const char *name;
     uint64_t count;
     uint8_t *seen;   /* By message number: 0 if never read, 1 if read once, 2 if read repeatedly. */
     int64_t *offset; /* By message number: the offset at which it was last read. */
-    int64_t last_number[LEDGER_PARTITIONS_MAX];
-    int64_t last_offset[LEDGER_PARTITIONS_MAX];
+    int64_t last_number[VERIFIER_PARTITIONS_MAX];
+    int64_t last_offset[VERIFIER_PARTITIONS_MAX];
     _Atomic uint64_t distinct;
     _Atomic uint64_t duplicated;
     _Atomic uint64_t out_of_order;
     _Atomic uint64_t altered; /* Number of records that had a wrong value or were never sent. */
 };
 
-void ledger_reader_init(struct ledger_reader *r, const char *name, uint64_t count);
-void ledger_reader_close(struct ledger_reader *r);
+void verifier_reader_init(struct verifier_reader *r, const char *name, uint64_t count);
+void verifier_reader_close(struct verifier_reader *r);
 /* Checks and counts a received record. `expected` must return the value that was sent for a message
  * number. */
-void ledger_read(struct ledger_reader *r, const struct flotilla_record *record,
-                 const void *(*expected)(void *data, uint64_t number, size_t *size), void *data);
+void verifier_read(struct verifier_reader *r, const struct flotilla_record *record,
+                   const void *(*expected)(void *data, uint64_t number, size_t *size), void *data);
 
-struct ledger_verdict {
+struct verifier_result {
     uint64_t acknowledged;
     uint64_t read; /* Number of distinct messages read. */
     /* Number of acknowledged messages that were never read, or were read at a different offset. */
@@ -68,7 +69,7 @@ struct ledger_verdict {
     uint64_t out_of_order;
     uint64_t altered;
 };
-struct ledger_verdict ledger_judge(const struct ledger *l, const struct ledger_reader *r);
-bool ledger_clean(const struct ledger_verdict *v);
+struct verifier_result verifier_check(const struct verifier *l, const struct verifier_reader *r);
+bool verifier_is_clean(const struct verifier_result *v);
 
 #endif

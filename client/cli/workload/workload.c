@@ -9,10 +9,10 @@ enum { SCRATCH_SIZE = 1024, POLL_MS = 50 };
 
 /* ---- producer ---- */
 
-static void note_recovery(struct fleet *f, uint64_t number, int32_t partition)
+static void note_recovery(struct workload *f, uint64_t number, int32_t partition)
 {
     uint64_t fault = f->fault_ns;
-    if (fault == 0 || number < f->fault_number || partition < 0 || partition >= LEDGER_PARTITIONS_MAX ||
+    if (fault == 0 || number < f->fault_number || partition < 0 || partition >= VERIFIER_PARTITIONS_MAX ||
         !f->affected[partition] || f->recovered_ns[partition] != 0) {
         return;
     }
@@ -21,30 +21,30 @@ static void note_recovery(struct fleet *f, uint64_t number, int32_t partition)
 
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
-    struct fleet *f = data;
+    struct workload *f = data;
     uint64_t number = (uint64_t)(uintptr_t)d->opaque;
-    ledger_acknowledge(&f->ledger, number, d);
+    verifier_acknowledge(&f->verifier, number, d);
     if (d->status == 0) {
         note_recovery(f, number, d->partition);
-    } else if (f->ledger.failed == 1) {
+    } else if (f->verifier.failed == 1) {
         snprintf(f->error, sizeof(f->error), "%s", d->message);
     }
 }
 
-static int send_one(struct fleet *f, struct flotilla_producer *producer, uint64_t number)
+static int send_one(struct workload *f, struct flotilla_producer *producer, uint64_t number)
 {
     char scratch[SCRATCH_SIZE];
-    unsigned char bytes[LEDGER_HEADER_SIZE];
+    unsigned char bytes[VERIFIER_HEADER_SIZE];
     struct flotilla_header header;
     const void *key, *value;
     size_t key_size, value_size;
-    ledger_header(bytes, number, &header);
+    verifier_header(bytes, number, &header);
     f->source.message(f->source.data, number, &key, &key_size, &value, &value_size, scratch, sizeof(scratch));
     return flotilla_produce(producer, f->topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key, key_size,
                             value, value_size, &header, 1, (void *)(uintptr_t)number);
 }
 
-static void wait_until_due(const struct fleet *f, uint64_t started_ns, uint64_t number)
+static void wait_until_due(const struct workload *f, uint64_t started_ns, uint64_t number)
 {
     if (f->rate == 0) {
         return;
@@ -56,7 +56,7 @@ static void wait_until_due(const struct fleet *f, uint64_t started_ns, uint64_t 
     }
 }
 
-static void produce_all(struct fleet *f, struct flotilla_producer *producer)
+static void produce_all(struct workload *f, struct flotilla_producer *producer)
 {
     uint64_t started = cli_now_ns();
     for (uint64_t number = 0; number < f->count && !f->stop; number++) {
@@ -78,7 +78,7 @@ static void produce_all(struct fleet *f, struct flotilla_producer *producer)
 
 static void *producer_main(void *argument)
 {
-    struct fleet *f = argument;
+    struct workload *f = argument;
     struct flotilla_client *client = NULL;
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = flotilla_options_create();
@@ -101,7 +101,7 @@ static void *producer_main(void *argument)
 /* ---- readers ---- */
 
 struct expectation {
-    struct fleet *fleet;
+    struct workload *workload;
     char scratch[SCRATCH_SIZE];
 };
 
@@ -110,43 +110,43 @@ static const void *expected_value(void *data, uint64_t number, size_t *size)
     struct expectation *e = data;
     const void *key, *value;
     size_t key_size;
-    e->fleet->source.message(e->fleet->source.data, number, &key, &key_size, &value, size, e->scratch,
-                             sizeof(e->scratch));
+    e->workload->source.message(e->workload->source.data, number, &key, &key_size, &value, size, e->scratch,
+                                sizeof(e->scratch));
     return value;
 }
 
 /* Returns true if the producer has finished and the reader has read every acknowledged record, has timed out,
  * or was asked to stop. */
-static bool reader_done(struct fleet_reader *r, uint64_t last_progress_ns)
+static bool reader_done(struct workload_reader *r, uint64_t last_progress_ns)
 {
-    struct fleet *f = r->fleet;
+    struct workload *f = r->workload;
     if (f->producing) {
         return false;
     }
-    return r->ledger.distinct >= f->ledger.acknowledged || f->stop ||
-           cli_now_ns() - last_progress_ns > f->patience_ms * 1000000u;
+    return r->verifier.distinct >= f->verifier.acknowledged || f->stop ||
+           cli_now_ns() - last_progress_ns > f->idle_timeout_ms * 1000000u;
 }
 
-static void read_batch(struct fleet_reader *r, struct flotilla_batch *batch, struct expectation *e)
+static void read_batch(struct workload_reader *r, struct flotilla_batch *batch, struct expectation *e)
 {
     const struct flotilla_record *record;
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
         snprintf(r->error, sizeof(r->error), "%s", flotilla_batch_message(batch));
-        r->fleet->stop = true;
+        r->workload->stop = true;
         return;
     }
     while ((record = flotilla_batch_next(batch)) != NULL) {
-        ledger_read(&r->ledger, record, expected_value, e);
+        verifier_read(&r->verifier, record, expected_value, e);
     }
 }
 
-static void read_all(struct fleet_reader *r, struct flotilla_consumer *consumer)
+static void read_all(struct workload_reader *r, struct flotilla_consumer *consumer)
 {
-    struct expectation e = {.fleet = r->fleet};
+    struct expectation e = {.workload = r->workload};
     uint64_t progress = cli_now_ns();
     while (!reader_done(r, progress)) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
-        if (r->fleet->producing) {
+        if (r->workload->producing) {
             progress = cli_now_ns();
         }
         if (batch != NULL) {
@@ -159,13 +159,13 @@ static void read_all(struct fleet_reader *r, struct flotilla_consumer *consumer)
 
 static void *reader_main(void *argument)
 {
-    struct fleet_reader *r = argument;
-    struct fleet *f = r->fleet;
+    struct workload_reader *r = argument;
+    struct workload *f = r->workload;
     struct flotilla_client *client = NULL;
     struct flotilla_consumer *consumer = NULL;
     struct flotilla_options *options = flotilla_options_create();
-    flotilla_options_set(options, "group", r->ledger.name, NULL, 0);
-    flotilla_options_set(options, "client.id", r->ledger.name, NULL, 0);
+    flotilla_options_set(options, "group", r->verifier.name, NULL, 0);
+    flotilla_options_set(options, "client.id", r->verifier.name, NULL, 0);
     if (flotilla_client_create(&client, f->bootstrap, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_create(&consumer, client, options, r->error, sizeof(r->error)) == 0 &&
         flotilla_consumer_subscribe(consumer, f->topic, FLOTILLA_PARTITION_ALL, FLOTILLA_START_COMMITTED, 0,
@@ -183,13 +183,13 @@ static void *reader_main(void *argument)
 
 /* ---- lifecycle ---- */
 
-bool fleet_start(struct fleet *f)
+bool workload_start(struct workload *f)
 {
-    ledger_init(&f->ledger, f->count);
+    verifier_init(&f->verifier, f->count);
     f->producing = true;
     for (unsigned i = 0; i < f->reader_count; i++) {
-        f->reader[i].fleet = f;
-        ledger_reader_init(&f->reader[i].ledger, f->readers[i], f->count);
+        f->reader[i].workload = f;
+        verifier_reader_init(&f->reader[i].verifier, f->readers[i], f->count);
         if (pthread_create(&f->reader[i].thread, NULL, reader_main, &f->reader[i]) != 0) {
             return false;
         }
@@ -197,22 +197,22 @@ bool fleet_start(struct fleet *f)
     return pthread_create(&f->producer_thread, NULL, producer_main, f) == 0;
 }
 
-void fleet_mark_fault(struct fleet *f, const bool affected[LEDGER_PARTITIONS_MAX])
+void workload_mark_fault(struct workload *f, const bool affected[VERIFIER_PARTITIONS_MAX])
 {
     memcpy(f->affected, affected, sizeof(f->affected));
     f->fault_number = f->sent + 1;
     f->fault_ns = cli_now_ns();
 }
 
-void fleet_enough(struct fleet *f)
+void workload_stop_producing(struct workload *f)
 {
     f->stop_producing = true;
 }
 
-static double recovery_ms(const struct fleet *f, bool last)
+static double recovery_ms(const struct workload *f, bool last)
 {
     uint64_t result = 0;
-    for (int i = 0; i < LEDGER_PARTITIONS_MAX; i++) {
+    for (int i = 0; i < VERIFIER_PARTITIONS_MAX; i++) {
         uint64_t at = f->recovered_ns[i];
         if (!f->affected[i]) {
             continue;
@@ -227,17 +227,17 @@ static double recovery_ms(const struct fleet *f, bool last)
     return result == 0 ? -1 : (double)(result - f->fault_ns) / 1e6;
 }
 
-double fleet_first_recovery_ms(const struct fleet *f)
+double workload_first_recovery_ms(const struct workload *f)
 {
     return recovery_ms(f, false);
 }
 
-double fleet_last_recovery_ms(const struct fleet *f)
+double workload_last_recovery_ms(const struct workload *f)
 {
     return recovery_ms(f, true);
 }
 
-bool fleet_finished(const struct fleet *f)
+bool workload_finished(const struct workload *f)
 {
     for (unsigned i = 0; i < f->reader_count; i++) {
         if (!f->reader[i].done) {
@@ -247,7 +247,7 @@ bool fleet_finished(const struct fleet *f)
     return !f->producing;
 }
 
-void fleet_join(struct fleet *f)
+void workload_join(struct workload *f)
 {
     pthread_join(f->producer_thread, NULL);
     for (unsigned i = 0; i < f->reader_count; i++) {
@@ -255,10 +255,10 @@ void fleet_join(struct fleet *f)
     }
 }
 
-void fleet_close(struct fleet *f)
+void workload_close(struct workload *f)
 {
     for (unsigned i = 0; i < f->reader_count; i++) {
-        ledger_reader_close(&f->reader[i].ledger);
+        verifier_reader_close(&f->reader[i].verifier);
     }
-    ledger_close(&f->ledger);
+    verifier_close(&f->verifier);
 }

@@ -10,67 +10,67 @@
 #include "client/cli/workload/verifier.h"
 #include <pthread.h>
 
-enum { FLEET_READERS_MAX = 8, FLEET_ERROR_SIZE = 512 };
+enum { WORKLOAD_READERS_MAX = 8, WORKLOAD_ERROR_SIZE = 512 };
 
 /* Maps a message number to its key and value. The function must be deterministic and thread-safe. */
-struct fleet_source {
+struct workload_source {
     void (*message)(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
                     size_t *value_size, char *scratch, size_t scratch_size);
     void *data;
 };
 
-struct fleet_reader {
-    struct fleet *fleet;
-    struct ledger_reader ledger;
+struct workload_reader {
+    struct workload *workload;
+    struct verifier_reader verifier;
     pthread_t thread;
     _Atomic bool done;
-    char error[FLEET_ERROR_SIZE];
+    char error[WORKLOAD_ERROR_SIZE];
 };
 
-struct fleet {
+struct workload {
     /* The caller sets the fields from here to `idle_timeout_ms` before workload_start. */
     const char *bootstrap;
     const char *topic;
     _Atomic uint64_t count; /* Number of messages to send. workload_stop_producing lowers it. */
     uint64_t rate;          /* Messages per second, or 0 to send as fast as possible. */
-    struct fleet_source source;
+    struct workload_source source;
     const char *const *readers; /* The consumer group name of each reader. */
     unsigned reader_count;
     /* How long a reader waits for missing records after the producer has finished. */
-    uint64_t patience_ms;
+    uint64_t idle_timeout_ms;
 
     /* This field and those below it belong to the workload. Callers only read them. */
-    struct ledger ledger;
-    struct fleet_reader reader[FLEET_READERS_MAX];
+    struct verifier verifier;
+    struct workload_reader reader[WORKLOAD_READERS_MAX];
     pthread_t producer_thread;
     _Atomic uint64_t sent;
     _Atomic bool producing;
     _Atomic bool stop_producing;
     _Atomic bool stop;
-    char error[FLEET_ERROR_SIZE];
+    char error[WORKLOAD_ERROR_SIZE];
 
     /* Failover timing. workload_mark_fault sets the first three fields. `recovered_ns` is the time at which
      * each affected partition first acknowledged a record sent after the fault. */
     _Atomic uint64_t fault_ns;
     uint64_t fault_number;
-    bool affected[LEDGER_PARTITIONS_MAX];
-    _Atomic uint64_t recovered_ns[LEDGER_PARTITIONS_MAX];
+    bool affected[VERIFIER_PARTITIONS_MAX];
+    _Atomic uint64_t recovered_ns[VERIFIER_PARTITIONS_MAX];
 };
 
-bool fleet_start(struct fleet *f);
+bool workload_start(struct workload *f);
 /* Starts timing a failover. Call it right after the fault; `affected` marks the partitions that lost their
  * leader. */
-void fleet_mark_fault(struct fleet *f, const bool affected[LEDGER_PARTITIONS_MAX]);
+void workload_mark_fault(struct workload *f, const bool affected[VERIFIER_PARTITIONS_MAX]);
 /* These functions return the milliseconds from the fault until the first, or the last, affected partition
  * acknowledged a record again. They return -1 if that has not happened yet. */
-double fleet_first_recovery_ms(const struct fleet *f);
-double fleet_last_recovery_ms(const struct fleet *f);
+double workload_first_recovery_ms(const struct workload *f);
+double workload_last_recovery_ms(const struct workload *f);
 /* Asks the producer to stop early. The producer then sets `count` to the number of messages that it has
  * sent. */
-void fleet_enough(struct fleet *f);
-bool fleet_finished(const struct fleet *f);
+void workload_stop_producing(struct workload *f);
+bool workload_finished(const struct workload *f);
 /* Waits for all threads to finish. */
-void fleet_join(struct fleet *f);
-void fleet_close(struct fleet *f);
+void workload_join(struct workload *f);
+void workload_close(struct workload *f);
 
 #endif

@@ -61,7 +61,7 @@ static void take_down_leftover(void)
         return;
     }
     live = NULL;
-    s->fleet.stop = true;
+    s->workload.stop = true;
     local_stop(&s->cluster, true, 10000);
     fprintf(stderr, "the failed test's nodes are stopped, their files are in %s\n", s->cluster.directory);
 }
@@ -122,15 +122,15 @@ struct scenario *scenario_start_with(const struct scenario_options *o)
     s->topic = o->topic;
     start_nodes(s, o);
     create_topic(s, o);
-    s->fleet = (struct fleet){.bootstrap = s->bootstrap,
-                              .topic = o->topic,
-                              .count = o->count,
-                              .rate = o->rate,
-                              .source = demo_orders,
-                              .readers = readers,
-                              .reader_count = READERS,
-                              .patience_ms = 20000};
-    assert_true(fleet_start(&s->fleet));
+    s->workload = (struct workload){.bootstrap = s->bootstrap,
+                                    .topic = o->topic,
+                                    .count = o->count,
+                                    .rate = o->rate,
+                                    .source = demo_orders,
+                                    .readers = readers,
+                                    .reader_count = READERS,
+                                    .idle_timeout_ms = 20000};
+    assert_true(workload_start(&s->workload));
     return s;
 }
 
@@ -150,16 +150,16 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 
 void scenario_wait_acknowledged(struct scenario *s, uint64_t count)
 {
-    uint64_t seen = s->fleet.ledger.acknowledged, since = cli_now_ns();
-    while (s->fleet.ledger.acknowledged < min_u64(count, s->fleet.count)) {
-        uint64_t now = cli_now_ns(), acknowledged = s->fleet.ledger.acknowledged;
+    uint64_t seen = s->workload.verifier.acknowledged, since = cli_now_ns();
+    while (s->workload.verifier.acknowledged < min_u64(count, s->workload.count)) {
+        uint64_t now = cli_now_ns(), acknowledged = s->workload.verifier.acknowledged;
         if (acknowledged != seen) {
             seen = acknowledged;
             since = now;
         }
-        if (s->fleet.stop || now - since > TIMEOUT_MS * 1000000ull) {
+        if (s->workload.stop || now - since > TIMEOUT_MS * 1000000ull) {
             fail_msg("stuck at %" PRIu64 " of %" PRIu64 " acknowledged: %s; nodes' logs are in %s", seen,
-                     count, s->fleet.error, s->cluster.directory);
+                     count, s->workload.error, s->cluster.directory);
         }
         cli_sleep_ms(2);
     }
@@ -167,33 +167,33 @@ void scenario_wait_acknowledged(struct scenario *s, uint64_t count)
 
 void scenario_end_load(struct scenario *s)
 {
-    scenario_wait_acknowledged(s, s->fleet.ledger.acknowledged + 2000);
-    fleet_enough(&s->fleet);
+    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 2000);
+    workload_stop_producing(&s->workload);
 }
 
 /* ---- verification ---- */
 
-static void verify_reader(struct scenario *s, const struct ledger *ledger, const struct ledger_reader *reader,
-                          const char *error)
+static void verify_reader(struct scenario *s, const struct verifier *verifier,
+                          const struct verifier_reader *reader, const char *error)
 {
-    struct ledger_verdict v = ledger_judge(ledger, reader);
+    struct verifier_result v = verifier_check(verifier, reader);
     print_message("%s: acknowledged %" PRIu64 " read %" PRIu64 " lost %" PRIu64 " duplicated %" PRIu64
                   " out of order %" PRIu64 " altered %" PRIu64 " %s\n",
                   reader->name, v.acknowledged, v.read, v.lost, v.duplicated, v.out_of_order, v.altered,
                   error);
-    if (!ledger_clean(&v)) {
+    if (!verifier_is_clean(&v)) {
         fail_msg("a guarantee was violated; nodes' files are in %s", s->cluster.directory);
     }
 }
 
 void scenario_verify(struct scenario *s)
 {
-    scenario_wait_acknowledged(s, s->fleet.count);
-    fleet_join(&s->fleet);
+    scenario_wait_acknowledged(s, s->workload.count);
+    workload_join(&s->workload);
     for (unsigned i = 0; i < READERS; i++) {
-        verify_reader(s, &s->fleet.ledger, &s->fleet.reader[i].ledger, s->fleet.reader[i].error);
+        verify_reader(s, &s->workload.verifier, &s->workload.reader[i].verifier, s->workload.reader[i].error);
     }
-    assert_int_equal(s->fleet.ledger.acknowledged, s->fleet.count);
+    assert_int_equal(s->workload.verifier.acknowledged, s->workload.count);
     s->verified = true;
 }
 
@@ -205,14 +205,14 @@ struct audit {
 static const void *audit_expected(void *data, uint64_t number, size_t *size)
 {
     struct audit *a = data;
-    const struct fleet_source *source = &a->scenario->fleet.source;
+    const struct workload_source *source = &a->scenario->workload.source;
     const void *key, *value;
     size_t key_size;
     source->message(source->data, number, &key, &key_size, &value, size, a->scratch, sizeof(a->scratch));
     return value;
 }
 
-static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct ledger_reader *reader)
+static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct verifier_reader *reader)
 {
     const struct flotilla_record *record;
     if (flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR) {
@@ -220,25 +220,25 @@ static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct le
                  a->scenario->cluster.directory);
     }
     while ((record = flotilla_batch_next(batch)) != NULL) {
-        ledger_read(reader, record, audit_expected, a);
+        verifier_read(reader, record, audit_expected, a);
     }
     flotilla_batch_release(batch);
 }
 
-void scenario_audit_topic(struct scenario *s, const char *topic, const struct ledger *ledger)
+void scenario_audit_topic(struct scenario *s, const char *topic, const struct verifier *verifier)
 {
     struct audit a = {.scenario = s};
-    struct ledger_reader reader;
+    struct verifier_reader reader;
     struct flotilla_consumer *consumer = NULL;
     char name[300], error[512] = "";
     uint64_t progress = cli_now_ns();
     snprintf(name, sizeof(name), "audit of %s", topic);
-    ledger_reader_init(&reader, name, ledger->count);
+    verifier_reader_init(&reader, name, verifier->count);
     assert_int_equal(flotilla_consumer_create(&consumer, s->client, NULL, error, sizeof(error)), 0);
     assert_int_equal(flotilla_consumer_subscribe(consumer, topic, FLOTILLA_PARTITION_ALL,
                                                  FLOTILLA_START_BEGINNING, 0, error, sizeof(error)),
                      0);
-    while (reader.distinct < ledger->acknowledged && cli_now_ns() - progress < 20000000000u) {
+    while (reader.distinct < verifier->acknowledged && cli_now_ns() - progress < 20000000000u) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 50);
         if (batch != NULL) {
             progress = cli_now_ns();
@@ -246,14 +246,14 @@ void scenario_audit_topic(struct scenario *s, const char *topic, const struct le
         }
     }
     flotilla_consumer_destroy(consumer);
-    verify_reader(s, ledger, &reader, "");
-    ledger_reader_close(&reader);
+    verify_reader(s, verifier, &reader, "");
+    verifier_reader_close(&reader);
 }
 
 void scenario_audit(struct scenario *s)
 {
     assert_true(s->verified);
-    scenario_audit_topic(s, s->topic, &s->fleet.ledger);
+    scenario_audit_topic(s, s->topic, &s->workload.verifier);
 }
 
 /* ---- end ---- */
@@ -282,7 +282,7 @@ void scenario_end(struct scenario *s)
     local_stop(&s->cluster, false, 10000);
     check_logs(s);
     live = NULL;
-    fleet_close(&s->fleet);
+    workload_close(&s->workload);
     flotilla_client_destroy(s->client);
     if (!local_destroy(&s->cluster)) {
         fail_msg("%s", s->cluster.error);

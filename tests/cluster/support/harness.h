@@ -13,7 +13,7 @@
 
 struct scenario {
     struct local_cluster cluster;
-    struct fleet fleet;
+    struct workload workload;
     struct flotilla_client *client; /* Client for the test's own requests. */
     char bootstrap[256];
     const char *topic;
@@ -63,9 +63,9 @@ void scenario_verify(struct scenario *s);
 void scenario_end(struct scenario *s);
 /* Rereads the topic from the beginning and verifies the records. Call scenario_verify first. */
 void scenario_audit(struct scenario *s);
-/* Rereads another topic and verifies it against the verifier. Its records must come from the scenario's
- * record source. */
-void scenario_audit_topic(struct scenario *s, const char *topic, const struct ledger *ledger);
+/* Rereads another topic and verifies it against `verifier`. Its records must come from the scenario's record
+ * source. */
+void scenario_audit_topic(struct scenario *s, const char *topic, const struct verifier *verifier);
 /* Waits until every node is up and every partition has its leader and all replicas in sync. */
 void scenario_wait_settled(struct scenario *s);
 unsigned scenario_leader(struct scenario *s, uint32_t partition);

@@ -11,8 +11,8 @@
 enum { COUNT = 100, PARTITIONS = 3 };
 
 struct fixture {
-    struct ledger ledger;
-    struct ledger_reader reader;
+    struct verifier verifier;
+    struct verifier_reader reader;
     int64_t next[PARTITIONS];
     char text[32];
 };
@@ -27,21 +27,21 @@ static const void *expected_value(void *data, uint64_t number, size_t *size)
 static void acknowledge(struct fixture *s, uint64_t number, int64_t offset)
 {
     const struct flotilla_delivery d = {.partition = (int32_t)(number % PARTITIONS), .offset = offset};
-    ledger_acknowledge(&s->ledger, number, &d);
+    verifier_acknowledge(&s->verifier, number, &d);
 }
 
 static void read_value(struct fixture *s, uint64_t number, int64_t offset, const char *value)
 {
-    unsigned char bytes[LEDGER_HEADER_SIZE];
+    unsigned char bytes[VERIFIER_HEADER_SIZE];
     struct flotilla_header header;
-    ledger_header(bytes, number, &header);
+    verifier_header(bytes, number, &header);
     const struct flotilla_record r = {.partition = (int32_t)(number % PARTITIONS),
                                       .offset = offset,
                                       .value = value,
                                       .value_size = strlen(value),
                                       .headers = &header,
                                       .header_count = 1};
-    ledger_read(&s->reader, &r, expected_value, s);
+    verifier_read(&s->reader, &r, expected_value, s);
 }
 
 static void read_back(struct fixture *s, uint64_t number, int64_t offset)
@@ -59,8 +59,8 @@ static int64_t offset_of(uint64_t number)
 static void begin(struct fixture *s)
 {
     memset(s, 0, sizeof(*s));
-    ledger_init(&s->ledger, COUNT);
-    ledger_reader_init(&s->reader, "reader", COUNT);
+    verifier_init(&s->verifier, COUNT);
+    verifier_reader_init(&s->reader, "reader", COUNT);
     for (uint64_t n = 0; n < COUNT; n++) {
         acknowledge(s, n, offset_of(n));
     }
@@ -73,11 +73,11 @@ static void read_from_to(struct fixture *s, uint64_t from, uint64_t to)
     }
 }
 
-static struct ledger_verdict end(struct fixture *s)
+static struct verifier_result end(struct fixture *s)
 {
-    struct ledger_verdict v = ledger_judge(&s->ledger, &s->reader);
-    ledger_reader_close(&s->reader);
-    ledger_close(&s->ledger);
+    struct verifier_result v = verifier_check(&s->verifier, &s->reader);
+    verifier_reader_close(&s->reader);
+    verifier_close(&s->verifier);
     return v;
 }
 
@@ -87,8 +87,8 @@ static void test_verifier_all_records_read_is_clean(void **state)
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
-    struct ledger_verdict v = end(&s);
-    assert_true(ledger_clean(&v));
+    struct verifier_result v = end(&s);
+    assert_true(verifier_is_clean(&v));
     assert_int_equal(v.acknowledged, COUNT);
     assert_int_equal(v.read, COUNT);
 }
@@ -101,8 +101,8 @@ static void test_verifier_unread_record_is_lost(void **state)
         begin(&s);
         read_from_to(&s, 0, lost);
         read_from_to(&s, lost + 1, COUNT);
-        struct ledger_verdict v = end(&s);
-        assert_false(ledger_clean(&v));
+        struct verifier_result v = end(&s);
+        assert_false(verifier_is_clean(&v));
         assert_int_equal(v.lost, 1);
         assert_int_equal(v.read, COUNT - 1);
     }
@@ -116,8 +116,8 @@ static void test_verifier_record_at_wrong_offset_is_lost(void **state)
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
     read_back(&s, COUNT - 1, offset_of(COUNT - 1) + 1);
-    struct ledger_verdict v = end(&s);
-    assert_false(ledger_clean(&v));
+    struct verifier_result v = end(&s);
+    assert_false(verifier_is_clean(&v));
     assert_int_equal(v.lost, 1);
 }
 
@@ -128,8 +128,8 @@ static void test_verifier_record_read_twice_is_duplicate(void **state)
     begin(&s);
     read_from_to(&s, 0, COUNT);
     read_back(&s, COUNT - 1, offset_of(COUNT - 1) + 1);
-    struct ledger_verdict v = end(&s);
-    assert_false(ledger_clean(&v));
+    struct verifier_result v = end(&s);
+    assert_false(verifier_is_clean(&v));
     assert_int_equal(v.duplicated, 1);
 }
 
@@ -143,7 +143,7 @@ static void test_verifier_many_duplicates_are_all_counted(void **state)
     for (int i = 0; i < 1000; i++) {
         read_back(&s, COUNT - 1, offset_of(COUNT - 1) + 1 + i);
     }
-    struct ledger_verdict v = end(&s);
+    struct verifier_result v = end(&s);
     assert_int_equal(v.duplicated, 1000);
     assert_int_equal(v.read, COUNT);
 }
@@ -158,8 +158,8 @@ static void test_verifier_swapped_records_are_out_of_order(void **state)
     read_back(&s, COUNT - 3, offset_of(COUNT - 3));
     read_back(&s, COUNT - 2, offset_of(COUNT - 2));
     read_back(&s, COUNT - 4, offset_of(COUNT - 1));
-    struct ledger_verdict v = end(&s);
-    assert_false(ledger_clean(&v));
+    struct verifier_result v = end(&s);
+    assert_false(verifier_is_clean(&v));
     assert_int_equal(v.out_of_order, 1);
     assert_int_equal(v.lost, 2);
 }
@@ -171,7 +171,7 @@ static void test_verifier_decreasing_offset_is_out_of_order(void **state)
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
     read_back(&s, COUNT - 1, offset_of(COUNT - 4));
-    struct ledger_verdict v = end(&s);
+    struct verifier_result v = end(&s);
     assert_int_equal(v.out_of_order, 1);
 }
 
@@ -184,8 +184,8 @@ static void test_verifier_changed_value_is_altered(void **state)
         begin(&s);
         read_from_to(&s, 0, COUNT - 1);
         read_value(&s, COUNT - 1, offset_of(COUNT - 1), values[i]);
-        struct ledger_verdict v = end(&s);
-        assert_false(ledger_clean(&v));
+        struct verifier_result v = end(&s);
+        assert_false(verifier_is_clean(&v));
         assert_int_equal(v.altered, 1);
     }
 }
@@ -199,10 +199,10 @@ static void test_verifier_unsent_record_is_altered(void **state)
     begin(&s);
     read_from_to(&s, 0, COUNT);
     const struct flotilla_record bare = {.value = "x", .value_size = 1, .offset = 1000};
-    ledger_read(&s.reader, &bare, expected_value, &s);
+    verifier_read(&s.reader, &bare, expected_value, &s);
     read_back(&s, COUNT, 1001);
-    struct ledger_verdict v = end(&s);
-    assert_false(ledger_clean(&v));
+    struct verifier_result v = end(&s);
+    assert_false(verifier_is_clean(&v));
     assert_int_equal(v.altered, 2);
     assert_int_equal(v.read, COUNT);
 }
@@ -213,17 +213,17 @@ static void test_verifier_failed_delivery_is_no_violation(void **state)
     (void)state;
     struct fixture s;
     memset(&s, 0, sizeof(s));
-    ledger_init(&s.ledger, COUNT);
-    ledger_reader_init(&s.reader, "reader", COUNT);
+    verifier_init(&s.verifier, COUNT);
+    verifier_reader_init(&s.reader, "reader", COUNT);
     const struct flotilla_delivery failed = {.status = FLOTILLA_ERR_TIMED_OUT, .offset = -1};
-    ledger_acknowledge(&s.ledger, 0, &failed);
-    ledger_acknowledge(&s.ledger, 3, &failed);
+    verifier_acknowledge(&s.verifier, 0, &failed);
+    verifier_acknowledge(&s.verifier, 3, &failed);
     acknowledge(&s, 6, 1);
     read_back(&s, 3, 0);
     read_back(&s, 6, 1);
-    assert_int_equal(s.ledger.failed, 2);
-    struct ledger_verdict v = end(&s);
-    assert_true(ledger_clean(&v));
+    assert_int_equal(s.verifier.failed, 2);
+    struct verifier_result v = end(&s);
+    assert_true(verifier_is_clean(&v));
     assert_int_equal(v.acknowledged, 1);
     assert_int_equal(v.read, 2);
 }

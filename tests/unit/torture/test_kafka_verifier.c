@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#define ENTER(ledger, ...) enter_lines(ledger, (const char *const[]){__VA_ARGS__, NULL})
+#define ENTER(verifier, ...) enter_lines(verifier, (const char *const[]){__VA_ARGS__, NULL})
 
 /* Record N has the key "k" and the value "vN". */
 static void message(void *data, uint64_t number, const void **key, size_t *key_size, const void **value,
@@ -22,20 +22,20 @@ static void message(void *data, uint64_t number, const void **key, size_t *key_s
     *value_size = (size_t)snprintf(scratch, scratch_size, "v%" PRIu64, number);
 }
 
-static void enter_lines(struct kafka_verifier *ledger, const char *const *lines)
+static void enter_lines(struct kafka_verifier *verifier, const char *const *lines)
 {
     for (; *lines != NULL; lines++) {
-        kafka_verifier_enter(ledger, *lines);
+        kafka_verifier_enter(verifier, *lines);
     }
 }
 
 /* Records 0 and 1 are acknowledged in partition 3, at offsets 0 and 1. */
 static int set_up(void **state)
 {
-    struct kafka_verifier *ledger = *state = malloc(sizeof(*ledger));
-    assert_non_null(ledger);
-    kafka_verifier_init(ledger, (struct fleet_source){message, NULL}, 10);
-    ENTER(ledger, "ack 3 0 0", "ack 3 1 1");
+    struct kafka_verifier *verifier = *state = malloc(sizeof(*verifier));
+    assert_non_null(verifier);
+    kafka_verifier_init(verifier, (struct workload_source){message, NULL}, 10);
+    ENTER(verifier, "ack 3 0 0", "ack 3 1 1");
     return 0;
 }
 
@@ -46,28 +46,29 @@ static int tear_down(void **state)
     return 0;
 }
 
-static struct ledger_verdict verdict(const struct kafka_verifier *ledger)
+static struct verifier_result verdict(const struct kafka_verifier *verifier)
 {
-    return ledger_judge(&ledger->produced, &ledger->consumed);
+    return verifier_check(&verifier->produced, &verifier->consumed);
 }
 
 static void query(struct commits *commits, uint64_t offset)
 {
     commits_query_begin(commits);
-    commits_query_end(commits, (const uint64_t[LEDGER_PARTITIONS_MAX]){[3] = offset});
+    commits_query_end(commits, (const uint64_t[VERIFIER_PARTITIONS_MAX]){[3] = offset});
 }
 
 static void test_redelivery_after_last_commit_is_clean(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 1 1 k v1", "record 3 1 1 k v1", "commit 3 2");
-    query(&ledger->commits, 2);
-    struct ledger_verdict v = verdict(ledger);
-    assert_true(ledger_clean(&v));
+    struct kafka_verifier *verifier = *state;
+    ENTER(verifier, "record 3 0 0 k v0", "commit 3 1", "record 3 1 1 k v1", "record 3 1 1 k v1",
+          "commit 3 2");
+    query(&verifier->commits, 2);
+    struct verifier_result v = verdict(verifier);
+    assert_true(verifier_is_clean(&v));
     assert_int_equal(v.read, 2);
-    assert_int_equal(ledger->produced.acknowledged_in[3], 2);
-    assert_int_equal(ledger->commits.regressions, 0);
-    assert_int_equal(ledger->errors, 0);
+    assert_int_equal(verifier->produced.acknowledged_in[3], 2);
+    assert_int_equal(verifier->commits.regressions, 0);
+    assert_int_equal(verifier->errors, 0);
 }
 
 static void test_record_never_received_is_lost(void **state)
@@ -116,43 +117,43 @@ static void test_redelivery_with_wrong_value_is_altered(void **state)
 
 static void test_redelivery_of_committed_record_is_regression(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    ENTER(ledger, "record 3 0 0 k v0", "commit 3 1", "record 3 0 0 k v0");
-    assert_int_equal(ledger->commits.regressions, 1);
+    struct kafka_verifier *verifier = *state;
+    ENTER(verifier, "record 3 0 0 k v0", "commit 3 1", "record 3 0 0 k v0");
+    assert_int_equal(verifier->commits.regressions, 1);
 }
 
 static void test_query_below_confirmed_commit_is_regression(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    ENTER(ledger, "commit 3 2");
-    query(&ledger->commits, 1);
-    assert_int_equal(ledger->commits.regressions, 1);
+    struct kafka_verifier *verifier = *state;
+    ENTER(verifier, "commit 3 2");
+    query(&verifier->commits, 1);
+    assert_int_equal(verifier->commits.regressions, 1);
 }
 
 static void test_query_below_earlier_query_is_regression(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    query(&ledger->commits, 2);
-    query(&ledger->commits, 0);
-    assert_int_equal(ledger->commits.regressions, 1);
+    struct kafka_verifier *verifier = *state;
+    query(&verifier->commits, 2);
+    query(&verifier->commits, 0);
+    assert_int_equal(verifier->commits.regressions, 1);
 }
 
 static void test_query_concurrent_with_commit_may_return_older_offset(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    ENTER(ledger, "commit 3 1");
-    commits_query_begin(&ledger->commits);
-    ENTER(ledger, "commit 3 2");
-    commits_query_end(&ledger->commits, (const uint64_t[LEDGER_PARTITIONS_MAX]){[3] = 1});
-    assert_int_equal(ledger->commits.regressions, 0);
+    struct kafka_verifier *verifier = *state;
+    ENTER(verifier, "commit 3 1");
+    commits_query_begin(&verifier->commits);
+    ENTER(verifier, "commit 3 2");
+    commits_query_end(&verifier->commits, (const uint64_t[VERIFIER_PARTITIONS_MAX]){[3] = 1});
+    assert_int_equal(verifier->commits.regressions, 0);
 }
 
 static void test_error_or_malformed_event_counts_as_error(void **state)
 {
-    struct kafka_verifier *ledger = *state;
-    ENTER(ledger, "error fenced", "ack 3 2", "ack 3 2 10", "commit 64 1", "record -1 0 0 k v0", "");
-    assert_int_equal(ledger->errors, 6);
-    assert_string_equal(ledger->first_error, "error fenced");
+    struct kafka_verifier *verifier = *state;
+    ENTER(verifier, "error fenced", "ack 3 2", "ack 3 2 10", "commit 64 1", "record -1 0 0 k v0", "");
+    assert_int_equal(verifier->errors, 6);
+    assert_string_equal(verifier->first_error, "error fenced");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
