@@ -28,7 +28,7 @@ finds ok addresses "node 2 is reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2
 data=$directory/c/node-1/data
 finds change disk 'belongs to node 1, not 2' -- --data-dir "$data" --node-id 2 --cluster-id "$(sed -n 's/^cluster=//p' "$data/identity")"
 finds change disk 'belongs to cluster' -- --data-dir "$data" --cluster-id another
-finds change disk 'identity is a file' -- --data-dir "$data/identity"
+finds change disk 'identity or one of its parents is a file' -- --data-dir "$data/identity"
 flotilla local stop --dir "$directory/c" >/dev/null
 finds consider addresses "node 2 is not reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
 finds change addresses 'advertise-host no-such-host.invalid' -- --advertise-host no-such-host.invalid
