@@ -41,7 +41,7 @@ target_include_directories(sim_env PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(sim_env PUBLIC env)
 compile_for_both(sim_env)
 
-# The simulator, `sim`, runs clusters and their clients from one seed: see docs/simulation.md.
+# The simulator, `sim`, runs clusters and their clients from one seed: see docs/internals/simulation.md.
 file(GLOB_RECURSE SIMULATOR_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
 list(FILTER SIMULATOR_SOURCES EXCLUDE REGEX "/sim/(env/.*|consensus/.*|main\\.c)$")
 add_library(simulator STATIC ${SIMULATOR_SOURCES})
