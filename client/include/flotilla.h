@@ -579,7 +579,7 @@ struct flotilla_node_info {
 };
 struct flotilla_problem {
     uint32_t node_id;    /* 0 for a problem of the whole cluster. */
-    const char *code;    /* A stable code such as "disk_full". The operations guide lists them. */
+    const char *code;    /* A stable code such as "disk_full". See docs/reference/problems.md. */
     const char *message; /* Describes the cause. */
     const char *advice;  /* Describes the next step for the operator. */
     int warning; /* Nonzero if the problem has no effect yet and does not make the cluster unhealthy. */

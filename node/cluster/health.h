@@ -18,8 +18,7 @@ enum problem_severity {
 #define PROBLEM_TABLE(X)                                                                                     \
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \
-      "For a new cluster, start every node. If disks were lost, see \"A lost majority\" in the operations "  \
-      "guide.")                                                                                              \
+      "For a new cluster, start every node. If disks were lost, see docs/how-to/lost-majority.md.")          \
     X(NO_MAJORITY, "no_majority", NOT_READY,                                                                 \
       "Start the other nodes, or repair the network to their peer ports.")                                   \
     X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \
@@ -30,7 +29,7 @@ enum problem_severity {
     X(REPLICA_STOPPED, "replica_stopped", NOT_READY,                                                         \
       "Read the node's log. Do not delete the replica's files unless the log advises it.")                   \
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \
-      "Keep this node's files: they may be the last copy. See \"A lost majority\" in the operations guide.") \
+      "Keep this node's files: they may be the last copy. See docs/how-to/lost-majority.md.")                \
     X(TOO_MANY_REPLICAS, "too_many_replicas", NOT_READY,                                                     \
       "Raise the limit of open files and restart the node, or delete topics.")                               \
     X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
