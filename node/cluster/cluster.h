@@ -12,6 +12,8 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
+#include "node/cluster/cluster_op.h"
+#include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/consensus/raft_group.h"
 #include "node/rpc/rpc.h"
@@ -114,6 +116,9 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
 /* Returns true if all replicas assigned to this node are running and have caught up; otherwise writes the
  * cause to `reason`. /readyz reports this result. Leader changes do not affect it. */
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
+/* Replaces the contents of `list` with the node's current problems. This visits every local replica and
+ * queries the free disk space. */
+void cluster_problems(struct cluster *c, struct problem_list *list);
 /* Returns true once this node's metadata has been current since the node started, and has the addresses of
  * the running nodes; it then stays true. Before that, the metadata is the last snapshot, which is empty or
  * arbitrarily old and must not be shown to clients. */
@@ -157,22 +162,6 @@ int64_t cluster_clock_offset_ms(const struct cluster *c);
  * submitting call. After a success, the change is also visible in this node's metadata. The caller owns the
  * cluster_op and must keep it in place until the callback. No operation may start after cluster_close. */
 
-struct cluster_op {
-    void *data;
-    /* For create, alter and upgrade: validate the request and fill in the results, but change nothing. */
-    bool only_check;
-    int status; /* This and the following result fields are set before `cb` is called. */
-    char message[256];
-    uint8_t topic_id[TOPIC_ID_SIZE];
-    uint32_t partitions;
-    uint32_t replicas;
-    int64_t producer_id;
-    uint32_t still_leads;
-    uint32_t previous_feature_level;
-    uint32_t feature_level;
-    void (*cb)(struct cluster_op *op); /* The remaining field is private. */
-    void *private_;
-};
 /* Creates a topic. The operation succeeds once every partition has a ready leader. It fails with
  * ERR_TIMED_OUT if the topic was created but some partitions still have no leader at the deadline.
  *

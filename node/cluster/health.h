@@ -1,11 +1,9 @@
-/* Health checks. cluster_problems lists the problems that a node detects in itself; both /readyz and
- * `flotilla cluster status` show this list. Call it only on the event loop. */
+/* The problems that a node can detect in itself. cluster_problems (cluster.h) lists them, and both /readyz and
+ * `flotilla cluster status` show that list. */
 #ifndef CLUSTER_HEALTH_H
 #define CLUSTER_HEALTH_H
 
 #include <stdbool.h>
-
-struct cluster;
 
 enum problem_severity {
     SEVERITY_WARNING,   /* The problem does not affect service yet. */
@@ -59,9 +57,5 @@ struct problem_list {
     struct problem items[PROBLEM_KINDS];
     unsigned count;
 };
-
-/* Replaces the contents of `list` with the node's current problems. This visits every local replica and
- * queries the free disk space. */
-void cluster_problems(struct cluster *c, struct problem_list *list);
 
 #endif

@@ -6,6 +6,18 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
 layers=(base env net storage config rpc consensus cluster partition coordinator service frontend app)
+# The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
+frontend_headers=(
+    node/cluster/cluster_op.h
+    node/cluster/health.h
+    node/cluster/metadata/metadata.h
+    node/cluster/metadata/topic_config.h
+    node/coordinator/classic/classic_messages.h
+    node/coordinator/native/engine_push.h
+    node/coordinator/offsets/offset_commit.h
+    node/coordinator/partition_set.h
+    node/partition/produce_req.h
+)
 max_files_per_folder=30
 failures=0
 
@@ -49,6 +61,11 @@ for i in "${!layers[@]}"; do
 done
 
 forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator)/' "a frontend must call node/service"
+hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator} -name '*.h' |
+    grep -vxFf <(printf '%s\n' "${frontend_headers[@]}") | paste -sd'|')
+while read -r file; do
+    fail "$file: reaches a header below node/service that frontend_headers in $0 does not list"
+done < <(matching "$(including "#include \"($hidden)\"")" node/frontend)
 forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do

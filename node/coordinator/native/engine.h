@@ -20,6 +20,7 @@
 #define COORDINATOR_NATIVE_ENGINE_H
 
 #include "node/base/queue.h"
+#include "node/coordinator/native/engine_push.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/coordinator/records.h"
 
@@ -56,23 +57,6 @@ struct engine_topics {
     /* Returns true if the partition has a replica in the rack. May be NULL. */
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
     void *data;
-};
-
-/* The engine's state for a client connection, embedded in the frontend's connection. One connection may serve
- * members of many groups and engines. */
-struct engine_connection {
-    struct queue sessions; /* Both fields are private. */
-    struct queue joins;
-};
-
-struct engine_push {
-    int status; /* 0, ERR_FENCED_MEMBER, or ERR_NOT_LEADER if the coordinator has moved. */
-    const char *message;
-    const char *group;
-    const char *member_id;
-    int64_t epoch;
-    const struct partition_set *assigned; /* NULL if `status` is an error. */
-    bool stable;
 };
 
 /* Kinds of membership change, for logs and metrics. */

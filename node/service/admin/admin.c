@@ -1,6 +1,7 @@
 /* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
 #include "node/base/memory.h"
+#include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/rpc/rpc.h"

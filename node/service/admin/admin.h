@@ -8,7 +8,7 @@
 #ifndef SERVICE_ADMIN_ADMIN_H
 #define SERVICE_ADMIN_ADMIN_H
 
-#include "node/cluster/cluster.h"
+#include "node/cluster/cluster_op.h"
 #include "node/service/service.h"
 
 struct admin_req;
@@ -89,7 +89,7 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
 void admin_drain_node(const struct session *session, struct admin_req *req, uint32_t node_id, bool drain,
                       admin_cb cb);
 
-/* Raises the cluster's feature level: see cluster_upgrade. */
+/* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);
 
 /* Settings of the local node that can change at run time. */

@@ -1,18 +1,28 @@
-/* Commits, fetches and deletes the offsets of consumer groups. */
+/* Commits, fetches and deletes the offsets of consumer groups. The requests to lower layers are allocated
+ * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/service/groups/committed.h"
 #include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
+#include <stdlib.h>
 
 /* ---- commit ---- */
 
+static struct offsets_commit_req *create_commit(struct group_req *base)
+{
+    struct offsets_commit_req *commit = memory_zalloc(sizeof(*commit));
+    commit->data = base;
+    return commit;
+}
+
 static void on_committed(struct offsets_commit_req *commit, int status)
 {
-    struct group_commit_req *req = container_of(commit, struct group_commit_req, commit);
-    req->base.message = commit->message;
-    group_req_finish(&req->base, status);
+    struct group_req *base = commit->data;
+    base->message = commit->message;
+    group_req_finish(base, status);
+    free(commit);
 }
 
 static void run_native_commit(struct group_req *base, struct partition *partition,
@@ -22,7 +32,7 @@ static void run_native_commit(struct group_req *base, struct partition *partitio
     if (classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
         group_req_finish(base, ERR_GROUP_NOT_EMPTY);
     else
-        offsets_commit_as(partition, &req->commit, base->group, req->member_id, req->member_epoch,
+        offsets_commit_as(partition, create_commit(base), base->group, req->member_id, req->member_epoch,
                           req->offsets, req->count, on_committed);
 }
 
@@ -42,7 +52,7 @@ static void run_classic_commit(struct group_req *base, struct partition *partiti
     else if (req->count > OFFSETS_COMMIT_MAX)
         group_req_finish(base, ERR_TOO_LARGE);
     else
-        offsets_commit(partition, &req->commit, base->group, req->offsets, req->count, on_committed);
+        offsets_commit(partition, create_commit(base), base->group, req->offsets, req->count, on_committed);
 }
 
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
@@ -57,7 +67,8 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
 /* The replica is looked up again, because it may have been closed while ReadIndex was in flight. */
 static void on_read_confirmed(struct read_index_req *read_index, int status)
 {
-    struct group_read_req *req = container_of(read_index, struct group_read_req, read_index);
+    struct group_read_req *req = read_index->data;
+    free(read_index);
     if (status == 0 && (req->partition = group_req_partition(&req->base)) == NULL)
         status = ERR_NOT_LEADER;
     if (status == 0)
@@ -68,11 +79,14 @@ static void on_read_confirmed(struct read_index_req *read_index, int status)
 
 void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
-    struct group_read_req *req = container_of(base, struct group_read_req, base);
+    struct read_index_req *read_index = memory_zalloc(sizeof(*read_index));
     (void)coordinator;
-    int status = raft_group_read_index(partition_group(partition), &req->read_index, on_read_confirmed);
-    if (status != 0)
+    read_index->data = container_of(base, struct group_read_req, base);
+    int status = raft_group_read_index(partition_group(partition), read_index, on_read_confirmed);
+    if (status != 0) {
+        free(read_index);
         group_req_finish(base, status);
+    }
 }
 
 static void read_offsets(struct group_read_req *req)
@@ -101,9 +115,17 @@ bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id
 
 /* ---- delete ---- */
 
+static struct group_forget_req *create_deletion(struct group_delete_req *req)
+{
+    struct group_forget_req *deletion = memory_zalloc(sizeof(*deletion));
+    deletion->data = req;
+    return deletion;
+}
+
 static void on_deleted(struct group_forget_req *deletion, int status)
 {
-    struct group_delete_req *req = container_of(deletion, struct group_delete_req, deletion);
+    struct group_delete_req *req = deletion->data;
+    free(deletion);
     /* A member subscribed after the first check. */
     if (status == ERR_GROUP_NOT_EMPTY && req->skip_subscribed) {
         partition_set_add(&req->skipped, &req->partitions);
@@ -138,7 +160,7 @@ static void run_delete_offsets(struct group_req *base, struct partition *partiti
     if (req->skip_subscribed && !skip_subscribed(req, coordinator))
         group_req_finish(base, ERR_GROUP_NOT_EMPTY);
     else
-        coordinator_forget(coordinator, base->group, &req->partitions, &req->deletion, on_deleted);
+        coordinator_forget(coordinator, base->group, &req->partitions, create_deletion(req), on_deleted);
 }
 
 void group_delete_offsets(const struct session *session, struct group_delete_req *req, group_cb cb)
@@ -151,7 +173,7 @@ static void run_delete(struct group_req *base, struct partition *partition, stru
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;
-    coordinator_forget(coordinator, base->group, NULL, &req->deletion, on_deleted);
+    coordinator_forget(coordinator, base->group, NULL, create_deletion(req), on_deleted);
 }
 
 void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb)

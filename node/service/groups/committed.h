@@ -2,7 +2,8 @@
 #ifndef SERVICE_GROUPS_COMMITTED_H
 #define SERVICE_GROUPS_COMMITTED_H
 
-#include "node/coordinator/coordinator.h"
+#include "node/coordinator/offsets/offset_commit.h"
+#include "node/coordinator/partition_set.h"
 #include "node/service/groups/classic_members.h"
 
 /* ---- commit ---- */
@@ -23,8 +24,6 @@ struct group_commit_req {
     /* Set to true if this node is the coordinator and has accepted the classic member. The status then
      * concerns only the offsets. */
     bool accepted;
-
-    struct offsets_commit_req commit; /* Private. */
 };
 
 /* Commits all offsets atomically, and completes once they are durable on a quorum. Fails with
@@ -36,13 +35,13 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
 /* ---- fetch ---- */
 
 struct group_description;
+struct partition;
 
 struct group_read_req {
     struct group_req base;
     const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */
-    struct read_index_req read_index;
     struct partition *partition;
     void (*read)(struct group_read_req *req);
 };
@@ -68,8 +67,6 @@ struct group_delete_req {
     /* If true, partitions of subscribed topics are skipped instead of failing the call. */
     bool skip_subscribed;
     struct partition_set skipped; /* Receives the partitions that were skipped. */
-
-    struct group_forget_req deletion; /* Private. */
 };
 
 /* Deletes the offsets of `partitions`. Fails with ERR_UNKNOWN_GROUP, or with ERR_GROUP_NOT_EMPTY if a member

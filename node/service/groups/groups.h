@@ -33,7 +33,8 @@ struct group_req {
     const char *group; /* NULL if the client sent an invalid name. */
 
     /* Results. */
-    /* Reason for a failure. NULL or empty if there are no details beyond the status. */
+    /* Reason for a failure. NULL or empty if there are no details beyond the status. Valid only during the
+     * callback. */
     const char *message;
     struct partition_call call; /* `call.route` identifies the coordinator. The rest is private. */
 

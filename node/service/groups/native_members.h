@@ -3,7 +3,7 @@
 #ifndef SERVICE_GROUPS_NATIVE_MEMBERS_H
 #define SERVICE_GROUPS_NATIVE_MEMBERS_H
 
-#include "node/coordinator/native/engine.h"
+#include "node/coordinator/native/engine_push.h"
 #include "node/service/groups/groups.h"
 
 /* The path on which members receive their assignments. A connection embeds one for all its members. */

@@ -1,0 +1,25 @@
+/* The request and results of an administrative operation (cluster.h). It has a separate header, so that the
+ * service layer can embed it without exposing the cluster functions to the frontends. */
+#ifndef CLUSTER_CLUSTER_OP_H
+#define CLUSTER_CLUSTER_OP_H
+
+#include "node/cluster/metadata/metadata.h"
+
+struct cluster_op {
+    void *data;
+    /* For create, alter and upgrade: validate the request and fill in the results, but change nothing. */
+    bool only_check;
+    int status; /* This and the following result fields are set before `cb` is called. */
+    char message[256];
+    uint8_t topic_id[TOPIC_ID_SIZE];
+    uint32_t partitions;
+    uint32_t replicas;
+    int64_t producer_id;
+    uint32_t still_leads;
+    uint32_t previous_feature_level;
+    uint32_t feature_level;
+    void (*cb)(struct cluster_op *op); /* The remaining field is private. */
+    void *private_;
+};
+
+#endif
