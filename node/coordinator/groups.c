@@ -12,26 +12,39 @@ enum { LOG_LINES_PER_S = 50 };
 
 /* ---- metrics ---- */
 
+struct group_counts {
+    const struct coordinator *coordinator;
+    size_t groups, members;
+};
+
+/* A name can have state in both protocols, and counts as one group. */
+static void count_classic(void *data, const struct classic_view *view)
+{
+    struct group_counts *counts = data;
+    counts->groups += group_table_find(&counts->coordinator->state->groups, view->group) == NULL;
+    counts->members += view->member_count;
+}
+
+static struct group_counts count_groups(const struct groups *g)
+{
+    struct group_counts counts = {0};
+    QUEUE_FOREACH (node, &g->coordinators) {
+        const struct coordinator *c = counts.coordinator = QUEUE_ENTRY(node, struct coordinator, node);
+        counts.groups += HASH_COUNT(c->state->groups.groups);
+        counts.members += engine_member_count(c->engine);
+        classic_each(classic_coordinator_groups(c->classic), count_classic, &counts);
+    }
+    return counts;
+}
+
 static double read_groups(void *data)
 {
-    const struct groups *g = data;
-    size_t count = 0;
-    QUEUE_FOREACH (node, &g->coordinators) {
-        const struct coordinator *c = QUEUE_ENTRY(node, struct coordinator, node);
-        count += HASH_COUNT(c->state->groups.groups);
-    }
-    return (double)count;
+    return (double)count_groups(data).groups;
 }
 
 static double read_members(void *data)
 {
-    const struct groups *g = data;
-    size_t count = 0;
-    QUEUE_FOREACH (node, &g->coordinators) {
-        const struct coordinator *c = QUEUE_ENTRY(node, struct coordinator, node);
-        count += engine_member_count(c->engine);
-    }
-    return (double)count;
+    return (double)count_groups(data).members;
 }
 
 static double read_reconciling(void *data)
@@ -71,8 +84,8 @@ static void add_metrics(struct groups *g)
         metrics_add_counter(g->options.metrics, &g->counters[i], counters[i].name, counters[i].help,
                             counters[i].labels, counters[i].value);
     metrics_add_gauge(g->options.metrics, &g->gauges[0], "flotilla_groups",
-                      "Native consumer groups that this node coordinates, including empty ones.", "",
-                      read_groups, g);
+                      "Native and Kafka consumer groups that this node coordinates, including empty ones.",
+                      "", read_groups, g);
     metrics_add_gauge(g->options.metrics, &g->gauges[1], "flotilla_group_members",
                       "Members of the groups that this node coordinates.", "", read_members, g);
     metrics_add_gauge(g->options.metrics, &g->gauges[2], "flotilla_groups_reconciling",

@@ -61,12 +61,18 @@ static int decode(struct request *r, size_t header_size)
     return rv;
 }
 
+static void reject_unreadable(struct request *r, const char *reason)
+{
+    kafka_frontend(r->server)->malformed++;
+    kafka_reject(r, reason);
+}
+
 /* Closes the connection. A request for an unsupported API or version has no response format in which to
  * report an error. */
 static void reject_unknown(struct request *r)
 {
-    kafka_reject(r, kafka_is_supported(kafka_request_key(r)) ? "this version of the API is not supported"
-                                                             : "this API is not supported");
+    reject_unreadable(r, kafka_is_supported(kafka_request_key(r)) ? "this version of the API is not supported"
+                                                                  : "this API is not supported");
 }
 
 void kafka_dispatch(struct request *r)
@@ -78,7 +84,7 @@ void kafka_dispatch(struct request *r)
     r->version = header.api_version;
     r->correlation = (uint32_t)header.correlation_id;
     if (rv != 0) {
-        kafka_reject(r, "the request header is malformed");
+        reject_unreadable(r, "the request header is malformed");
         return;
     }
     int16_t key = header.api_key;
@@ -92,9 +98,9 @@ void kafka_dispatch(struct request *r)
     session_set_client_id(&r->connection->session, id.data, id.size > 0 ? (size_t)id.size : 0);
     rv = known ? decode(r, header_size) : 0;
     if (rv == ERR_TOO_LARGE)
-        kafka_reject(r, "the request has too many entries; split it into smaller requests");
+        reject_unreadable(r, "the request has too many entries; split it into smaller requests");
     else if (rv != 0)
-        kafka_reject(r, "the request is malformed");
+        reject_unreadable(r, "the request is malformed");
     else
         kafka_await_metadata(r, find_handler(key));
 }

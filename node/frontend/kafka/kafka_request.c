@@ -202,7 +202,6 @@ void kafka_respond(struct request *r, const void *response)
 void kafka_reject(struct request *r, const char *reason)
 {
     struct connection *c = r->connection;
-    kafka_frontend(r->server)->malformed++;
     if (c != NULL) {
         const struct kafka_api *api = kafka_api_find(kafka_request_key(r));
         LOG_REJECTION(c, "closed a Kafka connection because of its request",

@@ -1,5 +1,6 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
 #include "tests/unit/support/local_nodes.h"
+#include "node/app/node_internal.h"
 #include "node/config/cluster_id.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -74,6 +75,24 @@ void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index)
 {
     return cluster->sim != NULL ? sim_host_env(cluster->hosts[index]) : cluster->env;
+}
+
+double local_nodes_metric(const struct local_nodes *cluster, unsigned index, const char *name)
+{
+    struct metrics_printer printer;
+    struct bytes page;
+    char prefix[128];
+    bytes_init(&page);
+    metrics_print_start(&cluster->nodes[index]->metrics, &printer);
+    while (metrics_print_some(&printer, &page))
+        ;
+    bytes_append(&page, "", 1);
+    snprintf(prefix, sizeof(prefix), "\n%s ", name);
+    const char *line = strstr((const char *)page.data, prefix);
+    assert_non_null(line);
+    double value = strtod(line + strlen(prefix), NULL);
+    bytes_close(&page);
+    return value;
 }
 
 void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c)

@@ -43,6 +43,8 @@ int local_nodes_tear_down(void **state);
 void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c);
 void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
+/* Returns the value of a metric without labels of node `index` + 1. */
+double local_nodes_metric(const struct local_nodes *cluster, unsigned index, const char *name);
 
 /* Creates a topic and waits until every partition has a leader. Stores the topic id in `id`. */
 void create_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas, uint8_t id[16]);

@@ -230,6 +230,48 @@ static void test_describe_groups_with_oversized_response_closes_connection(void 
     kafka_client_close(&greedy);
 }
 
+static void test_malformed_metric_counts_only_unreadable_requests(void **state)
+{
+    static const char metric[] = "flotilla_kafka_malformed_total";
+    static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff};
+    struct kafka_node *n = *state;
+    struct kafka_client c;
+    static struct kafka_string names[10001]; /* One more than DeleteGroups accepts. */
+    struct kafka_delete_groups_request request = kafka_delete_groups_request_default;
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        names[request.groups_names.count++] = kafka_string_of("g");
+    request.groups_names.items = names;
+    double before = local_nodes_metric(&n->cluster, 0, metric);
+
+    kafka_client_open(&c, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
+    kafka_client_send(&c, KAFKA_API_DELETE_GROUPS, 2, &request);
+    kafka_client_wait_end(&c);
+    kafka_client_close(&c);
+    assert_int_equal(local_nodes_metric(&n->cluster, 0, metric) - before, 0);
+
+    kafka_client_open(&c, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
+    kafka_client_send_bytes(&c, unknown_api, sizeof(unknown_api));
+    kafka_client_wait_end(&c);
+    kafka_client_close(&c);
+    assert_int_equal(local_nodes_metric(&n->cluster, 0, metric) - before, 1);
+}
+
+static void test_group_metrics_count_classic_groups(void **state)
+{
+    (void)state;
+    struct local_nodes cluster;
+    struct kafka_client c;
+    struct member m;
+    local_nodes_open_simulated(&cluster, 1, 1, NULL);
+    kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
+    kafka_client_ensure_topic(&c, "__consumer_offsets");
+    join_and_assign(&c, &m, "counted", "all", 3);
+    assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_groups"), 1);
+    assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_group_members"), 1);
+    kafka_client_close(&c);
+    local_nodes_close(&cluster);
+}
+
 /* Every replica stores the protocol type even after the members have left, so its length is limited. */
 static void test_join_group_with_long_protocol_type_is_rejected(void **state)
 {
@@ -384,6 +426,8 @@ int main(void)
         cmocka_unit_test(test_describe_authorized_operations_requested_lists_all),
         cmocka_unit_test(test_group_with_one_member_accepts_heartbeats_and_rejects_deletion),
         cmocka_unit_test(test_describe_groups_with_oversized_response_closes_connection),
+        cmocka_unit_test(test_malformed_metric_counts_only_unreadable_requests),
+        cmocka_unit_test(test_group_metrics_count_classic_groups),
         cmocka_unit_test(test_join_group_with_long_protocol_type_is_rejected),
         cmocka_unit_test(test_leave_group_pipelined_behind_sync_group_succeeds),
         cmocka_unit_test(test_empty_group_expires_after_retention),
