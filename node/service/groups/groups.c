@@ -25,6 +25,7 @@ const struct partition_meta *group_partition(const struct service *s, const char
 static void run_callback(struct group_req *req, int status)
 {
     req->state = GROUP_REQ_IDLE;
+    env_task_cancel(req->service->env, &req->task);
     req->cb(req, status);
 }
 
@@ -63,6 +64,11 @@ bool group_req_found_loading_coordinator(const struct group_req *req)
 
 /* ---- submission ---- */
 
+static void on_cancel_task(struct env_task *task)
+{
+    group_req_cancel(container_of(task, struct group_req, task));
+}
+
 static void run_on_leader(struct partition_call *call, struct partition *partition)
 {
     struct group_req *req = container_of(call, struct group_req, call);
@@ -73,6 +79,9 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     req->waits_at_coordinator = req->op->abandon != NULL;
+    /* Schedule this first, because `run` may complete the call and free it. */
+    if (req->waits_at_coordinator && req->must_not_wait)
+        env_defer(req->service->env, &req->task, on_cancel_task);
     req->op->run(req, partition, coordinator);
 }
 
@@ -161,4 +170,11 @@ void group_req_cancel(struct group_req *req)
     finish_later(req, ERR_CANCELED);
     if (partition != NULL)
         req->op->abandon(req, coordinator_of(partition));
+}
+
+void group_req_end_wait(struct group_req *req)
+{
+    req->must_not_wait = true;
+    if (req->waits_at_coordinator)
+        group_req_cancel(req);
 }

@@ -48,11 +48,15 @@ struct group_req {
     enum { GROUP_REQ_IDLE, GROUP_REQ_DEFERRED, GROUP_REQ_ROUTED, GROUP_REQ_FINISHING } state;
     bool is_submitting;
     bool waits_at_coordinator;
+    bool must_not_wait;
 };
 
 /* Detaches the call from its session and ends its waits. The callback still runs, later. A write that has
  * reached the coordinator is not undone. Has no effect before the submission or after the callback. */
 void group_req_cancel(struct group_req *req);
+/* Keeps a call from waiting for other members. Unlike a canceled call, it still reaches the coordinator. If
+ * the coordinator has no immediate result, the call fails with ERR_CANCELED. */
+void group_req_end_wait(struct group_req *req);
 
 /* Returns true if the call failed because this node was elected as the coordinator and is not ready yet. */
 bool group_req_found_loading_coordinator(const struct group_req *req);

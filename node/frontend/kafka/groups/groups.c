@@ -32,12 +32,18 @@ static void cancel_call(struct request *r)
     group_req_cancel(r->state);
 }
 
+static void end_wait(struct request *r)
+{
+    group_req_end_wait(r->state);
+}
+
 void *kafka_group_call(struct request *r, size_t size, struct kafka_string group_id)
 {
     struct group_req *req = request_state(r, size);
     req->data = r;
     req->group = kafka_request_text(r, group_id);
     r->cancel = cancel_call;
+    r->end_wait = end_wait; /* A rebalance can take minutes. */
     return req;
 }
 

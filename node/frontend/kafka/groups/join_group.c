@@ -118,6 +118,5 @@ void kafka_join_group(struct request *r)
         respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    r->end_wait = r->cancel; /* A rebalance can take minutes. */
     group_classic_join(request_session(r), req, on_joined);
 }

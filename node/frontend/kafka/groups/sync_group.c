@@ -74,6 +74,5 @@ void kafka_sync_group(struct request *r)
         respond_error(r, KAFKA_ERR_INVALID_REQUEST);
         return;
     }
-    r->end_wait = r->cancel; /* A rebalance can take minutes. */
     group_classic_sync(request_session(r), req, on_synced);
 }

@@ -271,6 +271,20 @@ static void test_kafka_long_polls_and_joins_end_early(void **state)
     }
 }
 
+static void test_kafka_join_of_leaving_client_takes_effect(void **state)
+{
+    (void)state;
+    find_leader(&observer, "__consumer_offsets", 0, 0);
+    for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
+        double members = local_nodes_metric(&cluster, 0, "flotilla_group_members");
+        add_kafka_long_poll(); /* The join starts only after the node has seen the end of the input. */
+        add_kafka_join();
+        add_kafka_produces(1, 0);
+        send_kafka(ending);
+        assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_group_members") - members, 1);
+    }
+}
+
 static void test_kafka_requests_before_bad_or_partial_frame_are_served(void **state)
 {
     static const char *const tails[] = {"\xff\xff\xff\xff", "\0\0\1\0"};
@@ -403,6 +417,7 @@ int main(void)
         cmocka_unit_test(test_kafka_requests_behind_metadata_are_served),
         cmocka_unit_test(test_kafka_requests_under_back_pressure_are_served),
         cmocka_unit_test(test_kafka_long_polls_and_joins_end_early),
+        cmocka_unit_test(test_kafka_join_of_leaving_client_takes_effect),
         cmocka_unit_test(test_kafka_requests_before_bad_or_partial_frame_are_served),
         cmocka_unit_test(test_native_requests_under_back_pressure_are_served),
         cmocka_unit_test(test_native_long_poll_ends_early),
