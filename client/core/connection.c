@@ -105,6 +105,7 @@ void core_connected(struct core *core, uint32_t connection)
     hello.client_id = (char *)s->client_id;
     hello.software = "libflotilla " FLOTILLA_VERSION;
     hello.cluster_id = (char *)s->cluster_id;
+    hello.keepalive_ms = (uint32_t)(s->request_timeout_ms / 3);
     core_endpoint_request(e, &e->hello, FRAME_HELLO, &hello.base, NULL);
     core_run(core);
 }

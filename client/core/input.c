@@ -81,7 +81,7 @@ static void dispatch(struct core_endpoint *e, const unsigned char *data, const s
         core_member_on_assignment(e, &frame);
     else if ((head->flags & FRAME_RESPONSE) != 0)
         dispatch_response(e, &frame);
-    else
+    else if (head->type != FRAME_PING) /* A keepalive needs no handling: any data restarts the timeout. */
         core_endpoint_fail(e, ERR_PROTOCOL, "unexpected %s frame", frame_type_name(head->type));
 }
 

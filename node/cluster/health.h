@@ -1,5 +1,5 @@
-/* The problems that a node can detect in itself. cluster_problems (cluster.h) lists them, and both /readyz and
- * `flotilla cluster status` show that list. */
+/* The problems that a node can detect in itself. cluster_problems (cluster.h) lists them, and both /readyz
+ * and `flotilla cluster status` show that list. */
 #ifndef CLUSTER_HEALTH_H
 #define CLUSTER_HEALTH_H
 

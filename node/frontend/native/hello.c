@@ -44,7 +44,8 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     uint32_t version;
     int rv = check_hello(s, m, &version, reason, sizeof(reason));
     if (rv != 0) {
-        LOG_REJECTION(c, "rejected a client handshake", "peer=%s error=%s", env_stream_peer(c->stream), error_name(rv));
+        LOG_REJECTION(c, "rejected a client handshake", "peer=%s error=%s", env_stream_peer(c->stream),
+                      error_name(rv));
         request_fail(r, rv, reason);
         connection_finish(c);
         return;
@@ -58,6 +59,7 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     c->state = CONNECTION_OPEN;
     c->input.max_frame_size = FRAME_MAX_SIZE;
     c->input.max_header_size = NATIVE_HEADER_MAX_SIZE;
+    native_connection_of(c)->keepalive_ms = m->keepalive_ms;
     session_set_client_id(&c->session, m->client_id, strlen(m->client_id));
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__HelloResponse response = FLOTILLA__HELLO_RESPONSE__INIT;

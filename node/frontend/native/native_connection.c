@@ -34,13 +34,37 @@ static void open(struct connection *base)
     env_timer_start(s->env, &base->timer, NATIVE_HELLO_TIMEOUT_MS * NS_PER_MS, on_hello_timeout);
 }
 
+static void on_keepalive(struct env_timer *timer);
+
+static void schedule_keepalive(struct native_connection *c)
+{
+    bool is_held = quota_gate_holds_requests(&c->produce_gate) || quota_gate_holds_requests(&c->fetch_gate);
+    if (!is_held || c->keepalive_ms == 0 || env_timer_running(&c->keepalive))
+        return;
+    uint64_t ms = c->keepalive_ms > NATIVE_KEEPALIVE_MIN_MS ? c->keepalive_ms : NATIVE_KEEPALIVE_MIN_MS;
+    env_timer_start(c->base.server->env, &c->keepalive, ms * NS_PER_MS, on_keepalive);
+}
+
+/* Held requests can fill connection-bytes, and the client's pings then stay unread. Without another sign of
+ * life, the client would reconnect and spend its quota on sending the same batches again. */
+static void on_keepalive(struct env_timer *timer)
+{
+    struct native_connection *c = container_of(timer, struct native_connection, keepalive);
+    const Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
+    if (c->base.paused && c->base.unsent_bytes == 0 && !connection_is_leaving(&c->base))
+        native_send(c, FRAME_PING, 0, 0, &ping.base, NULL, 0);
+    schedule_keepalive(c);
+}
+
 static int next_frame(struct connection *base)
 {
     struct frame frame;
     int rv = native_frame_next(&base->input, &frame);
-    if (rv == 1)
-        dispatch_frame(native_connection_of(base), &frame);
-    return rv;
+    if (rv != 1)
+        return rv;
+    dispatch_frame(native_connection_of(base), &frame);
+    schedule_keepalive(native_connection_of(base));
+    return 1;
 }
 
 static void say_why(struct connection *base, int error, const char *message)
@@ -59,6 +83,7 @@ static void end_streams(struct connection *base, int error)
     quota_gate_expire(&c->produce_gate);
     quota_gate_expire(&c->fetch_gate);
     subscription_end_all(c, error);
+    request_end_waits(c);
 }
 
 static void end_waits(struct connection *base)
@@ -74,6 +99,7 @@ static void detach(struct connection *base)
     request_detach_all(native_connection_of(base));
     quota_gate_close(&native_connection_of(base)->produce_gate);
     quota_gate_close(&native_connection_of(base)->fetch_gate);
+    env_timer_stop(base->server->env, &native_connection_of(base)->keepalive);
 }
 
 const struct connection_protocol native_protocol = {

@@ -17,6 +17,7 @@ enum {
     /* Limit on the frame size until the handshake has completed. */
     NATIVE_HELLO_MAX_SIZE = 16 * 1024,
     NATIVE_HEADER_MAX_SIZE = 1024 * 1024,
+    NATIVE_KEEPALIVE_MIN_MS = 10,
 };
 
 struct native_connection {
@@ -25,6 +26,8 @@ struct native_connection {
 
     struct quota_gate produce_gate;
     struct quota_gate fetch_gate; /* Delays fetches and subscription pushes. */
+    uint32_t keepalive_ms;        /* The interval that the client requested in HELLO, or 0. */
+    struct env_timer keepalive;   /* Runs while a gate holds requests. */
 
     /* subscription.c owns these fields. */
     struct queue subscriptions;

@@ -28,6 +28,11 @@ bool quota_gate_is_blocked(const struct quota_gate *gate)
     return env_timer_running(&gate->timer);
 }
 
+bool quota_gate_holds_requests(const struct quota_gate *gate)
+{
+    return !queue_empty(&gate->held);
+}
+
 static void cancel_held(struct request *r)
 {
     struct held_request *held = r->state;

@@ -2,7 +2,8 @@
  *
  * The connection must not simply stop reading: its client would get no response to pings and group
  * heartbeats, and would consider the node dead. So only the requests that the quota covers are held back, in
- * a queue. They count against connection-bytes meanwhile, which limits the queue.
+ * a queue. They count against connection-bytes meanwhile, which limits the queue. At that limit, the
+ * connection sends keepalives (native_connection.c).
  *
  * Invariant: requests pass a gate in their order of arrival. */
 #ifndef FRONTEND_NATIVE_QUOTA_GATE_H
@@ -34,6 +35,7 @@ void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(
 /* Blocks the gate for at least `delay_ms` from now. 0 has no effect. */
 void quota_gate_block(struct quota_gate *gate, uint32_t delay_ms);
 bool quota_gate_is_blocked(const struct quota_gate *gate);
+bool quota_gate_holds_requests(const struct quota_gate *gate);
 /* Ends the current delay in the next loop iteration. */
 void quota_gate_expire(struct quota_gate *gate);
 

@@ -100,7 +100,7 @@ static void wait_for_records(struct fetch_op *f)
 void fetch_pass_done(struct fetch_op *f)
 {
     bool is_enough = f->failed || f->full || f->size_bytes >= f->min_bytes;
-    if (is_enough || f->expired || !f->call->limits->may_wait(f->call->data))
+    if (is_enough || f->expired || f->service->draining || !f->call->limits->may_wait(f->call->data))
         complete(f);
     else
         wait_for_records(f);

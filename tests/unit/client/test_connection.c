@@ -179,6 +179,18 @@ static void test_connection_to_frozen_node_times_out(void **state)
     teardown(f);
 }
 
+static void test_connection_on_keepalive_stays_open(void **state)
+{
+    struct fixture *f = setup();
+    unsigned char ping[FRAME_HEAD_SIZE];
+
+    (void)state;
+    assert_true(network_inject(&f->n, ping, frame(ping, FRAME_PING, 0, 0, 0, 0)));
+    network_run(&f->n, 10 * MS);
+    assert_null(strstr(f->log.text, "unexpected"));
+    teardown(f);
+}
+
 /* A client that was suspended must not conclude that its nodes are down. */
 static void test_connection_after_client_suspension_stays_open(void **state)
 {
@@ -218,6 +230,7 @@ int main(void)
         cmocka_unit_test(test_client_after_random_frames_still_produces),
         cmocka_unit_test(test_connection_when_idle_is_not_pinged),
         cmocka_unit_test(test_connection_to_frozen_node_times_out),
+        cmocka_unit_test(test_connection_on_keepalive_stays_open),
         cmocka_unit_test(test_connection_after_client_suspension_stays_open),
         cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
     };

@@ -120,6 +120,61 @@ static void test_held_produce_when_node_stops_is_served(void **state)
     assert_true(now_ms() - started_ms < 1000);
 }
 
+static void limit_produce_and_memory(struct node_config *config)
+{
+    config->quota_produce_bytes_per_s = batch.size / 2;
+    config->connection_bytes = 64 * 1024;
+}
+
+static void reconnect_with_keepalive(uint32_t keepalive_ms)
+{
+    Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
+    hello.min_version = FRAME_PROTOCOL_MIN;
+    hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.keepalive_ms = keepalive_ms;
+    client_close(&client);
+    client_open(&client, cluster.env, node_client_port(cluster.nodes[0]));
+    assert_int_equal(client_call_status(&client, FRAME_HELLO, &hello.base), 0);
+}
+
+/* Discards the received frames, and returns the number of unsolicited pings among them. */
+static unsigned take_keepalives(void)
+{
+    unsigned count = 0;
+    while (!queue_empty(&client.received)) {
+        struct received *r = QUEUE_ENTRY(queue_first(&client.received), struct received, node);
+        r = client_wait_type(&client, r->head.type);
+        count += r->head.type == FRAME_PING && (r->head.flags & FRAME_RESPONSE) == 0;
+        received_free(r);
+    }
+    return count;
+}
+
+/* The node cannot respond to pings while it does not read. A client would reconnect, and send its batches
+ * again. */
+static void test_paused_connection_over_quota_gets_keepalives(void **state)
+{
+    (void)state;
+    enum { KEEPALIVE_MS = 300, INTERVALS = 20 };
+    start(limit_produce_and_memory);
+    reconnect_with_keepalive(KEEPALIVE_MS);
+    send_batches(-1);
+    for (unsigned i = 0; i < INTERVALS; i++) {
+        sim_run_for(cluster.sim, (KEEPALIVE_MS + PROMPT_MS) * NS_PER_MS);
+        assert_in_range(take_keepalives(), 1, 2);
+    }
+}
+
+/* Older clients close the connection when they receive an unknown frame. */
+static void test_paused_connection_without_keepalive_option_gets_none(void **state)
+{
+    (void)state;
+    start(limit_produce_and_memory);
+    send_batches(-1);
+    sim_run_for(cluster.sim, 5 * NS_PER_S);
+    assert_int_equal(take_keepalives(), 0);
+}
+
 static void fill_topic(void)
 {
     start(limit_fetch);
@@ -171,6 +226,25 @@ static void test_fetch_over_quota_is_delayed(void **state)
     assert_rate_was_kept(BATCHES_PER_S);
 }
 
+static void test_waiting_and_held_fetches_when_node_stops_get_responses(void **state)
+{
+    (void)state;
+    fill_topic();
+    Flotilla__FetchRequest poll = FLOTILLA__FETCH_REQUEST__INIT;
+    poll.topic_id = topic_id_field(topic_id);
+    poll.offset = BATCHES * RECORDS;
+    poll.min_bytes = 1;
+    poll.max_wait_ms = 60000;
+    uint64_t waiting = client_send(&client, FRAME_FETCH, &poll.base, NULL, 0);
+    await_fetch(send_fetch(0));
+    await_fetch(send_fetch(0)); /* This one exceeds the burst. */
+    uint64_t held = client_send(&client, FRAME_FETCH, &poll.base, NULL, 0);
+    assert_ping_is_prompt();
+    local_nodes_stop_node(&cluster, 0, true);
+    received_free(client_wait(&client, waiting));
+    received_free(client_wait(&client, held));
+}
+
 /* Concurrent fetches are all admitted before the first is charged, so their debt can exceed the longest
  * delay. */
 static void test_concurrent_fetches_over_quota_pay_their_whole_debt(void **state)
@@ -208,6 +282,9 @@ int main(void)
         TEST(test_pipelined_produce_over_quota_is_delayed_in_order),
         TEST(test_produce_without_acks_over_quota_is_delayed),
         TEST(test_held_produce_when_node_stops_is_served),
+        TEST(test_paused_connection_over_quota_gets_keepalives),
+        TEST(test_paused_connection_without_keepalive_option_gets_none),
+        TEST(test_waiting_and_held_fetches_when_node_stops_get_responses),
         TEST(test_subscription_over_quota_is_pushed_at_its_rate),
         TEST(test_fetch_over_quota_is_delayed),
         TEST(test_concurrent_fetches_over_quota_pay_their_whole_debt),
