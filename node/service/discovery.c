@@ -66,9 +66,10 @@ static bool topics_have_leaders(struct leader_wait *wait, uint64_t *raft_group_i
     for (size_t i = 0; i < d->count; i++) {
         const struct topic_meta *topic = find_topic(d->service, &d->topics[i]);
         for (uint32_t k = 0; topic != NULL && k < topic->partition_count && budget > 0; k++, budget--) {
-            *raft_group_id = topic->partitions[k].raft_group_id;
-            if (view_live_leader(d->service, &topic->partitions[k]) == 0)
+            if (view_live_leader(d->service, &topic->partitions[k]) == 0) {
+                *raft_group_id = topic->partitions[k].raft_group_id;
                 return false;
+            }
         }
     }
     return !auto_create_awaits_metadata(d->creation);
